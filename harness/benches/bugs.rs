@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use squall_refkv::BUGS;
+use squall_refkv::catalog::BUGS;
 
 /// What `squall test` says of an invalid run.
 const INVALID: Option<i32> = Some(1);

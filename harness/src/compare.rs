@@ -76,7 +76,7 @@ pub(crate) fn compare(targets: &[Entry], args: &CompareArgs, store: &Store, json
 
 /// The flags of `squall test` that name a system.
 fn target(targets: &[Entry], name: &str) -> Result<Vec<String>, BadArgument> {
-    let designs = || squall_refkv::DESIGNS.iter().map(|design| design.name);
+    let designs = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
     if designs().any(|design| design == name) {
         return Ok(["-t", "refkv", "-o", &format!("design={name}")].map(str::to_owned).into());
     }

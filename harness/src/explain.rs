@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn every_bug_shows_as_something_that_is_explained() {
-        for bug in squall_refkv::BUGS {
+        for bug in squall_refkv::catalog::BUGS {
             bug.anomalies.iter().for_each(|kind| assert!(topic(kind).is_some(), "{}: {kind}", bug.name));
         }
     }
@@ -71,7 +71,7 @@ mod tests {
     /// The target cannot read the server's table, for it sees it through sockets alone.
     #[test]
     fn the_reference_kv_is_judged_by_what_its_designs_promise() {
-        for design in squall_refkv::DESIGNS {
+        for design in squall_refkv::catalog::DESIGNS {
             let options =
                 squall_targets::target::TargetOptions::parse([format!("design={}", design.name)]).unwrap();
             let target = squall_targets::target::find("refkv").unwrap().make(&options).unwrap();

@@ -12,7 +12,7 @@ use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
 use squall_checkers::registry::find_model;
 use squall_nemeses::Setting;
-use squall_refkv::{BUGS, DESIGNS};
+use squall_refkv::catalog::{BUGS, DESIGNS};
 use squall_targets::target::TargetOptions;
 
 use super::args::{self, Cli, Command, RECIPE, TestArgs};

@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Parser as _;
 use squall_checkers::{Budget, Unknown, Valid, Verdict};
 use squall_nemeses::{Schedule, Setting, journal};
-use squall_refkv::BUGS;
+use squall_refkv::catalog::BUGS;
 use squall_results::{Figures, Run, RunConfig, Store, Timestamp, seed_hex};
 use squall_targets::cluster::local::{self, Place};
 use squall_targets::target::TargetOptions;
@@ -333,7 +333,7 @@ pub(super) fn usual_workload(squall: &Squall, bugs: &[String], op_sets: &[&str])
 /// Looks whether there is such a design of the reference KV, and whether the bugs are its own.
 fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> {
     let Some(design) = options.last("design") else { return Ok(()) };
-    let names = || squall_refkv::DESIGNS.iter().map(|design| design.name);
+    let names = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
     if !names().any(|name| name == design) {
         return Err(Unknown::new("design", design, names()).to_string());
     }
@@ -351,7 +351,7 @@ fn recorded(environment: &Environment, promise: Option<String>) -> toml::Table {
     table
 }
 
-fn find_bug(name: &str) -> Result<&'static squall_refkv::Bug> {
+fn find_bug(name: &str) -> Result<&'static squall_refkv::catalog::Bug> {
     let unknown = || BadArgument(Unknown::new("bug", name, BUGS.iter().map(|bug| bug.name)).to_string());
     Ok(BUGS.iter().find(|bug| bug.name == name).ok_or_else(unknown)?)
 }

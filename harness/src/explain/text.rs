@@ -2,7 +2,8 @@
 
 use squall_checkers::registry::{ModelEntry, find_model};
 use squall_nemeses::registry::Entry as NemesisEntry;
-use squall_refkv::{BUGS, Bug, Design, Part};
+use squall_refkv::Part;
+use squall_refkv::catalog::{BUGS, Bug, Design};
 
 use super::{Topic, examples};
 

@@ -49,7 +49,7 @@ struct Row<'a> {
     nemesis: &'a str,
     nodes: u8,
     /// The bug that is switched on and must be found; without one the run must be valid.
-    bug: Option<&'static squall_refkv::Bug>,
+    bug: Option<&'static squall_refkv::catalog::Bug>,
 }
 
 /// The matrix, or the part of it that was asked for.
@@ -62,7 +62,7 @@ pub(super) fn suite(args: &SuiteArgs) -> Suite {
         bug: None,
     });
     let mut correct: Vec<Row<'_>> = correct.collect();
-    for design in squall_refkv::DESIGNS {
+    for design in squall_refkv::catalog::DESIGNS {
         let serves =
             |entry: &&workload::Entry| design.promises.iter().any(|promise| promise.0 == entry.op_set);
         let registers = workload::ALL.iter().filter(|entry| entry.name == "register");
@@ -81,7 +81,7 @@ pub(super) fn suite(args: &SuiteArgs) -> Suite {
         let mut seen = BTreeSet::new();
         correct.retain(|row| seen.insert(row.design));
     }
-    let bugs = squall_refkv::BUGS.iter().map(|bug| Row {
+    let bugs = squall_refkv::catalog::BUGS.iter().map(|bug| Row {
         design: bug.design,
         workload: bug.workload,
         nemesis: RECIPE,

@@ -52,8 +52,9 @@ fn every_workload_passes_on_a_correct_store() {
 /// By the first design of the reference KV that serves the workload.
 fn passes(entry: &Entry) {
     let workload = entry.name;
-    let serves = |design: &&squall_refkv::Design| design.promises.iter().any(|(set, _)| *set == entry.op_set);
-    let design = squall_refkv::DESIGNS.iter().find(serves);
+    let serves =
+        |design: &&squall_refkv::catalog::Design| design.promises.iter().any(|(set, _)| *set == entry.op_set);
+    let design = squall_refkv::catalog::DESIGNS.iter().find(serves);
     let design = design.unwrap_or_else(|| panic!("{workload}: no design serves {}", entry.op_set)).name;
     let folder = Folder::new();
     let said = folder.squall(&format!("{SHORT} -w {workload} -o design={design}")).code(0);

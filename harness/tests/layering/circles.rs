@@ -37,12 +37,11 @@ const KNOWN: &[(&str, &str, &str)] = &[
          objects::linear::engine objects::linear::foresight objects::linear::interner objects::linear::meter objects::linear::misread objects::linear::portfolio objects::linear::problem \
          objects::linear::space objects::linear::zones",
     ),
-    ("squall-refkv", "the server passes its events to the routes, which name them", "http server"),
     (
         "squall-refkv",
         "each is a part of what `Node` does",
-        "raft::client raft::lease raft::membership raft::milestone raft::node raft::read_index raft::replication \
-         raft::transfer",
+        "designs::raft::client designs::raft::lease designs::raft::membership designs::raft::milestone designs::raft::node designs::raft::read_index designs::raft::replication \
+         designs::raft::transfer",
     ),
     (
         "squall-results",

@@ -5,7 +5,7 @@ use clap::Parser;
 #[derive(Parser)]
 struct Cli {
     #[command(flatten)]
-    args: squall_refkv::Args,
+    args: squall_refkv::Options,
 }
 
 fn main() -> anyhow::Result<()> {

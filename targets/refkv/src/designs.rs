@@ -1,20 +1,32 @@
 //! The designs by name: how each starts from what its disk holds.
 
-use crate::bug::LEASE;
-use crate::cache::Cache;
-use crate::causal::Causal;
-use crate::crdt::Crdt;
-use crate::multi_leader::MultiLeader;
+pub mod cache;
+pub mod causal;
+pub mod crdt;
+pub mod multi_leader;
+pub mod paxos;
+pub mod primary;
+pub mod quorum;
+pub mod raft;
+pub mod saga;
+pub mod sloppy;
+pub mod two_phase;
+
+use self::cache::Cache;
+use self::causal::Causal;
+use self::crdt::Crdt;
+use self::multi_leader::MultiLeader;
+use self::paxos::Paxos;
+use self::primary::Primary;
+use self::quorum::Quorum;
+use self::raft::driven::{self, Driven};
+use self::raft::{Config, Durable, Leases};
+use self::saga::Sagas;
+use self::sloppy::Sloppy;
+use self::two_phase::TwoPhase;
+use crate::catalog::LEASE;
 use crate::parts::{Kept, Node, Rules};
-use crate::paxos::Paxos;
-use crate::primary::Primary;
 use crate::protocol::{Protocol, Record, Setup};
-use crate::quorum::Quorum;
-use crate::raft::driven::{self, Driven};
-use crate::raft::{Config, Durable, Leases};
-use crate::saga::Sagas;
-use crate::sloppy::Sloppy;
-use crate::two_phase::TwoPhase;
 use anyhow::Result;
 
 /// Starts a node of a design that is written as rules.

@@ -4,40 +4,25 @@
 //! pass under every fault, and each bug must be found. It is also meant to be read: each protocol is a pure state
 //! machine, and each bug stands beside the correct line.
 //!
-//! Begin with [`raft`]. [`protocol`] is what every design is to the runtime, and [`designs`] makes them by name. Around
-//! them: [`store`], [`objects`] and [`session`] make the state ([`machine`]), [`wal`] keeps it, [`peer`] and [`http`] carry
-//! it, and [`server`] drives it all.
+//! Begin with [`designs::raft`]. [`protocol`] is the interface between the [`designs`] and the [`runtime`], [`state`] is
+//! the data that they replicate, and the [`catalog`] describes each design and bug.
 
-pub mod args;
-pub mod bug;
-pub mod cache;
-pub mod causal;
-pub mod crdt;
+pub mod catalog;
 pub mod designs;
 pub mod error;
-mod event_log;
-pub mod http;
-pub mod machine;
-pub mod metrics;
-pub mod multi_leader;
-pub mod objects;
 pub mod parts;
-pub mod paxos;
-pub mod peer;
-pub mod primary;
 pub mod protocol;
-pub mod quorum;
-pub mod raft;
 mod released;
-pub mod saga;
-pub mod server;
-pub mod session;
-pub mod sloppy;
-pub mod store;
-pub mod two_phase;
-pub mod wal;
+pub mod runtime;
+pub mod state;
 
-pub use args::Args;
-pub use bug::{BUGS, Bug, DESIGNS, Design};
 pub use parts::{PARTS, Part};
-pub use server::run;
+#[expect(deprecated)]
+pub use released::{
+    bug::{self, BUGS, Bug, DESIGNS, Design},
+    raft,
+    runtime::*,
+    state::*,
+};
+pub use runtime::args::{Args, Options};
+pub use runtime::server::run;

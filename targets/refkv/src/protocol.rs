@@ -1,17 +1,21 @@
 //! The interface between a design and the runtime.
 //!
 //! A design is a pure state machine: it has no socket, no disk, no clock and no randomness but the seed that it was given.
-//! The runtime ([`crate::server`]) or a simulator hands in each [`Input`] with the time, then asks for the [`Output`] and
+//! The runtime ([`crate::runtime::server`]) or a simulator hands in each [`Input`] with the time, then asks for the [`Output`] and
 //! carries it out in this order: records to disk, then messages and answers. Messages may be lost, doubled, delayed and
 //! reordered. Many inputs may come between two outputs.
 
-use crate::bug::Bugs;
+use crate::catalog::Bugs;
 use crate::error::ErrorCode;
-use crate::store::{Command, Query, Reply};
+use crate::state::store::{Command, Query, Reply};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
+
+/// Advice for a log that cannot be used.
+pub(crate) const REMEDY: &str =
+    "Restore the file, or remove this node from the cluster and add a new one under another name";
 
 /// The name of a node.
 pub type NodeId = String;

@@ -5,7 +5,7 @@ mod family;
 
 use family::{Plan, judge, run};
 use squall_checkers::Valid;
-use squall_refkv::bug::{BUGS, Bug, Bugs, DESIGNS, Design};
+use squall_refkv::catalog::{BUGS, Bug, Bugs, DESIGNS, Design};
 use std::collections::BTreeSet;
 
 /// Random runs of each correct design; the variable `SEEDS` asks for more, and `ONLY` for some designs or bugs.

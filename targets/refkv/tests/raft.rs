@@ -7,7 +7,7 @@ use rand::rngs::SmallRng;
 use sim::judge::LIVENESS;
 use sim::stories::STORIES;
 use sim::{Covered, Plan, run};
-use squall_refkv::bug::{BUGS, Bug, Bugs, LEASE};
+use squall_refkv::catalog::{BUGS, Bug, Bugs, LEASE};
 
 const SEEDS: u64 = 2000;
 /// Each bug must show in one of these.

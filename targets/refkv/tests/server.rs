@@ -19,7 +19,7 @@ fn node() -> Command {
 #[derive(Parser)]
 struct Cli {
     #[command(flatten)]
-    args: squall_refkv::Args,
+    args: squall_refkv::Options,
 }
 
 /// A node, when the other tests start this binary as one.

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 #[derive(Parser)]
 enum Cli {
-    Refkv(squall_refkv::Args),
+    Refkv(squall_refkv::Options),
 }
 
 /// The server, as the `squall` binary runs it.

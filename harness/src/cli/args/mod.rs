@@ -211,7 +211,7 @@ The exit code is that of the worst verdict. See squall list models, squall list 
     Agent,
     /// A node of the reference KV.
     #[command(hide = true)]
-    Refkv(squall_refkv::Args),
+    Refkv(squall_refkv::Options),
     /// A node that speaks Maelstrom's protocol.
     #[command(hide = true)]
     Maelstrom(MaelstromArgs),

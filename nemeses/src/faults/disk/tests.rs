@@ -491,9 +491,9 @@ fn redis_keeps_what_it_always_syncs_and_loses_what_it_syncs_each_second() {
 /// lost it with the power: the pages count as written, so that no later fsync writes them.
 #[test]
 fn what_refkv_reads_at_its_start_is_on_disk() {
-    use squall_refkv::bug::Bugs;
+    use squall_refkv::catalog::Bugs;
     use squall_refkv::protocol::Record;
-    use squall_refkv::wal::Wal;
+    use squall_refkv::runtime::wal::Wal;
     in_namespaces("faults::disk::tests::what_refkv_reads_at_its_start_is_on_disk", || {
         let bench = Bench::new();
         let data = bench.path("data");

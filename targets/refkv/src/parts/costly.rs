@@ -7,7 +7,7 @@
 //!   likelier it does (*early expiry*; Vattani, Chierichetti and Lowenstein, *Optimal Probabilistic Cache Stampede Prevention*, VLDB 2015).
 
 use super::{Core, Kept};
-use crate::bug::BugKind;
+use crate::catalog::BugKind;
 use crate::protocol::NodeId;
 use rand::Rng;
 use std::collections::BTreeSet;

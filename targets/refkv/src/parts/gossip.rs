@@ -6,7 +6,7 @@
 //! agree, it must not matter in which order, or how often, they take in the same cells.
 
 use super::Core;
-use crate::bug::BugKind;
+use crate::catalog::BugKind;
 use crate::protocol::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -173,7 +173,7 @@ pub static PARTS: &[Part] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bug::{BUGS, DESIGNS};
+    use crate::catalog::{BUGS, DESIGNS};
 
     #[test]
     fn parts_name_designs_and_bugs_that_there_are() {

@@ -3,10 +3,10 @@
 //! A node keeps *named values*: a record says that a value replaces the one kept under its name before. A message that a node
 //! sends to itself arrives at once, so that a rule for all replicas needs no exception for its own.
 
-use crate::bug::BugKind;
+use crate::catalog::BugKind;
 use crate::error::{self, ErrorCode};
 use crate::protocol::{Answer, Input, Milestone, NodeId, Now, Op, Output, Protocol, Record, Setup, Status};
-use crate::store::{Command, Query, Reply};
+use crate::state::store::{Command, Query, Reply};
 use anyhow::Result;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;

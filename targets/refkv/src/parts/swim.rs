@@ -9,7 +9,7 @@
 //! messages about a node the one with the higher incarnation is the newer one.
 
 use super::Core;
-use crate::bug::BugKind;
+use crate::catalog::BugKind;
 use crate::protocol::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -6,9 +6,9 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 use squall_checkers::{Op, Process, Type};
-use squall_refkv::objects::Call;
 use squall_refkv::protocol::{self, Answer, Input, NodeId, Request};
-use squall_refkv::store::{Command, Query, Reply, TxnFn, TxnOp};
+use squall_refkv::state::objects::Call;
+use squall_refkv::state::store::{Command, Query, Reply, TxnFn, TxnOp};
 use std::collections::VecDeque;
 
 /// Keys of registers and lists.

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use squall_checkers::{History, registry};
 use squall_checkers::{Valid, Verdict, check, check_model};
-use squall_refkv::bug::Bugs;
+use squall_refkv::catalog::Bugs;
 use squall_refkv::designs::Disk;
 use squall_refkv::protocol::{Input, Members, NodeId, Now, Protocol, Record, Setup};
 use std::collections::{BTreeMap, BTreeSet};

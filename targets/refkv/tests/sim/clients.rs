@@ -5,9 +5,9 @@ use super::{NAMES, World};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
-use squall_refkv::raft::message::Proposal;
-use squall_refkv::raft::{Answer, Input, NodeId, Op, Request};
-use squall_refkv::store::{Command, Query, Reply};
+use squall_refkv::designs::raft::message::Proposal;
+use squall_refkv::designs::raft::{Answer, Input, NodeId, Op, Request};
+use squall_refkv::state::store::{Command, Query, Reply};
 
 #[derive(Debug)]
 pub(crate) struct SimClient {

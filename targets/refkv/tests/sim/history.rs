@@ -6,8 +6,8 @@
 
 use super::Violation;
 use serde_json::{Value, json};
-use squall_refkv::machine::Machine;
-use squall_refkv::store::{Query, Reply};
+use squall_refkv::state::machine::Machine;
+use squall_refkv::state::store::{Query, Reply};
 use std::collections::BTreeMap;
 
 /// What became of an operation.

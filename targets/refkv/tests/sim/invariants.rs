@@ -1,9 +1,9 @@
 //! The properties of Figure 3 of the Raft paper, checked against what every node has ever done.
 
 use super::Violation;
-use squall_refkv::bug::Bugs;
-use squall_refkv::machine::Machine;
-use squall_refkv::raft::{Entry, LogPos, Node, Output, Payload, Record, Status};
+use squall_refkv::catalog::Bugs;
+use squall_refkv::designs::raft::{Entry, LogPos, Node, Output, Payload, Record, Status};
+use squall_refkv::state::machine::Machine;
 use std::collections::BTreeMap;
 
 /// What one node looked like before a step.

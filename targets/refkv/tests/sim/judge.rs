@@ -1,7 +1,7 @@
 //! The end of a run: everything is mended, the cluster has time to recover, and then it is judged.
 
 use super::{Covered, FINE, Violation, World, history};
-use squall_refkv::raft::{Node, NodeId, Status};
+use squall_refkv::designs::raft::{Node, NodeId, Status};
 
 /// How long the cluster has, once everything is mended, to answer again.
 const RECOVERY_MS: u64 = 8000;

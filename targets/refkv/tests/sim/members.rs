@@ -1,7 +1,7 @@
 //! Asking who the members are.
 
 use super::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
-use squall_refkv::raft::{Answer, Change, Members, Op};
+use squall_refkv::designs::raft::{Answer, Change, Members, Op};
 
 /// What a node that has missed a change says about the members.
 #[derive(Debug)]

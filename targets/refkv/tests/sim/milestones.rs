@@ -1,7 +1,7 @@
 //! What nodes say of themselves.
 
 use super::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
-use squall_refkv::raft::{Change, Milestone, NodeId};
+use squall_refkv::designs::raft::{Change, Milestone, NodeId};
 
 /// A follower misses a snapshot, the leader loses its place and its last entry, and then it is removed.
 pub(crate) fn of_a_bad_day(seed: u64) -> Result<Vec<(NodeId, Milestone)>, Violation> {

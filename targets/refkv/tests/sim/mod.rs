@@ -19,9 +19,9 @@ use network::{Network, Weather};
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
-use squall_refkv::bug::Bugs;
-use squall_refkv::raft::message::Proposal;
-use squall_refkv::raft::{
+use squall_refkv::catalog::Bugs;
+use squall_refkv::designs::raft::message::Proposal;
+use squall_refkv::designs::raft::{
     Answer, Body, Change, Config, Durable, Input, Leases, Milestone, Node, NodeId, Op, Output, Record,
     Request,
 };

@@ -2,7 +2,7 @@
 
 use rand::Rng;
 use rand::rngs::SmallRng;
-use squall_refkv::raft::{Message, NodeId};
+use squall_refkv::designs::raft::{Message, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How bad the network is.

@@ -3,9 +3,9 @@
 use super::clients::SimClient;
 use super::history::{ClientOp, Outcome};
 use super::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
-use squall_refkv::raft::message::Proposal;
-use squall_refkv::raft::{Answer, Change, Input, NodeId, Op, Request, Status};
-use squall_refkv::store::{Command, Query, Reply};
+use squall_refkv::designs::raft::message::Proposal;
+use squall_refkv::designs::raft::{Answer, Change, Input, NodeId, Op, Request, Status};
+use squall_refkv::state::store::{Command, Query, Reply};
 
 /// Longer than anything takes that happens at all.
 const PATIENCE_MS: u64 = 20 * ELECTION_TIMEOUT_MS;

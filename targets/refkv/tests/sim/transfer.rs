@@ -1,7 +1,7 @@
 //! Handing leadership over.
 
 use super::{ELECTION_TIMEOUT_MS, NAMES, Plan, Violation, World};
-use squall_refkv::raft::{Input, NodeId, Op, Request};
+use squall_refkv::designs::raft::{Input, NodeId, Op, Request};
 
 impl World {
     /// Asks every node to hand over to that one: the leader is among them.

@@ -2,7 +2,7 @@
 
 use super::three;
 use crate::sim::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
-use squall_refkv::bug::Bugs;
+use squall_refkv::catalog::Bugs;
 
 /// Clocks are perfect.
 fn plan(bugs: Bugs) -> Plan {

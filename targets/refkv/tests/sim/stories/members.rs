@@ -2,8 +2,8 @@
 
 use super::{LIVENESS, three};
 use crate::sim::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
-use squall_refkv::bug::Bugs;
-use squall_refkv::raft::Change;
+use squall_refkv::catalog::Bugs;
+use squall_refkv::designs::raft::Change;
 
 fn remove(id: &str) -> Change {
     Change::Remove(id.to_owned())

@@ -9,7 +9,7 @@ mod snapshots;
 
 use super::judge::LIVENESS;
 use super::{Plan, Violation};
-use squall_refkv::bug::{BugKind, Bugs};
+use squall_refkv::catalog::{BugKind, Bugs};
 
 /// What happens, and how it ends.
 pub(crate) type Tell = fn(seed: u64, bugs: Bugs) -> Result<(), Violation>;

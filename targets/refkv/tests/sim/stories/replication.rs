@@ -2,10 +2,10 @@
 
 use super::{LIVENESS, three};
 use crate::sim::{ELECTION_TIMEOUT_MS, Violation, World};
-use squall_refkv::bug::Bugs;
+use squall_refkv::catalog::Bugs;
+use squall_refkv::designs::raft::{self, Durable, Entry, LogPos, Payload, driven};
 use squall_refkv::protocol::Record;
-use squall_refkv::raft::{self, Durable, Entry, LogPos, Payload, driven};
-use squall_refkv::wal::Wal;
+use squall_refkv::runtime::wal::Wal;
 
 /// The leader has entries that nobody else has, behind more entries than go into one message.
 pub(super) fn a_deposed_leader_gets_a_long_log(seed: u64, bugs: Bugs) -> Result<(), Violation> {

@@ -3,10 +3,10 @@
 use super::three;
 use crate::sim::{ELECTION_TIMEOUT_MS, Violation, World};
 use serde_json::json;
-use squall_refkv::bug::Bugs;
-use squall_refkv::raft::message::Proposal;
-use squall_refkv::raft::{Answer, Op};
-use squall_refkv::store::{Command, Reply};
+use squall_refkv::catalog::Bugs;
+use squall_refkv::designs::raft::message::Proposal;
+use squall_refkv::designs::raft::{Answer, Op};
+use squall_refkv::state::store::{Command, Reply};
 
 /// The follower has asked the leader for a read index, and no answer comes.
 pub(super) fn a_follower_is_cut_off_while_it_reads(seed: u64, bugs: Bugs) -> Result<(), Violation> {

@@ -3,10 +3,10 @@
 use super::three;
 use crate::sim::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
 use serde_json::{Value, json};
-use squall_refkv::bug::Bugs;
-use squall_refkv::raft::Op;
-use squall_refkv::raft::message::Proposal;
-use squall_refkv::store::{Command, Query, Reply, TxnFn, TxnOp};
+use squall_refkv::catalog::Bugs;
+use squall_refkv::designs::raft::Op;
+use squall_refkv::designs::raft::message::Proposal;
+use squall_refkv::state::store::{Command, Query, Reply, TxnFn, TxnOp};
 
 /// Snapshots come often.
 fn plan(bugs: Bugs) -> Plan {

@@ -1,0 +1,182 @@
+//! A bank by sagas: a transfer is a debit on one node and, later, a credit on another.
+//!
+//! The debit and the message for the credit are one record on disk. The debit comes first because it alone can be refused, so that
+//! nothing needs a compensation. Credits are numbered for each receiver, which takes each number once.
+//!
+//! Sagas have no isolation: money under way is in no account. So a read collects the outboxes with the balances, and asks again
+//! unless they form a consistent cut (Chandy and Lamport, *Distributed Snapshots*, TOCS 1985).
+
+use crate::catalog::BugKind;
+use crate::parts::{Core, Kept, Requests};
+use crate::protocol::NodeId;
+use crate::state::objects::{ACCOUNTS, BALANCE, Call, Object, Transfer};
+use crate::state::store::Reply;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The accounts of a node and its outboxes: one record.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Book {
+    /// Changes of the balances since the beginning.
+    changes: [i64; ACCOUNTS],
+    outboxes: BTreeMap<NodeId, Outbox>,
+    /// The number of credits that were taken from each node.
+    taken: BTreeMap<NodeId, usize>,
+    /// The last request of each node. An older one is dropped: it may be a copy.
+    requests: BTreeMap<NodeId, u64>,
+}
+
+/// Credits for one node.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Outbox {
+    /// The number of credits that it has confirmed.
+    confirmed: usize,
+    waiting: VecDeque<Transfer>,
+}
+
+/// Messages about money. `u64` is the number of a client's request, `usize` that of a credit.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Message {
+    Debit(u64, Transfer),
+    Debited(u64, bool),
+    Credit(usize, Transfer),
+    Credited(usize),
+    Show(u64),
+    Shown(u64, Book),
+}
+
+/// The bank's part of a node.
+#[derive(Debug)]
+pub(super) struct Ledger {
+    book: Book,
+    /// Requests, each with the books that a read has collected.
+    requests: Requests<(Call, BTreeMap<NodeId, Book>)>,
+}
+
+fn send(core: &mut Core, to: &str, message: Message) {
+    core.send(to, &super::Message::Bank(message));
+}
+
+fn home(core: &Core, account: usize) -> NodeId {
+    core.nodes[account % core.nodes.len()].clone()
+}
+
+fn ask_all(core: &mut Core, id: u64) {
+    core.nodes.clone().iter().for_each(|node| send(core, node, Message::Show(id)));
+}
+
+impl Ledger {
+    pub(super) fn new(core: &Core, kept: &Kept) -> Ledger {
+        Ledger { book: kept.get("book").unwrap_or_default(), requests: Requests::new(core) }
+    }
+
+    pub(super) fn request(&mut self, core: &mut Core, ticket: u64, call: Call) {
+        let transfer = match (!call.is_read()).then(|| Transfer::of(&call)).transpose() {
+            Ok(transfer) => transfer,
+            Err(refusal) => return core.answer(ticket, Err(refusal).into()),
+        };
+        let id = self.requests.open(core, ticket, (call, BTreeMap::new()));
+        match transfer {
+            Some(transfer) => send(core, &home(core, transfer.from), Message::Debit(id, transfer)),
+            None => ask_all(core, id),
+        }
+    }
+
+    pub(super) fn receive(&mut self, core: &mut Core, from: NodeId, message: Message) {
+        match message {
+            Message::Debit(id, _) if self.book.requests.get(&from) >= Some(&id) => {}
+            Message::Debit(id, transfer) => {
+                self.book.requests.insert(from.clone(), id);
+                let is_covered = self.debit(core, transfer);
+                core.keep("book", &self.book);
+                send(core, &from, Message::Debited(id, is_covered));
+            }
+            Message::Debited(id, is_covered) => match self.requests.close(id) {
+                Some((ticket, (call, _))) if is_covered => {
+                    core.answer(ticket, Reply::Value(Some(call.value)))
+                }
+                Some((ticket, _)) => core.answer(ticket, Reply::Refused("the account has too little".into())),
+                None => {}
+            },
+            Message::Credit(number, transfer) => {
+                let taken = self.book.taken.entry(from.clone()).or_default();
+                if number == *taken + 1 {
+                    *taken = number;
+                    self.book.changes[transfer.to] += transfer.amount;
+                    core.keep("book", &self.book);
+                }
+                send(core, &from, Message::Credited(self.book.taken[&from]));
+            }
+            Message::Credited(taken) => {
+                let outbox = self.book.outboxes.entry(from).or_default();
+                while outbox.confirmed < taken && outbox.waiting.pop_front().is_some() {
+                    outbox.confirmed += 1;
+                }
+            }
+            Message::Show(id) => send(core, &from, Message::Shown(id, self.book.clone())),
+            Message::Shown(id, book) => self.shown(core, from, id, book),
+        }
+    }
+
+    /// Takes the money, if it is there, and sends it on its way.
+    fn debit(&mut self, core: &mut Core, transfer: Transfer) -> bool {
+        let receiver = home(core, transfer.to);
+        let outbox = self.book.outboxes.entry(receiver.clone()).or_default();
+        let is_covered = BALANCE + self.book.changes[transfer.from] >= transfer.amount;
+        // Broken under the bug: the message leaves before it is known whether the debit is committed.
+        if is_covered || core.has(BugKind::PublishedBeforeCommit) {
+            send(core, &receiver, Message::Credit(outbox.confirmed + outbox.waiting.len() + 1, transfer));
+            outbox.waiting.push_back(transfer);
+        }
+        if is_covered {
+            self.book.changes[transfer.from] -= transfer.amount;
+        }
+        is_covered
+    }
+
+    fn shown(&mut self, core: &mut Core, from: NodeId, id: u64, book: Book) {
+        let Some((_, books)) = self.requests.get(id) else { return };
+        books.insert(from, book);
+        if books.len() == core.nodes.len()
+            && let Some(balances) = balances(books)
+            && let Some((ticket, (call, _))) = self.requests.close(id)
+        {
+            core.answer(ticket, Object::Bank(balances).read(&call).into());
+        }
+    }
+
+    /// Sends again what was not answered.
+    pub(super) fn repeat(&mut self, core: &mut Core) {
+        for id in self.requests.tend(core) {
+            if self.requests.get(id).is_some_and(|(call, _)| call.is_read()) {
+                ask_all(core, id);
+            }
+        }
+        for (receiver, outbox) in &self.book.outboxes {
+            for (number, transfer) in (outbox.confirmed + 1..).zip(&outbox.waiting) {
+                send(core, receiver, Message::Credit(number, *transfer));
+            }
+        }
+    }
+
+    /// Whether no money is under way from here.
+    pub(super) fn is_settled(&self) -> bool {
+        self.book.outboxes.values().all(|outbox| outbox.waiting.is_empty())
+    }
+}
+
+/// The balances once all money has arrived. `None` if a book shows an effect and another one lacks its cause.
+fn balances(books: &BTreeMap<NodeId, Book>) -> Option<Vec<i64>> {
+    let mut balances = vec![BALANCE; ACCOUNTS];
+    for (sender, book) in books {
+        balances.iter_mut().zip(book.changes).for_each(|(balance, change)| *balance += change);
+        for (receiver, other) in books {
+            let outbox = book.outboxes.get(receiver).cloned().unwrap_or_default();
+            let arrived = other.taken.get(sender).unwrap_or(&0).checked_sub(outbox.confirmed)?;
+            for transfer in Vec::from(outbox.waiting).get(arrived..)? {
+                balances[transfer.to] += transfer.amount;
+            }
+        }
+    }
+    Some(balances)
+}

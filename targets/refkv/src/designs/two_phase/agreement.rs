@@ -1,0 +1,149 @@
+//! The third phase: a majority of the nodes remembers each decision, so that nobody must wait for one node.
+//!
+//! Every node keeps a *vote* for each transaction. A decision is taken when a majority has accepted it in one *round*, as in Paxos. The
+//! coordinator has the first round and proposes to commit. Whoever misses the decision begins a later round: it asks all nodes for
+//! their votes, and proposes what the latest of them says; if there is none, the transaction is given up.
+
+use super::{Message, Txn};
+use crate::catalog::BugKind;
+use crate::parts::clocks::Stamp;
+use crate::parts::{Core, Kept};
+use crate::protocol::NodeId;
+use rand::Rng;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a node has said of a transaction.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Vote {
+    txn: Txn,
+    /// It takes nothing from rounds before this one.
+    promised: Stamp,
+    /// The last round in which it accepted something, and whether that was to commit.
+    accepted: Option<(Stamp, bool)>,
+}
+
+/// A round that this node has begun.
+#[derive(Debug)]
+struct Round {
+    at: Stamp,
+    /// The proposal, once it is made.
+    commits: Option<bool>,
+    heard: BTreeSet<NodeId>,
+    /// The latest vote heard of.
+    latest: Option<(Stamp, bool)>,
+    /// When it begins anew if nothing comes of it.
+    again_ms: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Agreement {
+    votes: BTreeMap<Txn, Vote>,
+    rounds: BTreeMap<Txn, Round>,
+    /// The number of the latest round heard of.
+    last: u64,
+}
+
+fn name((node, number): &Txn) -> String {
+    format!("vote/{node}/{number}")
+}
+
+impl Agreement {
+    pub(super) fn new(kept: &Kept) -> Agreement {
+        let votes = kept.all::<Vote>("vote/").into_values().map(|vote| (vote.txn.clone(), vote));
+        let votes: BTreeMap<Txn, Vote> = votes.collect();
+        let last = votes.values().map(|vote| vote.promised.time).max().unwrap_or(0);
+        Agreement { votes, rounds: BTreeMap::new(), last }
+    }
+
+    /// The coordinator proposes to commit. Nobody else can have the first round.
+    pub(super) fn propose(&mut self, core: &mut Core, txn: &Txn) {
+        let at = Stamp { time: 0, node: core.me().to_owned(), number: 0 };
+        self.begin(core, txn, at, Some(true));
+    }
+
+    /// A node misses the decision.
+    pub(super) fn find_out(&mut self, core: &mut Core, txn: &Txn) {
+        if !self.rounds.contains_key(txn) {
+            self.last += 1;
+            let at = Stamp { time: self.last, node: core.me().to_owned(), number: core.setup.boot };
+            self.begin(core, txn, at, None);
+        }
+    }
+
+    fn begin(&mut self, core: &mut Core, txn: &Txn, at: Stamp, commits: Option<bool>) {
+        let again_ms = core.now.ms + core.rng.random_range(2..=6) * core.setup.heartbeat_ms;
+        let round = Round { at, commits, heard: BTreeSet::new(), latest: None, again_ms };
+        Self::send(core, txn, &round);
+        self.rounds.insert(txn.clone(), round);
+    }
+
+    fn send(core: &mut Core, txn: &Txn, round: &Round) {
+        let message = Message::Vote(txn.clone(), round.at.clone(), round.commits);
+        core.nodes.clone().iter().for_each(|node| core.send(node, &message));
+    }
+
+    /// A node is asked for its vote, or to accept a proposal. It says nothing to rounds that are over.
+    pub(super) fn vote(&mut self, core: &mut Core, from: &str, txn: Txn, at: Stamp, commits: Option<bool>) {
+        self.last = self.last.max(at.time);
+        let vote = self.votes.entry(txn.clone()).or_default();
+        if at < vote.promised {
+            return;
+        }
+        (vote.txn, vote.promised) = (txn.clone(), at.clone());
+        if let Some(commits) = commits {
+            vote.accepted = Some((at.clone(), commits));
+        }
+        core.keep(&name(&txn), vote);
+        core.send(from, &Message::Voted(txn, at, commits, vote.accepted.clone()));
+    }
+
+    /// A vote has come. Gives the decision if this one made it.
+    pub(super) fn voted(
+        &mut self,
+        core: &mut Core,
+        from: NodeId,
+        txn: &Txn,
+        (at, commits, accepted): (Stamp, Option<bool>, Option<(Stamp, bool)>),
+    ) -> Option<bool> {
+        let round = self.rounds.get_mut(txn).filter(|round| (&round.at, round.commits) == (&at, commits))?;
+        round.heard.insert(from);
+        round.latest = round.latest.take().max(accepted);
+        if round.heard.len() < core.majority() {
+            return None;
+        }
+        if commits.is_none() {
+            round.commits = Some(round.latest.as_ref().is_some_and(|(_, commits)| *commits));
+            round.heard.clear();
+            Self::send(core, txn, round);
+        }
+        commits
+    }
+
+    /// The decision is known, so no round is needed.
+    pub(super) fn end(&mut self, txn: &Txn) {
+        self.rounds.remove(txn);
+    }
+
+    /// Every shard has done as decided: nobody will ask any more.
+    pub(super) fn forget(&mut self, core: &mut Core, txn: &Txn) {
+        if self.votes.remove(txn).is_some() {
+            core.keep(&name(txn), &Value::Null);
+        }
+    }
+
+    /// Broken: decides by what this node alone has heard, as three-phase commit did at first.
+    pub(super) fn guess(&self, core: &Core, txn: &Txn) -> Option<bool> {
+        let accepted = self.votes.get(txn).and_then(|vote| vote.accepted.as_ref());
+        core.has(BugKind::ShardGuesses).then(|| accepted.is_some_and(|(_, commits)| *commits))
+    }
+
+    pub(super) fn tick(&mut self, core: &mut Core) {
+        let late = self.rounds.iter().filter(|(_, round)| core.now.ms >= round.again_ms);
+        for txn in late.map(|(txn, _)| txn.clone()).collect::<Vec<_>>() {
+            self.rounds.remove(&txn);
+            self.find_out(core, &txn);
+        }
+    }
+}

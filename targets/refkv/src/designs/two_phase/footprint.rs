@@ -1,0 +1,83 @@
+//! The keys that an operation needs, and its result on their values.
+
+use super::Values;
+use crate::state::objects::{ACCOUNTS, BALANCE, Call, Object, Transfer};
+use crate::state::store::{Command, Query, Reply, Store, TxnFn};
+use serde_json::{Value, json};
+
+/// An operation of a client.
+#[derive(Debug, Clone)]
+pub(crate) enum Asked {
+    Write(Command),
+    Read(Query),
+}
+
+impl Asked {
+    /// The keys that it reads or writes; none if this design does not serve it.
+    pub(super) fn keys(&self) -> Option<Vec<String>> {
+        let mut keys = match self {
+            Asked::Write(
+                Command::Put { key, .. }
+                | Command::Cas { key, .. }
+                | Command::Delete { key }
+                | Command::Append { key, .. },
+            )
+            | Asked::Read(Query::Get { key }) => vec![key.clone()],
+            Asked::Write(Command::Txn { ops }) | Asked::Read(Query::Txn { ops }) => {
+                ops.iter().map(|op| op.1.clone()).collect()
+            }
+            // They may lie on any shard.
+            Asked::Read(Query::Keys { .. }) => return None,
+            Asked::Write(Command::Call(call)) | Asked::Read(Query::Call(call)) => accounts(call)?,
+        };
+        keys.sort();
+        keys.dedup();
+        Some(keys)
+    }
+
+    /// Whether it is a transaction that writes, and to none of these keys.
+    pub(super) fn writes_elsewhere(&self, keys: &[String]) -> bool {
+        let Asked::Write(Command::Txn { ops }) = self else { return false };
+        ops.iter().all(|op| op.0 == TxnFn::Read || !keys.contains(&op.1))
+    }
+
+    /// Runs it on the values of its keys, which it changes.
+    pub(super) fn run(&self, values: &mut Values) -> Reply {
+        match self {
+            Asked::Write(Command::Call(call)) | Asked::Read(Query::Call(call)) => run_bank(call, values),
+            Asked::Read(query) => Store::of(values.clone()).query(query),
+            Asked::Write(command) => {
+                let mut store = Store::of(values.clone());
+                let reply = store.apply(command);
+                let mut after = store.into_keys();
+                for (key, value) in values.iter_mut() {
+                    *value = after.remove(key).unwrap_or(Value::Null);
+                }
+                reply
+            }
+        }
+    }
+}
+
+/// Each account of a bank is a key of its own, perhaps on another shard.
+fn accounts(call: &Call) -> Option<Vec<String>> {
+    let name = |account: usize| format!("bank/{account}");
+    match (call.op_set.as_str(), call.f.as_str()) {
+        ("bank", "read") => Some((0..ACCOUNTS).map(name).collect()),
+        ("bank", _) => Transfer::of(call).ok().map(|transfer| vec![name(transfer.from), name(transfer.to)]),
+        _ => None,
+    }
+}
+
+/// Puts the bank together from its accounts, and takes it apart again.
+fn run_bank(call: &Call, values: &mut Values) -> Reply {
+    let balance = |account| values.get(&format!("bank/{account}")).and_then(Value::as_i64).unwrap_or(BALANCE);
+    let mut bank = Object::Bank((0..ACCOUNTS).map(balance).collect());
+    let outcome = bank.change(call);
+    if let (Object::Bank(balances), true) = (bank, outcome.is_ok()) {
+        for (account, balance) in balances.into_iter().enumerate() {
+            values.entry(format!("bank/{account}")).and_modify(|value| *value = json!(balance));
+        }
+    }
+    outcome.into()
+}

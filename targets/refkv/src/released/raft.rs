@@ -1,0 +1,13 @@
+//! Raft over the released commands.
+
+pub mod client;
+pub mod log;
+pub mod message;
+pub mod node;
+
+pub use crate::designs::raft::{
+    Leases, election, lease, membership, read_index, replication, snapshot, transfer,
+};
+pub use client::{Answer, Op, Request};
+pub use message::{Body, Change, Durable, Entry, LogPos, Members, Message, NodeId, Payload, Record, Vote};
+pub use node::{Config, Input, Node, Output, Status};

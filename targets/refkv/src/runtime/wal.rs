@@ -1,0 +1,316 @@
+//! The write-ahead log: one file of checksummed records.
+//!
+//! ```text
+//! file   = MAGIC record*
+//! record = MARK  length: u32 LE  crc32(length, payload): u32 LE  payload: JSON, whose meaning the design knows
+//! ```
+//!
+//! A crash can tear the last write, so a file may end in a damaged record; nobody was told of it, and it is cut off.
+//! A damaged record with a sound one after it was once whole: that is damage to the disk, and the node refuses to start
+//! rather than forget what it acknowledged.
+//!
+//! A record that replaces all others is a new file beside the old one, made durable and then renamed over it. So is the
+//! whole log at each start.
+
+use crate::catalog::{BugKind, Bugs};
+use crate::protocol::{REMEDY, Record};
+use anyhow::{Context, Result, bail};
+use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+const MAGIC: &[u8] = b"refkv-wal-1\n";
+const MARK: [u8; 4] = [0xf5, b'r', b'e', b'c'];
+const HEADER_BYTES: usize = 12;
+/// An open write-ahead log.
+#[derive(Debug)]
+pub struct Wal {
+    path: PathBuf,
+    file: File,
+    /// Records that are not written yet.
+    buffer: Vec<u8>,
+    stats: WalStats,
+    bugs: Bugs,
+}
+
+/// Counts since the log was opened.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct WalStats {
+    /// How many fsyncs were done, of files and directories.
+    pub fsyncs: u64,
+    /// How long they took together.
+    pub fsync_time: Duration,
+    /// How long the slowest took.
+    pub fsync_time_max: Duration,
+    /// How many bytes were written.
+    pub bytes: u64,
+}
+
+impl Wal {
+    /// Opens the log in `dir`, which is made if need be, and gives its records to `replay`, in order.
+    ///
+    /// # Errors
+    ///
+    /// When the disk fails, when the file is something else, when a record before the last one is damaged, or when `replay`
+    /// refuses a record.
+    pub fn recover(dir: &Path, bugs: Bugs, replay: Replay<'_>) -> Result<Wal> {
+        std::fs::create_dir_all(dir)
+            .with_context(|| format!("cannot make the data directory {}", dir.display()))?;
+        let path = dir.join("wal");
+        if !path.exists() {
+            replace(&path, MAGIC).with_context(|| format!("cannot make {}", path.display()))?;
+        }
+        let bytes = std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let sound = read(&bytes, replay).with_context(|| format!("cannot use {}", path.display()))?;
+        // Broken under the bug: what is written after the torn record cannot be told from what was damaged.
+        let kept = if bugs.has(BugKind::TornTailKept) { bytes.len() } else { sound };
+        if kept < bytes.len() {
+            eprintln!("refkv: {}: cut off {} bytes of a torn write", path.display(), bytes.len() - kept);
+        }
+        // What was read may be in the kernel's cache alone: the process before may have died between a write and its
+        // fsync, or of an fsync that failed, after which another one writes nothing. Written anew it is on disk.
+        replace(&path, &bytes[..kept]).with_context(|| format!("cannot save {} anew", path.display()))?;
+        let file = OpenOptions::new().append(true).open(&path)?;
+        Ok(Wal { path, file, buffer: Vec::new(), stats: WalStats::default(), bugs })
+    }
+
+    /// Takes records in. They are on disk after the next [`Wal::sync`]; one that replaces all others is on disk at once.
+    ///
+    /// # Errors
+    ///
+    /// When the disk fails. What is on it is then unknown, and the process must end (an fsync that failed once may
+    /// succeed the next time without having written anything).
+    pub fn push(&mut self, records: &[Record]) -> Result<()> {
+        for record in records {
+            if record.replaces_all {
+                self.checkpoint(record)?;
+            } else {
+                encode(&record.json, &mut self.buffer)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes all records durable that were appended.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Wal::push`].
+    pub fn sync(&mut self) -> Result<()> {
+        if self.buffer.is_empty() {
+            return Ok(());
+        }
+        self.file.write_all(&self.buffer).context("cannot write the log")?;
+        self.stats.bytes += self.buffer.len() as u64;
+        self.buffer.clear();
+        let begin = Instant::now();
+        self.file.sync_data().context("cannot fsync the log")?;
+        self.stats.count_fsyncs(1, begin);
+        Ok(())
+    }
+
+    /// Counts.
+    pub fn stats(&self) -> WalStats {
+        self.stats
+    }
+
+    fn checkpoint(&mut self, record: &Record) -> Result<()> {
+        // The checkpoint stands for all records before it, those in the buffer too.
+        self.buffer.clear();
+        let mut bytes = MAGIC.to_vec();
+        encode(&record.json, &mut bytes)?;
+        let begin = Instant::now();
+        // Broken under the bug: after a power failure the name may lead to the old log.
+        let put = if self.bugs.has(BugKind::DirectoryNotSynced) { rename_over } else { replace };
+        put(&self.path, &bytes).context("cannot write a checkpoint")?;
+        self.stats.count_fsyncs(2, begin);
+        self.stats.bytes += bytes.len() as u64;
+        self.file = OpenOptions::new().append(true).open(&self.path)?;
+        Ok(())
+    }
+}
+
+impl WalStats {
+    fn count_fsyncs(&mut self, count: u64, begin: Instant) {
+        let time = begin.elapsed();
+        self.fsyncs += count;
+        self.fsync_time += time;
+        self.fsync_time_max = self.fsync_time_max.max(time);
+    }
+}
+
+/// Puts a file with these bytes at `path`, durably: the file first, then its name.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
+    rename_over(path, bytes)?;
+    Ok(File::open(path.parent().unwrap_or(Path::new(".")))?.sync_all()?)
+}
+
+/// Writes a file beside `path`, durably, and gives it that name.
+fn rename_over(path: &Path, bytes: &[u8]) -> Result<()> {
+    let new = path.with_extension("new");
+    let mut file = File::create(&new)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    std::fs::rename(&new, path)?;
+    Ok(())
+}
+
+fn encode(payload: &[u8], to: &mut Vec<u8>) -> Result<()> {
+    let length = u32::try_from(payload.len()).context("a record is longer than 4 GiB")?.to_le_bytes();
+    to.extend(MARK);
+    to.extend(length);
+    to.extend(crc32(&[&length, payload]).to_le_bytes());
+    to.extend(payload);
+    Ok(())
+}
+
+/// The payload of the record that begins at `at`, if it is all there and sound.
+fn payload_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
+    let header = bytes.get(at..at + HEADER_BYTES)?;
+    let (mark, length, crc) = (&header[..4], &header[4..8], &header[8..]);
+    let end = at + HEADER_BYTES + u32::from_le_bytes(length.try_into().ok()?) as usize;
+    let payload = bytes.get(at + HEADER_BYTES..end)?;
+    (mark == MARK && crc == crc32(&[length, payload]).to_le_bytes()).then_some(payload)
+}
+
+/// Takes a record of the log in, or says why it cannot be one.
+pub type Replay<'a> = &'a mut dyn FnMut(&[u8]) -> Result<()>;
+
+/// Gives the records of a file to `replay`; returns the length of the sound part.
+fn read(bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
+    if !bytes.starts_with(MAGIC) {
+        bail!("it is not a log of refkv: it does not begin with {:?}", String::from_utf8_lossy(MAGIC));
+    }
+    let mut at = MAGIC.len();
+    while let Some(payload) = payload_at(bytes, at) {
+        replay(payload).with_context(|| format!("the record at byte {at}"))?;
+        at += HEADER_BYTES + payload.len();
+    }
+    if let Some(next) = (at + 1..bytes.len()).find(|next| payload_at(bytes, *next).is_some()) {
+        bail!(
+            "the record at byte {at} is damaged, and the one at byte {next} is not: this is no torn write. {REMEDY}"
+        );
+    }
+    Ok(at)
+}
+
+/// CRC-32 as in zlib and Ethernet (reflected polynomial 0xEDB88320).
+fn crc32(parts: &[&[u8]]) -> u32 {
+    const TABLE: [u32; 256] = {
+        let mut table = [0; 256];
+        let mut byte = 0;
+        while byte < 256 {
+            let mut crc = byte as u32;
+            let mut bit = 0;
+            while bit < 8 {
+                crc = if crc & 1 == 1 { crc >> 1 ^ 0xedb8_8320 } else { crc >> 1 };
+                bit += 1;
+            }
+            table[byte] = crc;
+            byte += 1;
+        }
+        table
+    };
+    let bytes = parts.iter().flat_map(|part| part.iter());
+    !bytes.fold(!0, |crc: u32, byte| crc >> 8 ^ TABLE[((crc ^ u32::from(*byte)) & 0xff) as usize])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RECORDS: [&str; 4] = [r#"{"vote":1}"#, r#"{"entry":1}"#, r#"{"entry":2}"#, r#"{"entry":3}"#];
+
+    fn records() -> Vec<Record> {
+        RECORDS.iter().map(|text| Record { json: (*text).into(), replaces_all: false }).collect()
+    }
+
+    fn open(dir: &Path) -> (Wal, Vec<String>) {
+        let mut found = Vec::new();
+        let mut replay = |json: &[u8]| {
+            found.push(String::from_utf8(json.to_vec())?);
+            Ok(())
+        };
+        let wal = Wal::recover(dir, Bugs::default(), &mut replay).unwrap();
+        (wal, found)
+    }
+
+    /// The file of the first so many records.
+    fn file(count: usize) -> Vec<u8> {
+        let mut bytes = MAGIC.to_vec();
+        RECORDS[..count].iter().for_each(|text| encode(text.as_bytes(), &mut bytes).unwrap());
+        bytes
+    }
+
+    #[test]
+    fn crc32_of_the_standard_check_string() {
+        assert_eq!(crc32(&[b"1234", b"56789"]), 0xcbf4_3926);
+    }
+
+    #[test]
+    fn what_was_synced_is_read_back_and_what_was_not_is_lost() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut wal, empty) = open(dir.path());
+        assert!(empty.is_empty());
+        wal.push(&records()[..3]).unwrap();
+        wal.sync().unwrap();
+        wal.push(&records()[3..]).unwrap();
+        drop(wal);
+        assert_eq!(open(dir.path()).1, RECORDS[..3]);
+    }
+
+    #[test]
+    fn a_record_that_replaces_all_does() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut wal, _) = open(dir.path());
+        wal.push(&records()).unwrap();
+        wal.push(&[Record { json: b"{}".to_vec(), replaces_all: true }]).unwrap();
+        wal.push(&records()[..1]).unwrap();
+        wal.sync().unwrap();
+        drop(wal);
+        assert_eq!(open(dir.path()).1, ["{}", RECORDS[0]]);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "no half-made file is left");
+    }
+
+    #[test]
+    fn a_tail_torn_at_any_byte_is_cut_off_and_the_log_goes_on() {
+        let bytes = file(RECORDS.len());
+        for length in MAGIC.len()..bytes.len() {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join("wal"), &bytes[..length]).unwrap();
+            let whole = (0..RECORDS.len()).rfind(|count| file(*count).len() <= length).unwrap();
+            let (mut wal, found) = open(dir.path());
+            assert_eq!(found, RECORDS[..whole], "torn at {length}");
+            assert_eq!(std::fs::metadata(dir.path().join("wal")).unwrap().len(), file(whole).len() as u64);
+            wal.push(&records()[..1]).unwrap();
+            wal.sync().unwrap();
+            let expected = [&RECORDS[..whole], &RECORDS[..1]].concat();
+            assert_eq!(open(dir.path()).1, expected, "torn at {length}, then written");
+        }
+    }
+
+    #[test]
+    fn a_flipped_bit_is_refused_before_the_last_record_and_cut_off_in_it() {
+        let (bytes, last_begins) = (file(RECORDS.len()), file(RECORDS.len() - 1).len());
+        for (at, bit) in (0..bytes.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1 << bit;
+            match read(&flipped, &mut |_| Ok(())) {
+                Ok(sound) => assert!(at >= last_begins && sound == last_begins, "byte {at} bit {bit}"),
+                Err(error) => assert!(at < last_begins, "byte {at} bit {bit}: {error}"),
+            }
+        }
+    }
+
+    #[test]
+    fn the_refusal_says_where_and_what_to_do() {
+        let mut bytes = file(RECORDS.len());
+        bytes[MAGIC.len() + HEADER_BYTES + 2] ^= 1;
+        let error = read(&bytes, &mut |_| Ok(())).unwrap_err().to_string();
+        assert!(
+            error.contains("the record at byte 12 is damaged") && error.contains("add a new one"),
+            "{error}"
+        );
+    }
+}
