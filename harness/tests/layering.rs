@@ -15,8 +15,8 @@ const ROOMS: &[(&str, &[&str])] = &[
     ("squall-checkers", &["squall-history"]),
     ("squall-workloads", &["squall-checkers"]),
     ("squall-refkv", &[]),
-    ("squall-targets", &["squall-checkers", "squall-workloads"]),
-    ("squall-nemeses", &["squall-checkers", "squall-workloads", "squall-targets"]),
+    ("squall-targets", &["squall-history", "squall-workloads"]),
+    ("squall-nemeses", &["squall-history", "squall-workloads", "squall-targets"]),
     ("squall-results", &["squall-history"]),
     (
         "squall",

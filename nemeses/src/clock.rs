@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CLOCK, MACHINE_CLOCK, MachineClockArgs, Skew};
@@ -56,7 +56,7 @@ pub(crate) const PRESETS: Presets = Presets {
 /// Skews the clocks of some nodes.
 ///
 /// `start-clock` takes a preset or a [`Skew`] as text, for random nodes or, as in `offset=1h@one`, those of a
-/// [`NodeSpec`](crate::NodeSpec). Nothing is a random preset. The clocks are those that the target sees, or, with
+/// [`NodeChoice`](crate::NodeChoice). Nothing is a random preset. The clocks are those that the target sees, or, with
 /// `offset=1h+machine`, those of the machines.
 #[derive(Clone, Debug, Default)]
 pub struct Clock {

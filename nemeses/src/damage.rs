@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize as _;
-use squall_checkers::{FaultEvent, Phase, Receipt};
+use squall_history::{FaultEvent, Phase, Receipt};
 
 use crate::faults::{Act, DiskProfile, FilesArgs};
 

@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{self, DiskArgs, DiskProfile};
@@ -58,7 +58,7 @@ const FSYNC_PRESETS: [&str; 2] = ["eio-fsync", "slow-fsync"];
 /// Makes the disks of some nodes fail.
 ///
 /// `start-disk` takes a preset or a [`DiskProfile`] as text, for random nodes or, as in `slow-fsync=50ms@one`, those of a
-/// [`NodeSpec`](crate::NodeSpec). Nothing is a random preset. `stop-disk` makes disks healthy again and starts the target
+/// [`NodeChoice`](crate::NodeChoice). Nothing is a random preset. `stop-disk` makes disks healthy again and starts the target
 /// where it ended because of its disk, as a supervisor would.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {

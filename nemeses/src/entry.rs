@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use squall_targets::Target;
 
 use crate::injection::{Injection, nothing};
 use crate::nemesis::Nemesis;
-use crate::nodes::NodeSpec;
+use crate::nodes::NodeChoice;
 
 /// A name and what it means.
 pub type Named = (&'static str, &'static str);
@@ -143,10 +143,10 @@ pub(crate) fn given_or<T: ToString + 'static>(
 
 /// Draws the nodes for a nemesis that takes nothing else: those of the text after its name, or else a random one of these
 /// choices.
-pub(crate) fn nodes(text: Option<&str>, among: &'static [NodeSpec], setting: &Setting) -> Result<Draw> {
+pub(crate) fn nodes(text: Option<&str>, among: &'static [NodeChoice], setting: &Setting) -> Result<Draw> {
     let Setting { nodes, primaries, .. } = *setting;
     let given = Injection::checked(text, nodes, nothing)?.nodes;
-    Ok(given_or(given, move |rng| NodeSpec::random(among, nodes, primaries, rng)))
+    Ok(given_or(given, move |rng| NodeChoice::random(among, nodes, primaries, rng)))
 }
 
 /// Splits `partition:{n1|n2,n3},kill` into items. Commas within braces are those of a grudge.

@@ -9,13 +9,13 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{Damage, FILES, FilesArgs};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::nodes::{NodeSpec, known, minority, random_minority, sample};
+use crate::nodes::{NodeChoice, known, minority, random_minority, sample};
 use crate::presets::Presets;
 use crate::streams::seed_of;
 
@@ -64,7 +64,7 @@ const FORGETTING: [&str; 2] = ["truncate", "restore"];
 
 /// Damages a file on some nodes, whether or not the target has it open.
 ///
-/// `start-files` takes a preset or a [`Damage`] as text, and perhaps a [`NodeSpec`], as in `flip=1+file=wal*@all`. Unless
+/// `start-files` takes a preset or a [`Damage`] as text, and perhaps a [`NodeChoice`], as in `flip=1+file=wal*@all`. Unless
 /// more are asked for it keeps to a minority of the nodes, and of those that are members now, and in all its injections
 /// to the same: otherwise each node would be damaged in the end, which no system bears. `stop-files` puts back what was to
 /// be restored; all other damage stays, as with Jepsen's bitflip and truncate nemeses. A target that finds it when it
@@ -79,7 +79,7 @@ impl Files {
     /// A minority of all and of the members, the same every time.
     fn few(
         &mut self,
-        spec: Option<&NodeSpec>,
+        spec: Option<&NodeChoice>,
         names: &[String],
         members: &[String],
         rng: &mut ChaCha8Rng,
@@ -87,9 +87,9 @@ impl Files {
         let most = minority(names.len());
         ensure!(most > 0, "of {} nodes none is a minority: say which to damage, such as @all", names.len());
         let count = match spec {
-            Some(NodeSpec::One) => 1,
-            Some(NodeSpec::Minority) => most,
-            Some(NodeSpec::MinorityThird) => names.len().saturating_sub(1) / 3,
+            Some(NodeChoice::One) => 1,
+            Some(NodeChoice::Minority) => most,
+            Some(NodeChoice::MinorityThird) => names.len().saturating_sub(1) / 3,
             _ => random_minority(names.len(), rng),
         };
         ensure!(count > 0, "fewer than a third of {} nodes is no node at all", names.len());
@@ -116,7 +116,7 @@ impl Nemesis for Files {
         let Injection { settings, nodes } = Injection::of(value, |damage| PRESETS.parse::<Damage>(damage))?;
         let damage = settings.map_or_else(|| PRESETS.parse(random(rng)), Ok)?;
         let plan = match nodes {
-            None | Some(NodeSpec::One | NodeSpec::Minority | NodeSpec::MinorityThird) => {
+            None | Some(NodeChoice::One | NodeChoice::Minority | NodeChoice::MinorityThird) => {
                 let names = on.cluster.names();
                 let mut members = names.clone();
                 if let Some(seen) = crate::membership::members(on).await {

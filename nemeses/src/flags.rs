@@ -7,13 +7,13 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::NodeHandle;
 
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::nodes::NodeSpec;
+use crate::nodes::NodeChoice;
 use crate::start::{answers, held_down_by};
 
 /// How `-n` names it.
@@ -73,7 +73,8 @@ impl Nemesis for Flags {
                 choice.iter().map(|flag| flag.to_string()).collect()
             }
         };
-        let plan = on.choose(nodes, &[NodeSpec::One, NodeSpec::Minority, NodeSpec::Primaries], rng).await?;
+        let plan =
+            on.choose(nodes, &[NodeChoice::One, NodeChoice::Minority, NodeChoice::Primaries], rng).await?;
         Ok(Plan { what: format!("{} on {}", flags.join("+"), plan.what), args: json!(flags), ..plan })
     }
 

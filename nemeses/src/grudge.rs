@@ -11,7 +11,7 @@ use rand_chacha::rand_core::SeedableRng as _;
 use serde::{Deserialize, Serialize};
 
 use crate::nodes::{
-    NodeSpec, known, live_or_any, majority, name_of, names, others, parse_list, random_minority, sample,
+    NodeChoice, known, live_or_any, majority, name_of, names, others, parse_list, random_minority, sample,
     shuffled, unknown, with_remark,
 };
 use crate::words;
@@ -280,7 +280,7 @@ impl Shape {
     }
 
     /// Checks that a partition cuts anything in a cluster of `n`.
-    pub(crate) fn check(shape: Option<&Shape>, around: Option<&NodeSpec>, n: usize) -> Result<()> {
+    pub(crate) fn check(shape: Option<&Shape>, around: Option<&NodeChoice>, n: usize) -> Result<()> {
         let (names, rng) = (names(n), &mut ChaCha8Rng::seed_from_u64(0));
         match (shape, around) {
             (_, Some(nodes)) => {

@@ -6,12 +6,12 @@ use std::str::FromStr;
 use anyhow::{Error, Result, bail};
 use serde_json::Value;
 
-use crate::nodes::{NodeSpec, SPECS, unknown};
+use crate::nodes::{NodeChoice, SPECS, unknown};
 
 /// What an injection does, and to which nodes. As text it follows the name of a nemesis in a list or a schedule, and is the
 /// value of the operation that injects: `loss=5%@one`. Without settings the `@` may be missing too: `one`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Injection<S, N = NodeSpec> {
+pub(crate) struct Injection<S, N = NodeChoice> {
     /// `None` lets the nemesis choose, as with the nodes.
     pub(crate) settings: Option<S>,
     pub(crate) nodes: Option<N>,
@@ -50,7 +50,7 @@ impl<S> Injection<S> {
     ) -> Result<Injection<S>> {
         let Some(text) = text else { return Ok(Injection { settings: None, nodes: None }) };
         let Injection { settings, nodes } = Injection::parse(text, settings)?;
-        Ok(Injection { settings, nodes: nodes.map(|nodes: NodeSpec| nodes.checked(n)).transpose()? })
+        Ok(Injection { settings, nodes: nodes.map(|nodes: NodeChoice| nodes.checked(n)).transpose()? })
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
-use squall_checkers::{FaultEvent, Phase, Receipt};
+use squall_history::{FaultEvent, Phase, Receipt};
 
 use crate::nemesis::Plan;
 

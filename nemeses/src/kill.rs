@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
@@ -28,7 +28,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Kill::default(), setting.interval, draw)))
 }
 
-/// `kill` takes a [`NodeSpec`](crate::NodeSpec) as text, or nothing for a random one, and kills everything of the target
+/// `kill` takes a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one, and kills everything of the target
 /// there with SIGKILL; `start` starts the target again where it was killed.
 #[derive(Clone, Debug, Default)]
 pub struct Kill {

@@ -7,13 +7,13 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use tokio::time::{Instant, sleep};
 
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
-use crate::nodes::{NodeSpec, live_or_any, others, with_remark};
+use crate::nodes::{NodeChoice, live_or_any, others, with_remark};
 
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
@@ -73,7 +73,7 @@ impl Nemesis for Leader {
     }
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { nodes: to, settings: waits }: Injection<bool, NodeSpec> =
+        let Injection { nodes: to, settings: waits }: Injection<bool, NodeChoice> =
             Injection::of(value, transfer)?;
         let leaders = on.primaries().await;
         // Of several the last elected is not known; whoever does not lead refuses, and the receipt says so.
@@ -141,12 +141,12 @@ mod tests {
 
     #[test]
     fn acts_are_read() {
-        let to = |text| Injection::parse(text, transfer).unwrap().nodes.map(|to: NodeSpec| to.to_string());
+        let to = |text| Injection::parse(text, transfer).unwrap().nodes.map(|to: NodeChoice| to.to_string());
         assert_eq!(
             [to("transfer"), to("transfer@n2"), to("@n2")],
             [None, Some("n2".into()), Some("n2".into())]
         );
-        let error = |text| Injection::<bool, NodeSpec>::parse(text, transfer).unwrap_err().to_string();
+        let error = |text| Injection::<bool, NodeChoice>::parse(text, transfer).unwrap_err().to_string();
         assert_eq!(error("kill"), "there are transfer and ask, also with @n2, but not kill");
         assert!(error("transfer@").contains("no choice of nodes"));
     }

@@ -8,14 +8,14 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::{self as targets, NodeHandle};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::entry::{self, Draw, Entry, Named, Package, Setting};
 use crate::injection::{Injection, nothing};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined, nodes_of};
-use crate::nodes::{self, NodeSpec};
+use crate::nodes::{self, NodeChoice};
 use crate::start::start_ended;
 
 /// How `-n` names it.
@@ -42,11 +42,11 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 /// Draws the nodes that leave. Not all can.
 pub(crate) fn draw_leaving(
     text: Option<&str>,
-    among: &'static [NodeSpec],
+    among: &'static [NodeChoice],
     setting: &Setting,
 ) -> Result<Draw> {
     let leaving = Injection::checked(text, setting.nodes, nothing)?.nodes;
-    ensure!(!matches!(leaving, Some(NodeSpec::All | NodeSpec::Live)), "not all nodes can leave");
+    ensure!(!matches!(leaving, Some(NodeChoice::All | NodeChoice::Live)), "not all nodes can leave");
     ensure!(setting.membership, "this target cannot add and remove nodes");
     ensure!(setting.nodes > 2, "removing one of {} nodes leaves no majority", setting.nodes);
     entry::nodes(text, among, setting)
@@ -59,7 +59,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// How long a node may take to list the members where another may be asked instead.
 const ANSWERS_MAX: Duration = Duration::from_millis(250);
 
-/// `leave` takes a [`NodeSpec`] as text, or nothing for a random one, and removes those nodes at once, each by asking
+/// `leave` takes a [`NodeChoice`] as text, or nothing for a random one, and removes those nodes at once, each by asking
 /// another of those that stay: two changes at a time are what a membership protocol must be careful about. `join` adds
 /// back in the same way whatever is missing. A node's processes are left alone, but
 /// started again where they ended because it had left.
@@ -69,7 +69,7 @@ pub struct Membership {
 }
 
 /// What a change without parameter chooses from.
-pub(crate) const CHOICES: [NodeSpec; 2] = [NodeSpec::One, NodeSpec::Minority];
+pub(crate) const CHOICES: [NodeChoice; 2] = [NodeChoice::One, NodeChoice::Minority];
 
 #[async_trait]
 impl Nemesis for Membership {
@@ -170,7 +170,7 @@ impl Nemesis for Membership {
 /// The nodes that shall leave: not all of them.
 pub(crate) async fn leaving(
     value: &Value,
-    choices: &[NodeSpec],
+    choices: &[NodeChoice],
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<Plan> {

@@ -9,12 +9,12 @@ use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target};
 use tokio::time::timeout;
 
 use crate::injection::{Injection, nothing};
-use crate::nodes::{CHOICES, NodeSpec, with_remark};
+use crate::nodes::{CHOICES, NodeChoice, with_remark};
 
 /// How long a node may take to say whether it answers clients, before an injection and after healing.
 const HEALTH_MAX: Duration = Duration::from_millis(250);
@@ -83,7 +83,7 @@ pub trait Nemesis: Send {
 
     /// Decides what an injection with this value does, and to which nodes. Touches nothing. All randomness is `rng`'s.
     ///
-    /// Unless it says otherwise, the value is a [`NodeSpec`](crate::NodeSpec) as text, or nothing for a random one.
+    /// Unless it says otherwise, the value is a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one.
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         nodes_of(value, &CHOICES, on, rng).await
     }
@@ -189,8 +189,8 @@ impl<'a> Scene<'a> {
     /// The plan of a fault on these nodes, or on those of a random one of these choices.
     pub(crate) async fn choose(
         &self,
-        nodes: Option<NodeSpec>,
-        choices: &[NodeSpec],
+        nodes: Option<NodeChoice>,
+        choices: &[NodeChoice],
         rng: &mut ChaCha8Rng,
     ) -> Result<Plan> {
         let (nodes, remark) = self.pick(nodes, choices, rng).await?;
@@ -201,14 +201,14 @@ impl<'a> Scene<'a> {
     /// These nodes, or those of a random one of these choices, and a remark if they are not quite what was asked for.
     pub(crate) async fn pick(
         &self,
-        nodes: Option<NodeSpec>,
-        choices: &[NodeSpec],
+        nodes: Option<NodeChoice>,
+        choices: &[NodeChoice],
         rng: &mut ChaCha8Rng,
     ) -> Result<(Vec<String>, Option<&'static str>)> {
         let names = self.cluster.names();
         let knows_primaries = self.target.primaries().is_some();
-        let spec = nodes.unwrap_or_else(|| NodeSpec::random(choices, names.len(), knows_primaries, rng));
-        let led = matches!(spec, NodeSpec::Primaries | NodeSpec::Followers);
+        let spec = nodes.unwrap_or_else(|| NodeChoice::random(choices, names.len(), knows_primaries, rng));
+        let led = matches!(spec, NodeChoice::Primaries | NodeChoice::Followers);
         let primaries = if led { self.primaries().await } else { Vec::new() };
         spec.choose_live(&self.strikable().await, &names, &primaries, rng)
     }
@@ -335,7 +335,7 @@ impl<'a> Scene<'a> {
 /// The plan of a fault that takes nodes alone.
 pub(crate) async fn nodes_of(
     value: &Value,
-    choices: &[NodeSpec],
+    choices: &[NodeChoice],
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<Plan> {

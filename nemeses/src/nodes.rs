@@ -8,11 +8,12 @@ use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 /// A choice of nodes, after Jepsen's node specs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NodeSpec {
+#[non_exhaustive]
+pub enum NodeChoice {
     /// A random node.
     One,
     /// As many random nodes as leave a majority: 2 of 5.
@@ -34,8 +35,8 @@ pub enum NodeSpec {
 }
 
 /// The choices of a nemesis that is not told which nodes to strike.
-pub(crate) const CHOICES: [NodeSpec; 5] =
-    [NodeSpec::One, NodeSpec::Minority, NodeSpec::Majority, NodeSpec::Primaries, NodeSpec::Live];
+pub(crate) const CHOICES: [NodeChoice; 5] =
+    [NodeChoice::One, NodeChoice::Minority, NodeChoice::Majority, NodeChoice::Primaries, NodeChoice::Live];
 
 /// The names of the node specs, and what they mean.
 pub(crate) static SPECS: [(&str, &str); 8] = [
@@ -50,15 +51,15 @@ pub(crate) static SPECS: [(&str, &str); 8] = [
 ];
 
 /// The specs of these names.
-const NAMED: [NodeSpec; 8] = [
-    NodeSpec::One,
-    NodeSpec::Minority,
-    NodeSpec::Majority,
-    NodeSpec::MinorityThird,
-    NodeSpec::Primaries,
-    NodeSpec::Followers,
-    NodeSpec::All,
-    NodeSpec::Live,
+const NAMED: [NodeChoice; 8] = [
+    NodeChoice::One,
+    NodeChoice::Minority,
+    NodeChoice::Majority,
+    NodeChoice::MinorityThird,
+    NodeChoice::Primaries,
+    NodeChoice::Followers,
+    NodeChoice::All,
+    NodeChoice::Live,
 ];
 
 /// The name of a value in a list that has its names in the same order.
@@ -86,7 +87,7 @@ pub(crate) fn minority(n: usize) -> usize {
     n.saturating_sub(1) / 2
 }
 
-impl NodeSpec {
+impl NodeChoice {
     /// The nodes, in the cluster's order, and a remark if they are not quite what was asked for.
     ///
     /// # Errors
@@ -111,46 +112,46 @@ impl NodeSpec {
         let n = names.len();
         let (live, none_live) = live_or_any(live, names);
         let (chosen, remark) = match self {
-            NodeSpec::One => (sample(live, 1, rng), none_live),
-            NodeSpec::Minority => (sample(live, minority(n), rng), none_live),
-            NodeSpec::Majority => (sample(live, majority(n), rng), none_live),
-            NodeSpec::MinorityThird => (sample(live, n.saturating_sub(1) / 3, rng), none_live),
-            NodeSpec::Primaries if primaries.is_empty() => {
+            NodeChoice::One => (sample(live, 1, rng), none_live),
+            NodeChoice::Minority => (sample(live, minority(n), rng), none_live),
+            NodeChoice::Majority => (sample(live, majority(n), rng), none_live),
+            NodeChoice::MinorityThird => (sample(live, n.saturating_sub(1) / 3, rng), none_live),
+            NodeChoice::Primaries if primaries.is_empty() => {
                 (sample(live, 1, rng), none_live.or(Some("no primary known, a random node")))
             }
-            NodeSpec::Primaries => (primaries.to_vec(), None),
-            NodeSpec::Followers => {
+            NodeChoice::Primaries => (primaries.to_vec(), None),
+            NodeChoice::Followers => {
                 let leader = sample(if primaries.is_empty() { names } else { primaries }, 1, rng);
                 let remark = primaries.is_empty().then_some("no primary known, all but a random node");
                 (others(&leader, names), remark)
             }
-            NodeSpec::All => (names.to_vec(), None),
-            NodeSpec::Live => (live.to_vec(), none_live),
-            NodeSpec::Nodes(nodes) => (known(nodes, names)?, None),
+            NodeChoice::All => (names.to_vec(), None),
+            NodeChoice::Live => (live.to_vec(), none_live),
+            NodeChoice::Nodes(nodes) => (known(nodes, names)?, None),
         };
         ensure!(!chosen.is_empty(), "{self} of {n} nodes is no node at all");
         Ok((chosen, remark))
     }
 
     /// The same, if it means some node in a cluster of `n`, whose nodes are called `n1` and so on.
-    pub(crate) fn checked(self, n: usize) -> Result<NodeSpec> {
+    pub(crate) fn checked(self, n: usize) -> Result<NodeChoice> {
         self.choose(&names(n), &[], &mut ChaCha8Rng::seed_from_u64(0))?;
         Ok(self)
     }
 
     /// A random spec among those that mean some node in a cluster of `n`; primaries only where they can be known.
     pub(crate) fn random(
-        among: &[NodeSpec],
+        among: &[NodeChoice],
         n: usize,
         knows_primaries: bool,
         rng: &mut ChaCha8Rng,
-    ) -> NodeSpec {
-        let sensible: Vec<&NodeSpec> = among
+    ) -> NodeChoice {
+        let sensible: Vec<&NodeChoice> = among
             .iter()
             .filter(|spec| match spec {
-                NodeSpec::Minority => minority(n) > 0,
-                NodeSpec::MinorityThird => n > 3,
-                NodeSpec::Primaries => knows_primaries,
+                NodeChoice::Minority => minority(n) > 0,
+                NodeChoice::MinorityThird => n > 3,
+                NodeChoice::Primaries => knows_primaries,
                 _ => true,
             })
             .collect();
@@ -217,24 +218,24 @@ pub(crate) fn unknown(kind: &'static str, word: &str, names: &[(&'static str, &s
     Unknown::new(kind, word, names.iter().map(|(name, _)| *name).chain(["or nodes such as n1+n3"]))
 }
 
-impl FromStr for NodeSpec {
+impl FromStr for NodeChoice {
     type Err = anyhow::Error;
 
-    fn from_str(text: &str) -> Result<NodeSpec> {
+    fn from_str(text: &str) -> Result<NodeChoice> {
         if let Some(at) = SPECS.iter().position(|(name, _)| *name == text) {
             return Ok(NAMED[at].clone());
         }
         match parse_list(text) {
-            Some(nodes) => Ok(NodeSpec::Nodes(nodes)),
+            Some(nodes) => Ok(NodeChoice::Nodes(nodes)),
             None => Err(unknown("choice of nodes", text, &SPECS).into()),
         }
     }
 }
 
-impl fmt::Display for NodeSpec {
+impl fmt::Display for NodeChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NodeSpec::Nodes(nodes) => f.write_str(&nodes.join("+")),
+            NodeChoice::Nodes(nodes) => f.write_str(&nodes.join("+")),
             named => f.write_str(name_of(named, &NAMED, &SPECS)),
         }
     }
@@ -252,40 +253,40 @@ mod tests {
     fn sizes_are_jepsens() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut size =
-            |spec: NodeSpec, n| spec.choose(&names(n), &[], &mut rng).map_or(0, |(nodes, _)| nodes.len());
-        let sizes = |spec: NodeSpec, size: &mut dyn FnMut(NodeSpec, usize) -> usize| {
+            |spec: NodeChoice, n| spec.choose(&names(n), &[], &mut rng).map_or(0, |(nodes, _)| nodes.len());
+        let sizes = |spec: NodeChoice, size: &mut dyn FnMut(NodeChoice, usize) -> usize| {
             (1..=9).map(|n| size(spec.clone(), n)).collect::<Vec<_>>()
         };
-        assert_eq!(sizes(NodeSpec::One, &mut size), [1; 9]);
-        assert_eq!(sizes(NodeSpec::Minority, &mut size), [0, 0, 1, 1, 2, 2, 3, 3, 4]);
-        assert_eq!(sizes(NodeSpec::Majority, &mut size), [1, 2, 2, 3, 3, 4, 4, 5, 5]);
-        assert_eq!(sizes(NodeSpec::MinorityThird, &mut size), [0, 0, 0, 1, 1, 1, 2, 2, 2]);
-        assert_eq!(sizes(NodeSpec::Followers, &mut size), [0, 1, 2, 3, 4, 5, 6, 7, 8]);
-        assert_eq!(sizes(NodeSpec::All, &mut size), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        assert_eq!(sizes(NodeChoice::One, &mut size), [1; 9]);
+        assert_eq!(sizes(NodeChoice::Minority, &mut size), [0, 0, 1, 1, 2, 2, 3, 3, 4]);
+        assert_eq!(sizes(NodeChoice::Majority, &mut size), [1, 2, 2, 3, 3, 4, 4, 5, 5]);
+        assert_eq!(sizes(NodeChoice::MinorityThird, &mut size), [0, 0, 0, 1, 1, 1, 2, 2, 2]);
+        assert_eq!(sizes(NodeChoice::Followers, &mut size), [0, 1, 2, 3, 4, 5, 6, 7, 8]);
+        assert_eq!(sizes(NodeChoice::All, &mut size), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
     }
 
     #[test]
     fn primaries_fall_back_to_a_random_node_and_say_so() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let known = NodeSpec::Primaries.choose(&names(3), &["n2".to_owned()], &mut rng).unwrap();
+        let known = NodeChoice::Primaries.choose(&names(3), &["n2".to_owned()], &mut rng).unwrap();
         assert_eq!(known, (vec!["n2".to_owned()], None));
-        let (nodes, remark) = NodeSpec::Primaries.choose(&names(3), &[], &mut rng).unwrap();
+        let (nodes, remark) = NodeChoice::Primaries.choose(&names(3), &[], &mut rng).unwrap();
         assert_eq!((nodes.len(), remark), (1, Some("no primary known, a random node")));
     }
 
     #[test]
     fn names_round_trip_and_mistakes_are_explained() {
         for (name, _) in SPECS {
-            assert_eq!(name.parse::<NodeSpec>().unwrap().to_string(), name);
+            assert_eq!(name.parse::<NodeChoice>().unwrap().to_string(), name);
         }
-        assert_eq!("n3+n1".parse::<NodeSpec>().unwrap().to_string(), "n3+n1");
+        assert_eq!("n3+n1".parse::<NodeChoice>().unwrap().to_string(), "n3+n1");
         assert_eq!(
-            "majorty".parse::<NodeSpec>().unwrap_err().to_string(),
+            "majorty".parse::<NodeChoice>().unwrap_err().to_string(),
             "there is no choice of nodes `majorty`, did you mean `majority`? There are: one, minority, majority, \
              minority-third, primaries, followers, all, live, or nodes such as n1+n3"
         );
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let error = NodeSpec::Nodes(vec!["n7".into()]).choose(&names(2), &[], &mut rng).unwrap_err();
+        let error = NodeChoice::Nodes(vec!["n7".into()]).choose(&names(2), &[], &mut rng).unwrap_err();
         assert_eq!(error.to_string(), "there is no node n7; the nodes are n1, n2");
     }
 }

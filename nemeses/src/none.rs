@@ -4,7 +4,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::Entry;
 use crate::nemesis::{Nemesis, Plan, Scene};

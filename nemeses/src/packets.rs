@@ -10,13 +10,13 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CORRUPT, Flow, PacketArgs, Profile};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined};
-use crate::nodes::{CHOICES, NodeSpec};
+use crate::nodes::{CHOICES, NodeChoice};
 use crate::presets::Presets;
 use crate::words;
 
@@ -67,7 +67,7 @@ pub(crate) const PRESETS: Presets = Presets {
 /// clients and the controller say to nodes is left alone.
 ///
 /// `start-packets` takes a preset or a [`Profile`] as text, for random nodes or, as in `loss=5%@one`, those of a
-/// [`NodeSpec`](crate::NodeSpec); `loss=5%@n1>n2+n3` is one direction between two choices of nodes, `@one<>rest` both. Or
+/// [`NodeChoice`](crate::NodeChoice); `loss=5%@n1>n2+n3` is one direction between two choices of nodes, `@one<>rest` both. Or
 /// it takes an object, `{"flows": {"n2": {"n1": "delay=80ms"}}}`, by receiver and sender. Nothing is a random preset.
 ///
 /// It bit if something happened to what each of the nodes received that it is around, or else each of the receivers.
@@ -92,9 +92,9 @@ fn profile(text: &str) -> Result<Profile> {
 #[derive(Clone, Debug, PartialEq)]
 enum Between {
     /// Those between these nodes and all others, in both directions.
-    Around(NodeSpec),
+    Around(NodeChoice),
     /// Those from the first to the second, or to all others; `both` is also the other way.
-    Two { from: NodeSpec, to: Option<NodeSpec>, both: bool },
+    Two { from: NodeChoice, to: Option<NodeChoice>, both: bool },
 }
 
 impl FromStr for Between {
@@ -118,7 +118,7 @@ impl Between {
             Between::Around(nodes) => (nodes.checked(n)?, None),
             Between::Two { from, to, .. } => (from.checked(n)?, to.map(|to| to.checked(n)).transpose()?),
         };
-        if let (NodeSpec::Nodes(from), Some(NodeSpec::Nodes(to))) = (from, to) {
+        if let (NodeChoice::Nodes(from), Some(NodeChoice::Nodes(to))) = (from, to) {
             let between = from.iter().any(|from| to.iter().any(|to| from != to));
             ensure!(between, "from {} to {} there are no packets", from.join("+"), to.join("+"));
         }
@@ -129,7 +129,7 @@ impl Between {
 /// The flows of a profile from some nodes to others, and words for them.
 async fn directed(
     profile: Profile,
-    (from, to, both): (NodeSpec, Option<NodeSpec>, bool),
+    (from, to, both): (NodeChoice, Option<NodeChoice>, bool),
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<(Flows, String)> {

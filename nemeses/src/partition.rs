@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::{Cluster, NodeHandle};
 
 use crate::entry::{Entry, Package, Setting, given_or};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use async_trait::async_trait;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
@@ -28,7 +28,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Pause::default(), setting.interval, draw)))
 }
 
-/// `pause` takes a [`NodeSpec`](crate::NodeSpec) as text, or nothing for a random one, and stops everything of the
+/// `pause` takes a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one, and stops everything of the
 /// target there with SIGSTOP; `resume` lets all go on.
 #[derive(Clone, Debug, Default)]
 pub struct Pause {

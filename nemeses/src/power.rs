@@ -8,13 +8,13 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{Entry, Named, Package, Setting, given_or};
 use crate::faults::{DISK, DiskArgs, FADE, FUSE};
 use crate::injection::{self, Injection};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
-use crate::nodes::{self, CHOICES, NodeSpec, unknown};
+use crate::nodes::{self, CHOICES, NodeChoice, unknown};
 use crate::start::{hold_down, start_again};
 
 /// How `-n` names it.
@@ -36,7 +36,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     let are_chosen = Injection::checked(text, nodes, is_torn)?.nodes.is_some();
     let how = text.unwrap_or_default().to_owned();
     let random = move |rng: &mut ChaCha8Rng| {
-        injection::text(&how, &NodeSpec::random(&CHOICES, nodes, primaries, rng).to_string())
+        injection::text(&how, &NodeChoice::random(&CHOICES, nodes, primaries, rng).to_string())
     };
     let draw = given_or(text.filter(|_| are_chosen), random);
     Ok(Some(Package { prepare: &[DISK], ..Package::new(Power::default(), interval, draw) }))
@@ -55,7 +55,7 @@ pub(crate) static KINDS: [Named; 2] = [
     ("torn", "of what was not fsynced some is there, some is lost, and some is torn"),
 ];
 
-/// `power-off` takes a [`NodeSpec`](crate::NodeSpec) as text, `lost` or `torn`, or both as in `torn@all`; what is not said
+/// `power-off` takes a [`NodeChoice`](crate::NodeChoice) as text, `lost` or `torn`, or both as in `torn@all`; what is not said
 /// is random. It kills everything of the target there with SIGKILL and then throws away what was not fsynced; `power-on`
 /// starts the target again.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use anyhow::{Context as _, Error, Result, bail};
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 use crate::entry::Named;
 

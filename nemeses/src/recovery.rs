@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
 use futures_util::future::join_all;
-use squall_checkers::Recovery;
+use squall_history::Recovery;
 use squall_targets::{Cluster, NodeHandle, Target};
 
 /// The operation of the nemesis that waits until every node answers again. Its value says how long at most, as

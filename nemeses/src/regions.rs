@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::{Receipt, Unknown};
+use squall_history::{Receipt, Unknown};
 
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::faults::{Profile, settings};

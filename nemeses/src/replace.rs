@@ -7,14 +7,14 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::{BroughtUp, NodeHandle};
 use tokio::time::{Instant, sleep};
 
 use crate::entry::{Entry, Package, Setting};
 use crate::membership::{LEAVERS, SETTLE, capability, draw_leaving, leaving, list, others, settled};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
-use crate::nodes::NodeSpec;
+use crate::nodes::NodeChoice;
 use crate::start::held_down_by;
 
 /// How `-n` names it.
@@ -39,7 +39,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 const JOINS: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(100);
 
-/// `replace` takes a [`NodeSpec`] as text, or nothing for a random node. One node after the other is removed from the
+/// `replace` takes a [`NodeChoice`] as text, or nothing for a random node. One node after the other is removed from the
 /// members, killed, wiped, started as a new one and added. `rejoin` adds again what could not be added then.
 ///
 /// A node is wiped only when others list the members without it: a member that forgets what it promised breaks any
@@ -51,7 +51,7 @@ pub struct Replace {
 }
 
 /// What a replacement without parameter chooses from.
-pub(crate) const CHOICES: [NodeSpec; 1] = [NodeSpec::One];
+pub(crate) const CHOICES: [NodeChoice; 1] = [NodeChoice::One];
 
 #[async_trait]
 impl Nemesis for Replace {

@@ -7,13 +7,13 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::NodeHandle;
 use tokio::time::sleep;
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{NOBODY, Nemesis, Ops, Plan, Scene, joined, nodes_of};
-use crate::nodes::{self, CHOICES, NodeSpec};
+use crate::nodes::{self, CHOICES, NodeChoice};
 use crate::start::{answers, start_again};
 
 /// How `-n` names it.
@@ -94,7 +94,7 @@ impl Manner {
     }
 }
 
-/// Kills everything of the target on some nodes and starts it again. Takes a [`NodeSpec`] as text, or nothing: a random
+/// Kills everything of the target on some nodes and starts it again. Takes a [`NodeChoice`] as text, or nothing: a random
 /// one, or for a rolling restart all nodes. Healing makes sure that all run, but for what another fault has killed since.
 #[derive(Clone, Debug)]
 pub struct Restart {
@@ -166,7 +166,8 @@ impl Nemesis for Restart {
     }
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let choices: &[NodeSpec] = if self.manner == Manner::Rolling { &[NodeSpec::All] } else { &CHOICES };
+        let choices: &[NodeChoice] =
+            if self.manner == Manner::Rolling { &[NodeChoice::All] } else { &CHOICES };
         nodes_of(value, choices, on, rng).await
     }
 

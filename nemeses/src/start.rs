@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::{BroughtUp, NodeHandle};
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::faults::settings;
@@ -41,7 +41,7 @@ const GRACE: Duration = Duration::from_secs(5);
 const GRACE_MAX: Duration = Duration::from_secs(10);
 
 /// `term` asks everything of the target on some nodes to end, with SIGTERM, and kills what has not ended after a grace
-/// time; `start-again` starts the target there again. Takes a [`NodeSpec`](crate::NodeSpec) as text, and before an `@`
+/// time; `start-again` starts the target there again. Takes a [`NodeChoice`](crate::NodeChoice) as text, and before an `@`
 /// the grace time: `one`, `500ms@one`.
 #[derive(Clone, Debug, Default)]
 pub struct Term {

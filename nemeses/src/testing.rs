@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::agent::{Reply, Request, Spawn};
 use squall_targets::cluster::AgentLink;
 use squall_targets::{Client, Cluster, Flags, Membership, Node, NodeHandle, Primaries, Target, Unavailable};

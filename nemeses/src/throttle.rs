@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::{Receipt, Unknown};
+use squall_history::{Receipt, Unknown};
 
 use crate::entry::{Entry, Named, Package, Setting, given_or};
 use crate::faults::{Headroom, Share};
@@ -140,7 +140,7 @@ impl Lack {
 }
 
 /// Leaves some nodes less than they want of something. Takes a preset or an amount as text and, after an `@`, a
-/// [`NodeSpec`](crate::NodeSpec): `slow`, `10%@one`, `8M@primaries`.
+/// [`NodeChoice`](crate::NodeChoice): `slow`, `10%@one`, `8M@primaries`.
 #[derive(Clone, Debug)]
 pub struct Throttle {
     lack: Lack,

@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 

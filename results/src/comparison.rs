@@ -9,7 +9,7 @@ use squall_history::{FaultCount, FaultSummary, faults};
 use crate::activity::step_for;
 use crate::report::{anomalies_counted, count, span};
 use crate::totals::mismatches;
-use crate::{Activity, Figures, Report, Run, RunConfig, RunData, Status, seed_hex};
+use crate::{Activity, Figures, Report, Run, RunConfig, RunData, RunStatus, seed_hex};
 
 /// Two runs, line by line.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -84,7 +84,7 @@ fn rows(properties: &[Properties; 2]) -> Vec<Row> {
 fn properties(run: &Run, data: &RunData) -> Properties {
     let mut all = Properties::new();
     let verdict = data.verdict_with_nodes();
-    let status = verdict.as_ref().map_or(Status::Incomplete, |verdict| verdict.valid.into());
+    let status = verdict.as_ref().map_or(RunStatus::Incomplete, |verdict| verdict.valid.into());
     let summary = verdict.as_ref().map(|verdict| verdict.summary.clone()).unwrap_or_default();
     all.push(("result", "verdict".into(), status.to_string()));
     all.push(("result", "summary".into(), summary));

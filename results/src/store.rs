@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use crate::index::Index;
-use crate::{ListedRun, Run, RunConfig, RunSummary, Status, Timestamp};
+use crate::{ListedRun, Run, RunConfig, RunStatus, Timestamp};
 
 /// A folder of runs. It need not exist until the first run is created.
 #[derive(Clone, Debug)]
@@ -138,11 +138,6 @@ impl Store {
     }
 
     /// What a list shows of every run, newest first. Half-written and torn runs are there, as incomplete.
-    pub fn list(&self) -> Result<Vec<RunSummary>> {
-        Ok(self.listed()?.into_iter().map(|listed| listed.run).collect())
-    }
-
-    /// The same with remarks and latencies.
     pub fn listed(&self) -> Result<Vec<ListedRun>> {
         let runs = self.runs()?;
         let mut index = Index::load(&self.dir);
@@ -177,7 +172,7 @@ impl Store {
             Err(_) => run.id.get(..15).is_some_and(|id| *id < *than.compact()),
         };
         let mut older = self.listed()?;
-        older.retain(|run| is_older(run) && run.labels.is_empty() && run.status != Status::Running);
+        older.retain(|run| is_older(run) && run.labels.is_empty() && run.status != RunStatus::Running);
         older.retain(|summary| {
             let run = Run::at(self.dir.join(&summary.id));
             check_origin(&run).and_then(|()| run.check_remarks()).map_err(&mut warn).is_ok()

@@ -163,6 +163,6 @@ mod tests {
         fs::write(dir.path().join("suites/notes.json"), "none").unwrap();
         assert_eq!(store.suites().unwrap(), [record(0), record(60)]);
         assert!(dir.path().join("suites/20261121-083012-_own.json").exists());
-        assert_eq!(store.list().unwrap(), [], "the folder is no run");
+        assert_eq!(store.listed().unwrap(), [], "the folder is no run");
     }
 }

@@ -13,7 +13,8 @@ const CUT_OFF: &str = "cut off: ";
 /// How a run ended, as a list shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Status {
+#[non_exhaustive]
+pub enum RunStatus {
     /// The verdict is `true`.
     Valid,
     /// The verdict is `false`.
@@ -28,36 +29,37 @@ pub enum Status {
     Running,
 }
 
-impl fmt::Display for Status {
+impl fmt::Display for RunStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Status::Valid => "valid",
-            Status::Invalid => "invalid",
-            Status::Unknown => "unknown",
-            Status::Incomplete => "incomplete",
-            Status::Refused => "refused",
-            Status::Running => "running",
+            RunStatus::Valid => "valid",
+            RunStatus::Invalid => "invalid",
+            RunStatus::Unknown => "unknown",
+            RunStatus::Incomplete => "incomplete",
+            RunStatus::Refused => "refused",
+            RunStatus::Running => "running",
         })
     }
 }
 
-impl From<Valid> for Status {
-    fn from(valid: Valid) -> Status {
+impl From<Valid> for RunStatus {
+    fn from(valid: Valid) -> RunStatus {
         match valid {
-            Valid::True => Status::Valid,
-            Valid::Unknown => Status::Unknown,
-            Valid::False => Status::Invalid,
+            Valid::True => RunStatus::Valid,
+            Valid::Unknown => RunStatus::Unknown,
+            Valid::False => RunStatus::Invalid,
         }
     }
 }
 
 /// A line of a list of runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct RunSummary {
+#[non_exhaustive]
+pub struct ListedRun {
     /// The run's id, which is the name of its directory.
     pub id: String,
     /// How it ended.
-    pub status: Status,
+    pub status: RunStatus,
     /// What was found, in a line, or why the run was refused. Empty while incomplete.
     pub summary: String,
     /// When it began: `2026-11-21T08:30:12.000Z`. Empty where `run.toml` cannot be read.
@@ -74,22 +76,6 @@ pub struct RunSummary {
     pub totals: Option<Totals>,
     /// The kinds of the anomalies, each once, worst first.
     pub anomalies: Vec<String>,
-}
-
-impl RunSummary {
-    /// Reads what a list needs of a run. Never fails: what is missing or torn is shown as such.
-    pub fn read(run: &Run) -> RunSummary {
-        ListedRun::read(run).run
-    }
-}
-
-/// A summary with the rest of what the run browser lists.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ListedRun {
-    /// The summary.
-    #[serde(flatten)]
-    pub run: RunSummary,
     /// See [`Figures::p99_ns`](crate::Figures::p99_ns).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p99_ns: Option<u64>,
@@ -107,16 +93,8 @@ pub struct ListedRun {
     pub note: String,
 }
 
-impl std::ops::Deref for ListedRun {
-    type Target = RunSummary;
-
-    fn deref(&self) -> &RunSummary {
-        &self.run
-    }
-}
-
 impl ListedRun {
-    /// As [`RunSummary::read`].
+    /// Reads the line of a run. Never fails: a missing or torn file is shown as such.
     pub fn read(run: &Run) -> ListedRun {
         let config = fs::read_to_string(run.config_path()).ok().and_then(|text| toml::from_str(&text).ok());
         let judged = fs::read(run.verdict_path()).ok().and_then(|json| serde_json::from_slice(&json).ok());
@@ -132,8 +110,8 @@ impl ListedRun {
 
     /// Reads again what changes without a change of the run's own files.
     pub(crate) fn refresh(&mut self, run: &Run) {
-        if matches!(self.status, Status::Incomplete | Status::Running) {
-            self.run.status = if run.is_running() { Status::Running } else { Status::Incomplete };
+        if matches!(self.status, RunStatus::Incomplete | RunStatus::Running) {
+            self.status = if run.is_running() { RunStatus::Running } else { RunStatus::Incomplete };
         }
         let Remarks { labels, note } = run.remarks();
         (self.labels, self.note) = (labels, note);
@@ -144,11 +122,11 @@ impl ListedRun {
         let config = config.unwrap_or_default();
         let verdict = judged.as_ref().map(|judged| &judged.verdict);
         let refused = config.refused().filter(|_| verdict.is_none()).map(str::to_owned);
-        let without = if refused.is_some() { Status::Refused } else { Status::Incomplete };
+        let without = if refused.is_some() { RunStatus::Refused } else { RunStatus::Incomplete };
         let cut_off = if config.is_cut_off() { CUT_OFF } else { "" };
         let figures = judged.as_ref().and_then(|judged| judged.totals);
         let test = if known { config.test() } else { String::new() };
-        let run = RunSummary {
+        ListedRun {
             id: id.to_owned(),
             status: verdict.map_or(without, |verdict| verdict.valid.into()),
             summary: verdict
@@ -160,9 +138,6 @@ impl ListedRun {
             seed: if known { seed_hex(config.seed) } else { String::new() },
             totals: figures.map(|figures| figures.totals),
             anomalies: verdict.map_or_else(Vec::new, anomaly_kinds),
-        };
-        ListedRun {
-            run,
             test,
             p99_ns: figures.and_then(|figures| figures.p99_ns),
             labels: Vec::new(),

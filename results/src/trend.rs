@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::index::Index;
 use crate::report::span;
-use crate::{ListedRun, Run, Status, Store, SuiteRecord, TestRecord};
+use crate::{ListedRun, Run, RunStatus, Store, SuiteRecord, TestRecord};
 
 /// Number of earlier values that a latency is compared with at least.
 const EARLIER_MIN: usize = 5;
@@ -153,7 +153,7 @@ impl Trend {
     fn of_runs(newest_first: &[&ListedRun], mut recovery_of: impl FnMut(&str) -> Option<u64>) -> Trend {
         let mut tests: Vec<TestTrend> = Vec::new();
         for run in newest_first.iter().rev() {
-            if run.status != Status::Running && !run.test.is_empty() {
+            if run.status != RunStatus::Running && !run.test.is_empty() {
                 add(&mut tests, &run.test, Point::of_run(run));
             }
         }
@@ -230,7 +230,7 @@ impl Point {
             anomalies: run.anomalies.clone(),
             p99_ns: run.p99_ns,
             recovery_ns: None,
-            found_ns: Some(totals.duration_ns).filter(|_| run.status == Status::Invalid),
+            found_ns: Some(totals.duration_ns).filter(|_| run.status == RunStatus::Invalid),
         }
     }
 

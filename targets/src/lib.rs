@@ -18,5 +18,5 @@ pub mod target {
 
 pub use cluster::{Cluster, NodeHandle, Unavailable};
 pub use interface::{BroughtUp, Flags, Membership, Primaries, Settling, Target, Transfer, bring_up};
-pub use squall_checkers::Receipt;
+pub use squall_history::Receipt;
 pub use squall_workloads::{Client, Completion, Node};

@@ -1,7 +1,7 @@
 //! The targets that squall knows.
 
 use anyhow::Result;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 use crate::interface::{Target, TargetOptions};
 use crate::systems::{file, maelstrom, refkv};

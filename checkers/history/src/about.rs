@@ -22,6 +22,8 @@ pub(super) struct About {
     pub(super) keyed: Option<bool>,
     /// What each object holds before the first operation.
     pub(super) initial: Value,
+    /// The format of the file that it was read from.
+    pub(super) format: Option<super::FileFormat>,
     /// The run that recorded it.
     pub(super) origin: Option<Origin>,
     /// Number of synthetic events at the start, which insert the initial elements.

@@ -83,13 +83,13 @@ fn gap(c: &mut Cursor<'_>) -> Parse<()> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read};
+    use crate::{FileFormat, read};
 
     #[test]
     fn sessions_are_clients_and_an_unwritten_zero_is_the_initial_value() {
         let text = "w 1 5\nr 2 0\n---\nr 1 0\n\n=====\n=====\nw 2 0\n-----\n-----\nr 1 5\n";
         let parsed = read(text.as_bytes(), "h.txt").unwrap();
-        assert_eq!(parsed.format, Format::AwditTest);
+        assert_eq!(parsed.file_format(), FileFormat::AwditTest);
         assert!(!parsed.history.has_real_time());
         let ops: Vec<String> = parsed.history.iter().map(|op| op.to_op().to_string()).collect();
         assert_eq!(

@@ -128,11 +128,11 @@ fn read_value(cell: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read};
+    use crate::{FileFormat, read};
 
     fn ops(text: &str) -> Vec<String> {
         let parsed = read(text.as_bytes(), "h.csv").unwrap();
-        assert_eq!(parsed.format, Format::Csv);
+        assert_eq!(parsed.file_format(), FileFormat::Csv);
         parsed.history.iter().map(|op| op.to_op().to_string()).collect()
     }
 

@@ -131,7 +131,7 @@ impl<R: Read> Bytes<R> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read, read_as};
+    use crate::{FileFormat, read, read_in};
 
     fn sample() -> Vec<u8> {
         let mut out = Vec::new();
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn bincode_of_2019() {
         let parsed = read(&sample(), "history.bincode").unwrap();
-        assert_eq!(parsed.format, Format::Dbcop);
+        assert_eq!(parsed.file_format(), FileFormat::Dbcop);
         assert!(!parsed.history.has_real_time() && !parsed.torn);
         let ops: Vec<String> = parsed.history.iter().map(|op| op.to_op().to_string()).collect();
         assert_eq!(
@@ -188,7 +188,7 @@ mod tests {
     fn what_breaks_off_is_torn_and_what_is_wrong_is_told_by_its_byte() {
         let bytes = sample();
         for cut in 0..bytes.len() {
-            let parsed = read_as(&bytes[..cut], "h", Some(Format::Dbcop)).unwrap();
+            let parsed = read_in(&bytes[..cut], "h", Some(FileFormat::Dbcop)).unwrap();
             assert!(parsed.torn && parsed.history.len() < 8, "{cut}");
         }
         let mut wrong = bytes.clone();

@@ -159,7 +159,7 @@ fn array<'a>(
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read};
+    use crate::{FileFormat, read};
 
     #[test]
     fn all_ways_to_write_an_event() {
@@ -174,7 +174,7 @@ mod tests {
             [{"events":[{"write":false,"variable":7,"value":1,"success":true}],"success":true}]]}"#;
         for text in [tagged, short, old] {
             let parsed = read(text.as_bytes(), "h.json").unwrap_or_else(|e| panic!("{e}"));
-            assert_eq!(parsed.format, Format::DbcopJson);
+            assert_eq!(parsed.file_format(), FileFormat::DbcopJson);
             assert!(!parsed.history.has_real_time());
             let ops: Vec<String> = parsed.history.iter().map(|op| op.to_op().to_string()).collect();
             assert_eq!(

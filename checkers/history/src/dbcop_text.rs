@@ -96,13 +96,13 @@ fn event(c: &mut Cursor<'_>, txn: &mut Txn) -> Parse<()> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read};
+    use crate::{FileFormat, read};
 
     #[test]
     fn transactions_in_brackets() {
         let text = "// session 1\n[x:=1 y==?] [y==2]!\n[x==0]\n---\n\n[]\n[y:=2]// done\n";
         let parsed = read(text.as_bytes(), "h.hist").unwrap();
-        assert_eq!(parsed.format, Format::DbcopText);
+        assert_eq!(parsed.file_format(), FileFormat::DbcopText);
         assert!(!parsed.history.has_real_time());
         let ops: Vec<String> = parsed.history.iter().map(|op| op.to_op().to_string()).collect();
         assert_eq!(

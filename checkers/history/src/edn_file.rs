@@ -129,7 +129,7 @@ fn container(c: &mut Cursor<'_>) -> Parse<Option<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Format;
+    use crate::FileFormat;
 
     #[test]
     fn the_size_of_chunks_changes_neither_events_nor_errors() {
@@ -146,7 +146,7 @@ mod tests {
             (format!("{events} [5 :invoke :read]\n [5 :invoke :read]"), Err(11)),
         ] {
             let read = |chunk| {
-                let mut loader = Loader::new(Format::Edn);
+                let mut loader = Loader::new(FileFormat::Edn);
                 in_chunks(text.as_bytes(), chunk, "h", &mut loader).map_err(|e| (e.line, e.to_string()))?;
                 Ok::<Vec<_>, (usize, String)>(loader.history.iter().map(|event| event.to_op()).collect())
             };

@@ -104,7 +104,7 @@ pub(super) fn set(
 mod tests {
     use serde_json::json;
 
-    use crate::{Format, Op, Process, Type, read};
+    use crate::{FileFormat, Op, Process, Type, read};
 
     #[test]
     fn all_ways_to_write_a_history() {
@@ -127,7 +127,7 @@ mod tests {
         let ops = [cas.value(json!([0, 1])), fail, start];
         for text in texts {
             let parsed = read(text.as_bytes(), "h.edn").unwrap();
-            assert_eq!(parsed.format, Format::Edn);
+            assert_eq!(parsed.file_format(), FileFormat::Edn);
             assert!(parsed.history.iter().map(|op| op.to_op()).eq(ops.clone()), "{text}");
         }
     }
@@ -142,7 +142,7 @@ mod tests {
         }
         let kv = "{:process 9, :type :invoke, :f :append, :key \"0\", :value \"x 9\"}\n";
         let parsed = read(kv.as_bytes(), "kv.txt").unwrap();
-        assert_eq!(parsed.format, Format::KvEdn);
+        assert_eq!(parsed.file_format(), FileFormat::KvEdn);
         assert_eq!(parsed.history.get(0).value(), json!(["0", "x 9"]));
     }
 

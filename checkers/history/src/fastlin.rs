@@ -140,13 +140,13 @@ impl Lines for Fastlin<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read};
+    use crate::{FileFormat, read};
 
     #[test]
     fn rows_become_events_in_the_order_of_their_times() {
         let text = "# queue\nenq 2 0 1\ndeq 2 1 3\n# a comment\npeek -1 1 1\nenq 3 2 3\n";
         let parsed = read(text.as_bytes(), "h.log").unwrap();
-        assert_eq!((parsed.format, parsed.history.object()), (Format::Fastlin, Some("queue")));
+        assert_eq!((parsed.file_format(), parsed.history.object()), (FileFormat::Fastlin, Some("queue")));
         assert!(parsed.history.has_real_time());
         let ops: Vec<String> =
             parsed.history.iter().map(|op| format!("{} {}", op.time_ns(), op.to_op())).collect();

@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use super::Type;
 use super::cursor::{Cursor, DEPTH_MAX};
+use super::detect::{LOG_MARK, contains, is_bare_op, is_dated_message, log_mark};
 use super::edn;
 use super::edn_op::set;
 use super::error::Parse;
 use super::fields::{Field, Fields};
-use super::format::{LOG_MARK, contains, is_bare_op, is_dated_message, log_mark};
 use super::lines::Lines;
 use super::loader::Loader;
 use super::plain::{self, Language};
@@ -190,7 +190,7 @@ fn interpret(fields: &mut Fields<'_>, value: Value, loader: &mut Loader) {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Format, read};
+    use crate::{FileFormat, read};
 
     #[test]
     fn what_timed_out_is_unknown_and_a_failed_cas_failed() {
@@ -202,7 +202,7 @@ mod tests {
                     INFO  jepsen.util - 2   :invoke :write  4\n\
                     INFO  jepsen.util - 2\t:info\t:write\t:timed-out\n";
         let parsed = read(text.as_bytes(), "etcd.log").unwrap();
-        assert_eq!(parsed.format, Format::JepsenLog);
+        assert_eq!(parsed.file_format(), FileFormat::JepsenLog);
         let ops: Vec<String> = parsed.history.iter().map(|op| op.to_op().to_string()).collect();
         assert_eq!(
             ops,

@@ -1,6 +1,6 @@
 //! Histories: what a run recorded, in memory and in files; and the verdicts that [checkers](Checker) give on them.
 //!
-//! [`read`] takes every [`Format`], plain or compressed, and says what is wrong where a file is no history:
+//! [`read`] takes every [`FileFormat`], plain or compressed, and says what is wrong where a file is no history:
 //!
 //! ```
 //! use squall_history::{read, write_edn};
@@ -34,6 +34,7 @@ mod date;
 mod dbcop;
 mod dbcop_json;
 mod dbcop_text;
+mod detect;
 mod edn;
 mod edn_file;
 mod edn_op;
@@ -76,6 +77,7 @@ mod raw;
 mod read;
 mod recovery;
 mod refusal;
+mod released;
 mod scan;
 mod sessions;
 mod shape;
@@ -97,7 +99,7 @@ pub use edn_writer::write_edn;
 pub use error::ReadError;
 pub use fault::{FaultEvent, Phase, Receipt};
 pub use faults::{Fault, FaultCount, FaultSummary, faults};
-pub use format::Format;
+pub use format::FileFormat;
 pub use habits::with_mismatches;
 pub use jsonl_writer::{JsonlWriter, write_jsonl};
 pub use keying::oks_by_key;
@@ -107,7 +109,7 @@ use label::Labels;
 pub use op::{Op, Process, Type};
 use open_ops::OpenOps;
 pub use raw::{Entries, Items, Raw};
-pub use read::{Parsed, read, read_as, read_file, read_from};
+pub use read::{Parsed, read, read_file, read_from, read_in};
 pub use recovery::{Expected, FinalRecovery, Recovery};
 pub use refusal::CAS_MISMATCH;
 #[doc(hidden)]
@@ -119,6 +121,8 @@ pub use unknown::Unknown;
 pub use validate::{Problem, validate};
 use value::{Arena, Word};
 pub use verdict::{Anomaly, Edge, Valid, Verdict};
+#[expect(deprecated)]
+pub use {read::read_as, released::Format};
 
 /// A completion that never came.
 const NONE: u32 = u32::MAX;

@@ -8,7 +8,7 @@ use super::file_order::{FileOrder, by_time};
 use super::process_names::Names;
 use super::validate::{Problem, Rules};
 use super::value::Word;
-use super::{EVENTS_MAX, Format, History, Process, Type};
+use super::{EVENTS_MAX, FileFormat, History, Process, Type};
 use super::{habits, keying};
 
 /// Puts events together to a history, and holds the rules that every history keeps.
@@ -18,7 +18,7 @@ pub(super) struct Loader {
     pub(super) torn: bool,
     /// Where the text broke off, and what should have come.
     pub(super) tear: Option<ReadError>,
-    format: Format,
+    format: FileFormat,
     rules: Rules,
     lines: Lines,
     last_index: Option<u64>,
@@ -52,7 +52,7 @@ struct Anonymous {
 }
 
 impl Loader {
-    pub(super) fn new(format: Format) -> Loader {
+    pub(super) fn new(format: FileFormat) -> Loader {
         Loader {
             history: History::new(),
             warnings: Vec::new(),
@@ -81,7 +81,7 @@ impl Loader {
     /// Whether keys are written as EDN keywords, in messages too.
     fn key(&self, name: &str) -> String {
         match self.format {
-            Format::Jsonl | Format::JsonArray | Format::Csv => format!("\"{name}\""),
+            FileFormat::Jsonl | FileFormat::JsonArray | FileFormat::Csv => format!("\"{name}\""),
             _ => format!(":{name}"),
         }
     }
@@ -195,7 +195,7 @@ impl Loader {
     fn is_nemesis(&self, name: &str, kind: Type) -> bool {
         kind == Type::Info
             && !self.names.has(name)
-            && (self.format == Format::JepsenLog || name.contains("nemesis"))
+            && (self.format == FileFormat::JepsenLog || name.contains("nemesis"))
     }
 
     fn process(&mut self, fields: &Fields<'_>, kind: Type) -> Parse<Process> {
@@ -295,7 +295,7 @@ impl Loader {
                 "\"invoke\"".into(),
             ),
             Problem::TimeBackwards { index, time_ns, before_ns }
-                if self.format == Format::Jsonl && !self.order.may_be_by_end() =>
+                if self.format == FileFormat::Jsonl && !self.order.may_be_by_end() =>
             {
                 misread(
                     format!(

@@ -17,7 +17,7 @@ use super::lines::read_lines;
 use super::loader::Loader;
 use super::plume::PlumeText;
 use super::{
-    Format, History, csv, dbcop, dbcop_json, edn_file, etcd_report, format, jepsen_test, json_op, utf16,
+    FileFormat, History, csv, dbcop, dbcop_json, detect, edn_file, etcd_report, jepsen_test, json_op, utf16,
 };
 
 /// What the beginning of a text must show to tell its format.
@@ -37,22 +37,31 @@ const XZ_KIB_MAX: u32 = 512 << 10;
 pub struct Parsed {
     /// The events.
     pub history: History,
-    /// The format it was read as.
-    pub format: Format,
+    #[doc(hidden)]
+    #[deprecated(note = "use `file_format`")]
+    #[expect(deprecated)]
+    pub format: super::Format,
     /// What a person should know of the file, such as times that run backwards.
     pub warnings: Vec<String>,
     /// The file ended in the middle of a record, as after a crash. What was whole is in the history.
     pub torn: bool,
 }
 
+impl Parsed {
+    /// The format that it was read in.
+    pub fn file_format(&self) -> FileFormat {
+        self.history.about.format.unwrap_or(FileFormat::Jsonl)
+    }
+}
+
 /// Reads a history in any format, plain or compressed with zstd, gzip or xz, in UTF-8 or UTF-16. `name` is the file's, for messages.
 pub fn read(bytes: &[u8], name: &str) -> Result<Parsed, ReadError> {
-    read_as(bytes, name, None)
+    read_in(bytes, name, None)
 }
 
 /// As [`read`], from a stream. JSON lines are not held in memory.
 pub fn read_from(source: impl Read, name: &str) -> Result<Parsed, ReadError> {
-    read_as(source, name, None)
+    read_in(source, name, None)
 }
 
 /// As [`read`], from a file.
@@ -62,7 +71,7 @@ pub fn read_file(path: impl AsRef<Path>) -> Result<Parsed, ReadError> {
 }
 
 /// As [`read_from`], in the format given or, if none is, the one that the content shows.
-pub fn read_as(mut source: impl Read, name: &str, format: Option<Format>) -> Result<Parsed, ReadError> {
+pub fn read_in(mut source: impl Read, name: &str, format: Option<FileFormat>) -> Result<Parsed, ReadError> {
     let mut magic = Vec::new();
     (&mut source).take(XZ.len() as u64).read_to_end(&mut magic).map_err(|e| unreadable(name, &e))?;
     let (is_gzip, is_xz) = (magic.starts_with(GZIP), magic == XZ);
@@ -83,18 +92,18 @@ pub fn read_as(mut source: impl Read, name: &str, format: Option<Format>) -> Res
         head = utf16::to_utf8(&head, big_endian);
     }
     if format.is_none() {
-        format::blank_preamble(&mut head);
+        detect::blank_preamble(&mut head);
     }
-    let format = match format.or_else(|| Format::detect(&head)) {
+    let format = match format.or_else(|| FileFormat::detect(&head)) {
         Some(format) => format,
         None => {
-            let names = Format::ALL.map(Format::name).join(", ");
+            let names = FileFormat::ALL.iter().map(|format| format.name()).collect::<Vec<_>>().join(", ");
             let misread = Cursor::new(&head).misread(format!("a history in one of the formats {names}"));
             return Err(misread.locate(name, &head, 1));
         }
     };
     let mut loader = Loader::new(format);
-    let of_etcd = format == Format::Jsonl && etcd_report::is_report(&head);
+    let of_etcd = format == FileFormat::Jsonl && etcd_report::is_report(&head);
     let text = head.as_slice().chain(&mut frames);
     if of_etcd {
         whole(text, name, etcd_report::read, &mut loader)?
@@ -103,41 +112,55 @@ pub fn read_as(mut source: impl Read, name: &str, format: Option<Format>) -> Res
     }
     loader.torn |= frames.torn();
     loader.finish();
-    Ok(Parsed { history: loader.history, format, warnings: loader.warnings, torn: loader.torn })
+    loader.history.about.format = Some(format);
+    #[expect(deprecated)]
+    Ok(Parsed {
+        history: loader.history,
+        format: super::Format::nearest(format),
+        warnings: loader.warnings,
+        torn: loader.torn,
+    })
 }
 
-fn stream(format: Format, mut text: impl Read, name: &str, loader: &mut Loader) -> Result<(), ReadError> {
+#[doc(hidden)]
+#[deprecated(note = "use `read_in`")]
+#[expect(deprecated)]
+pub fn read_as(source: impl Read, name: &str, format: Option<super::Format>) -> Result<Parsed, ReadError> {
+    read_in(source, name, format.map(super::Format::today))
+}
+
+fn stream(format: FileFormat, mut text: impl Read, name: &str, loader: &mut Loader) -> Result<(), ReadError> {
     let end = |end: Parse<()>| end.map_err(|misread| misread.locate(name, b"", 1));
     match format {
-        Format::Jsonl => read_lines(text, name, &mut JsonLines::new(loader)),
-        Format::JepsenLog => read_lines(text, name, &mut JepsenLog::new(loader)),
-        Format::AwditTest => {
+        FileFormat::Jsonl => read_lines(text, name, &mut JsonLines::new(loader)),
+        FileFormat::JepsenLog => read_lines(text, name, &mut JepsenLog::new(loader)),
+        FileFormat::AwditTest => {
             let mut lines = AwditTest::new(loader);
             read_lines(text, name, &mut lines)?;
             end(lines.finish())
         }
-        Format::PlumeText => {
+        FileFormat::PlumeText => {
             let mut lines = PlumeText::new(loader);
             read_lines(text, name, &mut lines)?;
             end(lines.finish())
         }
-        Format::DbcopText => read_lines(text, name, &mut DbcopText::new(loader)),
-        Format::Fastlin => {
+        FileFormat::DbcopText => read_lines(text, name, &mut DbcopText::new(loader)),
+        FileFormat::Fastlin => {
             let mut lines = Fastlin::new(loader);
             read_lines(text, name, &mut lines)?;
             lines.finish();
             Ok(())
         }
-        Format::Dbcop => dbcop::read_binary(text, name, loader),
-        Format::JepsenTest => {
+        FileFormat::Dbcop => dbcop::read_binary(text, name, loader),
+        FileFormat::JepsenTest => {
             let mut all = Vec::new();
             text.read_to_end(&mut all).map_err(|e| unreadable(name, &e))?;
             jepsen_test::read(&all, name, loader)
         }
-        Format::JsonArray => whole(text, name, json_op::array, loader),
-        Format::Csv => whole(text, name, csv::table, loader),
-        Format::DbcopJson => whole(text, name, dbcop_json::history, loader),
-        Format::Edn | Format::KvEdn => edn_file::read(text, name, loader),
+        FileFormat::JsonArray => whole(text, name, json_op::array, loader),
+        FileFormat::Csv => whole(text, name, csv::table, loader),
+        FileFormat::DbcopJson => whole(text, name, dbcop_json::history, loader),
+        FileFormat::Edn | FileFormat::KvEdn => edn_file::read(text, name, loader),
     }
 }
 

@@ -214,7 +214,7 @@ fn name(text: &[u8], at: usize, field: Field, language: Language) -> Option<&[u8
 mod tests {
     use super::*;
     use crate::value::Word;
-    use crate::{Format, cursor::Cursor, edn_op, json_op};
+    use crate::{FileFormat, cursor::Cursor, edn_op, json_op};
 
     /// Events read by their shape are those that the whole parser reads.
     #[test]
@@ -237,7 +237,7 @@ mod tests {
             json.map(|text| (text, Language::Json)).into_iter().chain(edn.map(|text| (text, Language::Edn)));
         for (event, language) in cases {
             let text = format!("{event}\n{event}                ");
-            let (mut loader, mut shapes) = (Loader::new(Format::Jsonl), Shapes::new(language));
+            let (mut loader, mut shapes) = (Loader::new(FileFormat::Jsonl), Shapes::new(language));
             let mut c = Cursor::new(text.as_bytes());
             let parse = if language == Language::Json { json_op::op } else { edn_op::op };
             let first = shapes.read(&mut c, &mut loader, parse).unwrap();

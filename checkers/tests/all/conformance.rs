@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::foreign;
-use squall_checkers::history::{Format, read_file};
+use squall_checkers::history::{FileFormat, read_file};
 use squall_checkers::registry::{self, CheckerEntry, Facts};
 use squall_checkers::{Checker, History, Valid};
 
@@ -67,8 +67,8 @@ fn foreign_histories_get_their_expected_verdicts() {
                 continue;
             }
         };
-        if Format::from_name(format) != Some(parsed.format) {
-            bad.push(format!("{file}: expected {format}, recognised as {}", parsed.format));
+        if FileFormat::from_name(format) != Some(parsed.file_format()) {
+            bad.push(format!("{file}: expected {format}, recognised as {}", parsed.file_format()));
         }
         let Some(name) = checker(model, claim) else {
             bad.push(format!("{file}: no checker decides {model}, {claim}"));

@@ -8,12 +8,13 @@ use std::path::PathBuf;
 
 use crate::foreign;
 use squall_checkers::history::{
-    Format, History, Parsed, Type, read, read_file, validate, write_edn, write_jsonl,
+    FileFormat, History, Parsed, Type, read, read_file, validate, write_edn, write_jsonl,
 };
 
 /// Every file once: file, path, format.
-fn files() -> Vec<(String, PathBuf, Format)> {
-    let format = |name: &str| Format::from_name(name).unwrap_or_else(|| panic!("there is no format {name}"));
+fn files() -> Vec<(String, PathBuf, FileFormat)> {
+    let format =
+        |name: &str| FileFormat::from_name(name).unwrap_or_else(|| panic!("there is no format {name}"));
     let files: BTreeMap<_, _> =
         foreign::rows().into_iter().map(|(path, [file, name, ..])| (file, (path, format(&name)))).collect();
     files.into_iter().map(|(file, (path, format))| (file, path, format)).collect()
@@ -27,7 +28,7 @@ fn load(path: &PathBuf) -> Parsed {
 fn every_file_loads_in_its_format() {
     for (file, path, format) in files() {
         let parsed = load(&path);
-        assert_eq!(parsed.format, format, "{file}");
+        assert_eq!(parsed.file_format(), format, "{file}");
         assert!(!parsed.torn && parsed.history.len() >= 4, "{file}: {} events", parsed.history.len());
         let only_time = validate(&parsed.history, 1000).iter().all(|p| p.to_string().contains("time"));
         assert!(only_time, "{file}");
@@ -77,7 +78,7 @@ fn no_event_is_lost() {
             assert_eq!((history.len(), of(Type::Fail), of(Type::Info)), (events, fails, infos), "{file}");
         }
     }
-    for (file, path, _) in files.iter().filter(|(_, _, format)| *format == Format::JepsenLog) {
+    for (file, path, _) in files.iter().filter(|(_, _, format)| *format == FileFormat::JepsenLog) {
         let text = fs::read_to_string(path).unwrap();
         let history = load(path).history;
         assert_eq!(history.len(), text.lines().count(), "{file}");

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::random_history;
 use crate::random::Random;
-use squall_checkers::history::{Format, JsonlWriter, read_as, write_edn, write_jsonl};
+use squall_checkers::history::{FileFormat, JsonlWriter, read_in, write_edn, write_jsonl};
 use squall_checkers::registry::{self, CheckerEntry, Facts};
 use squall_checkers::{Budget, History, Valid};
 
@@ -173,7 +173,7 @@ fn line_moved(random: &mut Random, bytes: &mut Vec<u8>) {
 fn alone(entry: &CheckerEntry, facts: &Facts, witness: &History) -> (String, Valid) {
     let mut text = Vec::new();
     write_jsonl(witness, &mut text).unwrap();
-    let read = read_as(&text[..], "witness", None).unwrap_or_else(|e| panic!("{}: {e}", entry.name)).history;
+    let read = read_in(&text[..], "witness", None).unwrap_or_else(|e| panic!("{}: {e}", entry.name)).history;
     let budget = Budget::default().time(TIME_CAP).memory_bytes(MEMORY_CAP);
     (String::from_utf8_lossy(&text).into_owned(), (entry.build)(facts).check_within(&read, &budget).valid)
 }
@@ -240,12 +240,13 @@ fn no_input_makes_a_reader_or_a_checker_panic() {
             n if (n as usize) < seeds.len() => seeds[n as usize].clone(),
             _ => mutated(&mut random, &seeds),
         };
-        let format = [None, None, None, Some(Format::ALL[random.below(Format::ALL.len())])][random.below(4)];
-        let parsed = catch_unwind(AssertUnwindSafe(|| read_as(&bytes[..], "h", format)));
+        let format =
+            [None, None, None, Some(FileFormat::ALL[random.below(FileFormat::ALL.len())])][random.below(4)];
+        let parsed = catch_unwind(AssertUnwindSafe(|| read_in(&bytes[..], "h", format)));
         let parsed = parsed.unwrap_or_else(|_| {
             panic!("a reader panics on input {input} as {format:?}:\n{}", String::from_utf8_lossy(&bytes))
         });
-        recognised += u64::from(Format::detect(&bytes).is_some());
+        recognised += u64::from(FileFormat::detect(&bytes).is_some());
         match parsed {
             Ok(parsed) => {
                 readable += 1;

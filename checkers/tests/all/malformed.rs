@@ -1,7 +1,7 @@
 //! Whatever is done to a history's bytes, the readers answer with a history or with a place and a reason.
 
 use crate::common::random_history;
-use squall_checkers::history::{Format, JsonlWriter, ReadError, read, read_as, write_edn, write_jsonl};
+use squall_checkers::history::{FileFormat, JsonlWriter, ReadError, read, read_in, write_edn, write_jsonl};
 
 fn jsonl() -> Vec<u8> {
     let mut text = Vec::new();
@@ -9,7 +9,7 @@ fn jsonl() -> Vec<u8> {
     text
 }
 
-fn samples() -> Vec<(Format, Vec<u8>)> {
+fn samples() -> Vec<(FileFormat, Vec<u8>)> {
     let lines = String::from_utf8(jsonl()).unwrap();
     let array = format!("[{}]\n", lines.trim().replace('\n', ",\n"));
     let mut edn = Vec::new();
@@ -27,29 +27,29 @@ fn samples() -> Vec<(Format, Vec<u8>)> {
     }
     drop(writer);
     vec![
-        (Format::Jsonl, lines.into_bytes()),
-        (Format::Jsonl, frames),
-        (Format::JsonArray, array.into_bytes()),
-        (Format::Edn, edn),
-        (Format::Edn, kinds.into()),
-        (Format::KvEdn, kv.into()),
-        (Format::JepsenLog, log.into()),
-        (Format::AwditTest, "w 1 2\nr 3 0\n---\nr 1 2\n====\nw 3 0\n".into()),
-        (Format::PlumeText, "w(1,2,0,0)\nr(3,0,1,1)\nw(3,0,0,2)\nr(1,2,1,-1)\n".into()),
-        (Format::DbcopText, "// one\n[x:=1 y==?] [y==1]!\n---\n[x==1]\n".into()),
+        (FileFormat::Jsonl, lines.into_bytes()),
+        (FileFormat::Jsonl, frames),
+        (FileFormat::JsonArray, array.into_bytes()),
+        (FileFormat::Edn, edn),
+        (FileFormat::Edn, kinds.into()),
+        (FileFormat::KvEdn, kv.into()),
+        (FileFormat::JepsenLog, log.into()),
+        (FileFormat::AwditTest, "w 1 2\nr 3 0\n---\nr 1 2\n====\nw 3 0\n".into()),
+        (FileFormat::PlumeText, "w(1,2,0,0)\nr(3,0,1,1)\nw(3,0,0,2)\nr(1,2,1,-1)\n".into()),
+        (FileFormat::DbcopText, "// one\n[x:=1 y==?] [y==1]!\n---\n[x==1]\n".into()),
         (
-            Format::DbcopJson,
+            FileFormat::DbcopJson,
             r#"{"data":[[{"events":[["w",1,2],{"Read":{"variable":1,"version":2}}],"committed":true}]]}"#
                 .into(),
         ),
-        (Format::Fastlin, "# stack\npush 1 1 2\npop 1 2 3\npeek -1 4 4\n".into()),
-        (Format::Csv, "process,type,f,value\n0,invoke,write,\"[1,2]\"\n0,ok,write,x\n".into()),
+        (FileFormat::Fastlin, "# stack\npush 1 1 2\npop 1 2 3\npeek -1 4 4\n".into()),
+        (FileFormat::Csv, "process,type,f,value\n0,invoke,write,\"[1,2]\"\n0,ok,write,x\n".into()),
     ]
 }
 
 /// Whether reading gives an error; one without a place or a reason fails the test.
-fn refused(bytes: &[u8], format: Option<Format>) -> bool {
-    let Err(error) = read_as(bytes, "h", format) else { return false };
+fn refused(bytes: &[u8], format: Option<FileFormat>) -> bool {
+    let Err(error) = read_in(bytes, "h", format) else { return false };
     let ReadError { line, column, expected, got, .. } = &error;
     assert!(*line >= 1 && *column >= 1 && !expected.is_empty() && !got.is_empty(), "{error}");
     true

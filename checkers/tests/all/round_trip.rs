@@ -3,7 +3,7 @@
 use std::io::Write as _;
 
 use crate::common::random_history;
-use squall_checkers::history::{Format, History, JsonlWriter, Op, read, write_edn, write_jsonl};
+use squall_checkers::history::{FileFormat, History, JsonlWriter, Op, read, write_edn, write_jsonl};
 
 fn ops(history: &History) -> Vec<Op> {
     history.iter().map(|op| op.to_op()).collect()
@@ -34,7 +34,7 @@ fn json_lines_come_back_byte_for_byte() {
         let history = random_history(seed, 60);
         let text = jsonl(&history);
         let parsed = read(&text, "h.jsonl").unwrap();
-        assert_eq!(parsed.format, Format::Jsonl);
+        assert_eq!(parsed.file_format(), FileFormat::Jsonl);
         assert!(!parsed.torn && parsed.warnings.is_empty(), "{:?}", parsed.warnings);
         assert_eq!(ops(&parsed.history), ops(&history), "seed {seed}");
         assert_eq!(jsonl(&parsed.history), text, "seed {seed}");
@@ -53,7 +53,7 @@ fn edn_comes_back_whole() {
         let history = random_history(seed, 60);
         let text = edn(&history);
         let parsed = read(text.as_bytes(), "h.edn").unwrap_or_else(|e| panic!("seed {seed}: {e}"));
-        assert_eq!(parsed.format, Format::Edn);
+        assert_eq!(parsed.file_format(), FileFormat::Edn);
         assert_eq!(ops(&parsed.history), ops(&history), "seed {seed}");
         assert_eq!(edn(&parsed.history), text, "seed {seed}");
     }

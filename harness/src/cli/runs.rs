@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 
 use anyhow::Result;
 use serde_json::json;
-use squall_results::{Comparison, ListedRun, Remarks, Status, Store, Timestamp, Trend};
+use squall_results::{Comparison, ListedRun, Remarks, RunStatus, Store, Timestamp, Trend};
 use squall_targets::cluster::Unavailable;
 
 use super::args::{DiffArgs, LabelArgs, PruneArgs, RunsCommand};
@@ -183,7 +183,7 @@ fn prune(store: &Store, args: &PruneArgs, json: bool) -> Result<Exit> {
     let age = u64::try_from(args.older.as_millis()).unwrap_or(u64::MAX);
     let warn = |why| eprintln!("warning  not deleted: {why:#}");
     let mut old = store.older(Timestamp::from_unix_ms(now.saturating_sub(age)), warn)?;
-    old.retain(|run| !args.valid || run.status == Status::Valid);
+    old.retain(|run| !args.valid || run.status == RunStatus::Valid);
     let mut bytes = 0;
     for summary in &old {
         let run = squall_results::Run::at(store.dir().join(&summary.id));

@@ -68,7 +68,7 @@ pub(crate) fn bug(bug: &Bug) -> String {
 }
 
 pub(crate) fn design(design: &Design) -> String {
-    let Design { name, summary, claims, promises } = design;
+    let Design { name, summary, claims, promises, .. } = design;
     let promises: Vec<String> = promises.iter().map(|(op_set, model)| format!("{op_set}: {model}")).collect();
     let picture = design
         .picture()

@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
 use serde_json::Value;
-use squall_targets::agent::{Numbered, Reply, Request};
+use squall_targets::agent::{Message, Numbered, Reply, Request};
 
 use super::squall::{Folder, SQUALL};
 
@@ -25,11 +25,15 @@ fn kind(line: &str, tag: &str) -> String {
 }
 
 /// All requests by name. A new one does not compile here until it has a name, and then needs an example.
-fn name(request: &Request) -> &'static str {
+fn name(message: &Message) -> &'static str {
+    let request = match message {
+        Message::Request(request) => request,
+        Message::Prepare(_) => return "prepare",
+        other => panic!("{other:?} has no name"),
+    };
     match request {
         Request::Setup(_) => "setup",
         Request::Ping => "ping",
-        Request::Prepare(_) => "prepare",
         Request::Spawn(_) => "spawn",
         Request::Kill => "kill",
         Request::Terminate { .. } => "terminate",
@@ -66,7 +70,7 @@ fn every_request_has_an_example() {
     let requests = lines("> ");
     let shown: BTreeSet<&str> = requests
         .iter()
-        .map(|line| name(&serde_json::from_str::<Numbered<Request>>(line).unwrap().message))
+        .map(|line| name(&serde_json::from_str::<Numbered<Message>>(line).unwrap().message))
         .collect();
     assert_eq!(shown, BTreeSet::from(REQUESTS));
     for name in REQUESTS {
@@ -80,7 +84,7 @@ fn every_line_of_the_page_means_what_the_code_means() {
         for line in lines(mark) {
             let read: Value = serde_json::from_str(line).unwrap();
             let written = if tag == "do" {
-                serde_json::to_value(serde_json::from_str::<Numbered<Request>>(line).unwrap())
+                serde_json::to_value(serde_json::from_str::<Numbered<Message>>(line).unwrap())
             } else {
                 serde_json::to_value(serde_json::from_str::<Numbered<Reply>>(line).unwrap())
             };

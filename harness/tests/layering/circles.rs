@@ -21,11 +21,6 @@ const KNOWN: &[(&str, &str, &str)] = &[
         "cli cli::check cli::check::choice cli::doctor cli::heal cli::list cli::search cli::test squall",
     ),
     (
-        "squall-history",
-        "the loader chooses a format, and each format fills a loader",
-        "csv dbcop dbcop_json fastlin format lines loader sessions",
-    ),
-    (
         "squall-checkers",
         "a witness is written by the explainer, which holds its proof",
         "transactions::isolation::explain transactions::isolation::witness",

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::agent::{NodeFault, target_pids};
 
 use super::processes::{named, on_a_process, state};

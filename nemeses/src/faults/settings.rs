@@ -1,7 +1,7 @@
 //! Faults as text: settings by name, such as `delay=50ms+loss=5%`, and values with units.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 use crate::entry::Named;
 

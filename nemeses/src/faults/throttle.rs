@@ -12,7 +12,7 @@ use nix::time::{clock_getcpuclockid, clock_gettime};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::agent::{NodeFault, target_pids};
 
 use super::processes::{hold, is_held_by_another, named, release, state};

@@ -3,7 +3,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Plan, Scene};

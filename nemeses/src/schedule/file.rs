@@ -10,7 +10,7 @@ use super::tables::{At, Source, Table};
 use super::trigger::{EVENT, Trigger};
 use super::{Length, Phase, Schedule, Step};
 use crate::entry::{Entry, Setting};
-use crate::nodes::{NodeSpec, known, names};
+use crate::nodes::{NodeChoice, known, names};
 
 /// How long a phase waits for recovery if it does not say.
 const WITHIN: Duration = Duration::from_secs(30);
@@ -195,7 +195,7 @@ impl Reader<'_> {
             }
             None | Some(At { value: EVENT, .. }) => {}
             Some(At { value, span }) => {
-                let spec = value.parse::<NodeSpec>().and_then(|spec| spec.checked(self.setting.nodes));
+                let spec = value.parse::<NodeChoice>().and_then(|spec| spec.checked(self.setting.nodes));
                 spec.map_err(|error| table.error_at(span.clone(), error))?;
             }
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
-use squall_checkers::{FaultSummary, Op, Process, Type};
+use squall_history::{FaultSummary, Op, Process, Type};
 use squall_workloads::generator::{GeneratorExt as _, Reply, Simulation};
 
 use super::player::Player;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use squall_checkers::{FaultEvent, Phase};
+use squall_history::{FaultEvent, Phase};
 
 use super::cast::Cast;
 use super::{Schedule, Step};

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use squall_checkers::Op;
+use squall_history::Op;
 use squall_targets::Unavailable;
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, ops};

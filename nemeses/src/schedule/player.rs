@@ -2,7 +2,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use serde_json::json;
-use squall_checkers::{Op, Process, Type};
+use squall_history::{Op, Process, Type};
 use squall_workloads::generator::Threads;
 use squall_workloads::{Context, Generator, Next};
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use squall_checkers::{FaultEvent, Phase as Progress, Type};
+use squall_history::{FaultEvent, Phase as Progress, Type};
 use squall_workloads::generator::{GeneratorExt as _, Reply, Simulation};
 
 use super::*;

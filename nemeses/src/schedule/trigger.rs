@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Error, Result, bail, ensure};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 /// In a step that waits, stands for the node that the event came from: `kill@event`.
 pub(super) const EVENT: &str = "event";

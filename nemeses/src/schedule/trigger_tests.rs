@@ -2,7 +2,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use squall_checkers::{Op, Type};
+use squall_history::{Op, Type};
 use squall_workloads::generator::{GeneratorExt as _, Reply, Simulation};
 use squall_workloads::{Completion, Context, Generator, Next};
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
-use squall_checkers::{Op, Receipt};
+use squall_history::{Op, Receipt};
 use squall_nemeses::faults::DISK;
 use squall_nemeses::journal::read;
 use squall_nemeses::{Chaos, Journal, Schedule, Setting};

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use chatter::{Heard, heard};
-use squall_checkers::{Op, Receipt};
+use squall_history::{Op, Receipt};
 use squall_nemeses::journal::{open_faults, read};
 use squall_nemeses::{Chaos, Journal, Phase, Schedule, Setting, faults};
 use squall_targets::agent;

@@ -8,7 +8,7 @@ use super::anomaly::Found;
 use super::headline::{capitalized, headline};
 use super::html::prose;
 use super::units;
-use crate::{RunConfig, RunData, Status, Totals};
+use crate::{RunConfig, RunData, RunStatus, Totals};
 
 /// Below this many ok operations a key says little.
 const FEW: u64 = 10;
@@ -18,8 +18,8 @@ const LONG: usize = 72;
 /// Faults that are named.
 const FAULTS: usize = 2;
 
-pub(crate) fn status(data: &RunData) -> Status {
-    data.verdict.as_ref().map_or(Status::Incomplete, |verdict| verdict.valid.into())
+pub(crate) fn status(data: &RunData) -> RunStatus {
+    data.verdict.as_ref().map_or(RunStatus::Incomplete, |verdict| verdict.valid.into())
 }
 
 /// What a run covered, in a line: `2,391 ops: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
@@ -70,7 +70,7 @@ pub(crate) fn render(
     keyed: bool,
 ) -> Markup {
     let status = status(data);
-    let worst = found.first().filter(|_| status == Status::Invalid);
+    let worst = found.first().filter(|_| status == RunStatus::Invalid);
     let summary = summary(data, verdict, status);
     // Of a summary that ends with the sentence, only what comes before it is new.
     let sentence = worst.map_or("", |worst| worst.anomaly.sentence.as_str());
@@ -118,19 +118,19 @@ pub(crate) fn settings(data: &RunData) -> Markup {
 }
 
 /// What was found, in a line.
-fn summary(data: &RunData, verdict: Option<&Verdict>, status: Status) -> String {
+fn summary(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> String {
     match (verdict, status) {
         (Some(verdict), _) if !verdict.summary.is_empty() => verdict.summary.clone(),
-        (_, Status::Valid) => "Nothing was found.".to_owned(),
-        (_, Status::Incomplete) => "There is no verdict.".to_owned(),
+        (_, RunStatus::Valid) => "Nothing was found.".to_owned(),
+        (_, RunStatus::Incomplete) => "There is no verdict.".to_owned(),
         _ => format!("{} on {}", data.config.workload, data.config.target),
     }
 }
 
 /// The sentences below the headline.
-fn leads(data: &RunData, verdict: Option<&Verdict>, status: Status) -> Vec<String> {
+fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<String> {
     let mut leads: Vec<String> = verdict.and_then(|verdict| verdict.reason.clone()).into_iter().collect();
-    if status == Status::Incomplete {
+    if status == RunStatus::Incomplete {
         leads.push(format!(
             "The run was cut short, or it still goes on. `squall check {}` judges what is there.",
             data.id
@@ -140,12 +140,12 @@ fn leads(data: &RunData, verdict: Option<&Verdict>, status: Status) -> Vec<Strin
 }
 
 /// What makes a run weaker than it looks.
-pub(crate) fn warnings(data: &RunData, status: Status, bands: &[Fault]) -> Vec<String> {
+pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Vec<String> {
     let mut warnings = data.notes.clone();
     let asked = !data.config.nemeses.is_empty() || !bands.is_empty();
-    if asked && bands.is_empty() && status != Status::Invalid {
+    if asked && bands.is_empty() && status != RunStatus::Invalid {
         warnings.push("No fault was injected: the run was too short, or squall.log says why.".to_owned());
-    } else if asked && status == Status::Valid && bands.iter().all(|band| !band.confirmed) {
+    } else if asked && status == RunStatus::Valid && bands.iter().all(|band| !band.confirmed) {
         warnings.push(
             "No fault is proven to have taken effect, so this pass says nothing about behaviour under faults."
                 .to_owned(),

@@ -5,7 +5,7 @@ use squall_history::{Fault, Verdict};
 
 use super::html::{prose, shortened};
 use super::{percent_encoded, units};
-use crate::{RunData, Status};
+use crate::{RunData, RunStatus};
 
 /// More faults than this are in the journal only.
 const FAULTS: usize = 500;
@@ -28,7 +28,7 @@ pub(crate) fn checkers(verdict: Option<&Verdict>) -> Markup {
 
 /// The row of a checker, then those of its parts.
 fn checker(verdict: &Verdict, depth: usize) -> Markup {
-    let status = Status::from(verdict.valid);
+    let status = RunStatus::from(verdict.valid);
     let indent = 0.75 + 1.25 * depth.min(12) as f64;
     let stats = || verdict.stats.iter().filter(|(name, _)| *name != Verdict::ALSO_AT);
     html! {

@@ -102,12 +102,12 @@ fn the_list_is_newest_first_and_takes_half_written_runs() {
     fs::write(store.dir().join("README"), "not a run").unwrap();
 
     let list = store.listed().unwrap();
-    let shown: Vec<(&str, Status, Option<u64>)> =
+    let shown: Vec<(&str, RunStatus, Option<u64>)> =
         list.iter().map(|s| (s.id.as_str(), s.status, s.totals.map(|t| t.ops))).collect();
     let expected = [
-        ("20261121-083014-etcd-kv-0003", Status::Incomplete, None),
-        ("20261121-083013-refkv-register-0000", Status::Incomplete, None),
-        ("20261121-083012-refkv-register-7f3a", Status::Valid, Some(7)),
+        ("20261121-083014-etcd-kv-0003", RunStatus::Incomplete, None),
+        ("20261121-083013-refkv-register-0000", RunStatus::Incomplete, None),
+        ("20261121-083012-refkv-register-7f3a", RunStatus::Valid, Some(7)),
     ];
     assert_eq!(shown, expected);
 }
@@ -118,13 +118,13 @@ fn the_index_is_rebuilt_when_missing_stale_or_nonsense() {
     let run = store.create(&config(0, "refkv", 1)).unwrap();
     let gone = store.create(&config(9, "refkv", 2)).unwrap();
     let index = store.dir().join("index.json");
-    assert_eq!(store.listed().unwrap()[1].status, Status::Incomplete);
+    assert_eq!(store.listed().unwrap()[1].status, RunStatus::Incomplete);
     assert!(index.exists());
 
     run.write_verdict(&Verdict::unknown("all", "out of memory"), &Totals::default()).unwrap();
     fs::remove_dir_all(gone.dir()).unwrap();
     let list = store.listed().unwrap();
-    assert_eq!((list.len(), list[0].status), (1, Status::Unknown), "stale entries are not believed");
+    assert_eq!((list.len(), list[0].status), (1, RunStatus::Unknown), "stale entries are not believed");
 
     for nonsense in ["", "{", "[]", "{\"format\":99,\"runs\":{}}"] {
         fs::write(&index, nonsense).unwrap();
@@ -143,9 +143,9 @@ fn an_index_entry_is_believed_only_for_the_files_it_was_made_from() {
     let index = store.dir().join("index.json");
     let forged = fs::read_to_string(&index).unwrap().replace("incomplete", "valid");
     fs::write(&index, &forged).unwrap();
-    assert_eq!(store.listed().unwrap()[0].status, Status::Valid, "the index is what is read");
+    assert_eq!(store.listed().unwrap()[0].status, RunStatus::Valid, "the index is what is read");
     run.write_config(&config(0, "refkv", 11)).unwrap();
-    assert_eq!(store.listed().unwrap()[0].status, Status::Incomplete);
+    assert_eq!(store.listed().unwrap()[0].status, RunStatus::Incomplete);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn old_runs_are_removed_unless_they_are_labelled_or_under_way() {
     let list = store.listed().unwrap();
     let of = |nth: usize| list.iter().find(|run| run.id == runs[nth].id()).unwrap();
     assert_eq!((of(1).labels.as_slice(), of(1).note.as_str()), (&["a b".to_owned()][..], "why"));
-    assert_eq!([of(0).status, of(2).status], [Status::Incomplete, Status::Running]);
+    assert_eq!([of(0).status, of(2).status], [RunStatus::Incomplete, RunStatus::Running]);
 
     let older = |second: u64| {
         let than = crate::Timestamp::from_unix_ms(1_795_249_812_000 + second * 1000);
@@ -189,7 +189,10 @@ fn a_run_that_never_began_says_why() {
     let run = store.create(&config(0, "refkv", 1)).unwrap();
     run.refuse("the port 7000 answers already").unwrap();
     let listed = &store.listed().unwrap()[0];
-    assert_eq!((listed.status, listed.summary.as_str()), (Status::Refused, "the port 7000 answers already"));
+    assert_eq!(
+        (listed.status, listed.summary.as_str()),
+        (RunStatus::Refused, "the port 7000 answers already")
+    );
 }
 
 /// Pruning deleted a folder of notes for its name, and a labelled run for a typo in its remarks.

@@ -11,7 +11,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use super::adopted;
 use super::node::Node;

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use super::calls::Answers;
 

@@ -32,7 +32,7 @@ pub use guard::Guard;
 pub use helper::helper;
 pub use network::Network;
 pub use process_table::target_pids;
-pub use protocol::{Numbered, Prepare, Reply, Request, Setup, Spawn};
+pub use protocol::{Message, Numbered, Prepare, Reply, Request, Setup, Spawn};
 pub use serve::run;
 pub use service::Service;
 pub use tracee::{Stop, Tracee};

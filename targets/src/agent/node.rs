@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
 use nix::unistd::{Pid, dup2_stderr, dup2_stdout, getpid, setsid};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 use super::adopted::{self, Adopted};
 use super::calls::Calls;
@@ -19,7 +19,7 @@ use super::logs::log;
 use super::prepare::{Manner, prepare};
 use super::process_table;
 use super::start::{BeforeFirst, Start};
-use super::{NodeFault, Reply, Request, Setup, Spawn};
+use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
 use crate::cluster::DATA_DIR;
 
 pub(super) struct Node {
@@ -39,8 +39,12 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) fn set_up(setup: Setup, mut faults: Vec<Box<dyn NodeFault>>) -> Result<Node> {
-        let service = setup.service.clone().map(|service| Adopted::new(service, &setup.data));
+    pub(super) fn set_up(
+        setup: Setup,
+        service: Option<Service>,
+        mut faults: Vec<Box<dyn NodeFault>>,
+    ) -> Result<Node> {
+        let service = service.map(|service| Adopted::new(service, &setup.data));
         if let Some(guard) = &setup.guard {
             guard.enter(&mut faults, service.as_ref())?;
         }
@@ -69,13 +73,22 @@ impl Node {
         Ok(Node { name: setup.node, data: setup.data, logs, spawned, ended, manners, faults, calls })
     }
 
-    pub(super) fn perform(&mut self, request: Request) -> Result<Reply> {
+    pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
         self.reap();
+        let request = match message {
+            Message::Prepare(_) | Message::Request(Request::Wipe) if adopted::is_there() => {
+                bail!("squall did not start this system: its data stays as it is")
+            }
+            Message::Prepare(wanted) => {
+                let manner = prepare(&wanted, &self.data, &self.logs)?;
+                self.manners.insert(wanted.name, manner);
+                return Ok(Reply::Done);
+            }
+            Message::Adopt { setup, .. } => Request::Setup(setup),
+            Message::Request(request) => request,
+        };
         if adopted::is_there() {
             match &request {
-                Request::Prepare(_) | Request::Wipe => {
-                    bail!("squall did not start this system: its data stays as it is")
-                }
                 Request::Spawn(_) => {
                     return Ok(Reply::Pid { pid: adopted::start(log(&self.logs, "service")?)? });
                 }
@@ -87,11 +100,6 @@ impl Node {
         match request {
             Request::Setup(_) => bail!("the agent is set up already"),
             Request::Ping => Ok(Reply::Done),
-            Request::Prepare(wanted) => {
-                let manner = prepare(&wanted, &self.data, &self.logs)?;
-                self.manners.insert(wanted.name, manner);
-                Ok(Reply::Done)
-            }
             Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn)? }),
             Request::Kill => Ok(Reply::Receipt(self.kill()?)),
             Request::Terminate { grace_ms } => {

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 
 use super::{Guard, Service};
 use crate::cluster::Unavailable;
@@ -38,10 +38,6 @@ pub struct Setup {
     /// On a machine that others use too: what makes sure that nothing is left there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
-    /// The system that runs there already and on which faults act, instead of what the agent starts. Then `spawn` starts that
-    /// system again, whatever it names, and nothing is prepared or wiped.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub service: Option<Service>,
     /// After so long without a request, in milliseconds, the controller counts as lost: the agent heals everything and
     /// ends. Without it only the end of the input does that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -105,14 +101,11 @@ pub struct Prepare {
 /// What the controller asks of an agent. One JSON object a line, with an `id` beside it that the reply repeats.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
-#[expect(clippy::large_enum_variant, reason = "`Setup` is sent once, and a box would change the public type")]
 pub enum Request {
     /// Settle in. The first request, and only the first. Reply: `Done`.
     Setup(Setup),
     /// Are you there? I am. Reply: `Done`.
     Ping,
-    /// Make what a process needs before it starts. Reply: `Done`.
-    Prepare(Prepare),
     /// Start a process. Reply: `Pid`.
     Spawn(Spawn),
     /// Kill every process of the node with SIGKILL and wait until they are gone. Reply: `Receipt`, naming the pids.
@@ -155,6 +148,27 @@ pub enum Request {
     },
     /// Undo every fault and kill every process, as at the end of the input: the logs are whole then. Reply: `Done`.
     End,
+}
+
+/// A line to an agent: a [`Request`], which every agent serves, or one that only some targets need.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "do", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Message {
+    /// Settle in beside a system that runs already, in place of `Setup`. Then `spawn` starts that system again, whatever it
+    /// names, and nothing is prepared or wiped. Reply: `Done`.
+    Adopt {
+        /// The node.
+        #[serde(flatten)]
+        setup: Setup,
+        /// The system on which faults act.
+        service: Service,
+    },
+    /// Make what a process needs before it starts. Reply: `Done`.
+    Prepare(Prepare),
+    /// Any other request.
+    #[serde(untagged)]
+    Request(Request),
 }
 
 /// What an agent answers.

@@ -14,7 +14,7 @@ use nix::sys::signal::Signal;
 use super::lines::Lines;
 use super::node::Node;
 use super::watchdog::Watchdog;
-use super::{NodeFault, Numbered, Reply, Request, helper};
+use super::{Message, NodeFault, Numbered, Reply, Request, helper};
 use crate::cluster::Unavailable;
 use crate::sys;
 
@@ -61,11 +61,13 @@ fn settle(lines: &mut Lines, faults: Vec<Box<dyn NodeFault>>) -> Result<Option<S
     };
     let first = early.remove(0);
     let Numbered { id, message } = parse(&first)?;
-    let Request::Setup(setup) = message else {
-        bail!("the first request must be setup, not {message:?}");
+    let (setup, service) = match message {
+        Message::Request(Request::Setup(setup)) => (setup, None),
+        Message::Adopt { setup, service } => (setup, Some(service)),
+        _ => bail!("the first request must be setup or adopt, not {}", String::from_utf8_lossy(&first)),
     };
     let lease = setup.lease_ms.map(Duration::from_millis);
-    let (settled, reply) = match Node::set_up(setup, faults) {
+    let (settled, reply) = match Node::set_up(setup, service, faults) {
         Ok(node) => (Some((node, lease, early)), Reply::Done),
         Err(error) => (None, refusal(&error)),
     };
@@ -134,7 +136,7 @@ fn answer(lines: &mut Lines, node: &mut Node, watchdog: &Watchdog, line: &[u8]) 
     lines.write(&Numbered { id, message: reply }).context("answering the controller")
 }
 
-fn parse(line: &[u8]) -> Result<Numbered<Request>> {
+fn parse(line: &[u8]) -> Result<Numbered<Message>> {
     serde_json::from_slice(line).with_context(|| format!("not a request: {}", String::from_utf8_lossy(line)))
 }
 

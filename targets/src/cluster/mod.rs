@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_workloads::Node;
 use tokio::task::JoinSet;
 
@@ -21,7 +21,7 @@ pub use pipe::PipeLink;
 pub use unavailable::Unavailable;
 use wanted::Wanted;
 
-use crate::agent::{Prepare, Reply, Request, Spawn};
+use crate::agent::{Message, Prepare, Reply, Request, Spawn};
 
 /// In the arguments and environment values of a [`Spawn`], what stands for the node's data directory:
 /// `--data {data}`. The process also finds the directory in the environment variable `SQUALL_DATA`, and starts in it.
@@ -33,6 +33,14 @@ pub const DATA_DIR: &str = "{data}";
 pub trait AgentLink: Send + Sync {
     /// Sends a request and waits for its reply, within a bound. An agent that is gone is an error.
     async fn call(&self, request: Request) -> Result<Reply>;
+
+    /// The same for any message. By default a line carries requests alone.
+    async fn send_message(&self, message: Message) -> Result<Reply> {
+        match message {
+            Message::Request(request) => self.call(request).await,
+            other => bail!("the line to this agent does not carry {other:?}"),
+        }
+    }
 
     /// Brings the node's logs to where the controller keeps them, if they are not there already.
     async fn fetch_logs(&self) -> Result<()> {
@@ -102,7 +110,7 @@ impl NodeHandle {
 
     /// Makes what a process needs before it starts.
     pub async fn prepare(&self, wanted: Prepare) -> Result<()> {
-        match self.call(Request::Prepare(wanted)).await? {
+        match self.accepted(self.agent.send_message(Message::Prepare(wanted)).await?)? {
             Reply::Done => Ok(()),
             other => self.unexpected("prepare", &other),
         }
@@ -279,7 +287,12 @@ impl NodeHandle {
     }
 
     async fn call(&self, request: Request) -> Result<Reply> {
-        match self.agent.call(request).await? {
+        self.accepted(self.agent.call(request).await?)
+    }
+
+    /// Turns a refusal into an error.
+    fn accepted(&self, reply: Reply) -> Result<Reply> {
+        match reply {
             Reply::Error { message } => bail!("{}: {message}", self.node.name),
             Reply::Unavailable(what) => {
                 Err(anyhow::Error::from(what).context(format!("{} cannot do it", self.node.name)))

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::AgentLink;
-use crate::agent::{Numbered, Reply, Request};
+use crate::agent::{Message, Numbered, Reply, Request};
 
 /// How long an agent may take to answer. Killing may take 10 s.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,7 +46,7 @@ type Waiting = BTreeMap<u64, Sent>;
 
 /// A request that has no reply yet, whether or not its caller still waits for one.
 struct Sent {
-    request: Request,
+    request: Message,
     at: Instant,
     caller: oneshot::Sender<Reply>,
 }
@@ -139,6 +139,10 @@ async fn receive(output: impl AsyncBufRead + Unpin, waiting: Arc<Mutex<Option<Wa
 #[async_trait]
 impl AgentLink for PipeLink {
     async fn call(&self, request: Request) -> Result<Reply> {
+        self.send_message(Message::Request(request)).await
+    }
+
+    async fn send_message(&self, request: Message) -> Result<Reply> {
         self.hangs_not().await?;
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut line = serde_json::to_vec(&Numbered { id, message: &request })?;

@@ -1,5 +1,5 @@
 use anyhow::{Result, anyhow, bail};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 /// Options of a target, `key=value` each; a key may come several times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! What was probably meant by a name that a file must not have.
 
 use anyhow::anyhow;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 /// The error of a parser, with the name that is nearest to an unknown one: it lists the known ones alone.
 pub(super) fn with_nearest(error: &toml::de::Error) -> anyhow::Error {

@@ -1,6 +1,6 @@
 use flate2::Crc;
 
-use crate::{Format, Parsed, ReadError, read, read_as};
+use crate::{FileFormat, Parsed, ReadError, read, read_in};
 
 /// A file, written as Jepsen does.
 #[derive(Clone)]
@@ -125,7 +125,10 @@ fn error(file: &File) -> ReadError {
 #[test]
 fn the_history_is_that_of_history_edn() {
     let parsed = read(&whole().bytes, "test.jepsen").unwrap();
-    assert_eq!((parsed.format, parsed.torn, parsed.warnings.len()), (Format::JepsenTest, false, 0));
+    assert_eq!(
+        (parsed.file_format(), parsed.torn, parsed.warnings.len()),
+        (FileFormat::JepsenTest, false, 0)
+    );
     assert_eq!(ops(&parsed), edn());
 }
 
@@ -244,7 +247,7 @@ fn no_change_of_a_byte_makes_the_reader_panic() {
         for flip in [0x01, 0x10, 0x80, 0xFF] {
             let mut bytes = file.bytes.clone();
             bytes[at] ^= flip;
-            errors += usize::from(read_as(&bytes[..], "h", Some(Format::JepsenTest)).is_err());
+            errors += usize::from(read_in(&bytes[..], "h", Some(FileFormat::JepsenTest)).is_err());
         }
     }
     assert!(errors > file.bytes.len(), "{errors}");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::builder::ArgPredicate;
 use clap::{Args, Subcommand, ValueEnum};
 use squall_checkers::Value;
-use squall_checkers::history::Format;
+use squall_checkers::history::FileFormat;
 
 use super::values::{parse_duration, parse_format, parse_listen, parse_size, parse_value};
 use crate::environment::EnvironmentArgs;
@@ -33,7 +33,7 @@ pub(crate) struct CheckArgs {
     pub(crate) profile: bool,
     /// Format of the files; by default recognised by their content (`squall explain formats`).
     #[arg(long, value_name = "NAME", value_parser = parse_format)]
-    pub(crate) format: Option<Format>,
+    pub(crate) format: Option<FileFormat>,
     /// Time limit for each history, such as 10s; what is undecided by then is unknown.
     #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
     pub(crate) time_cap: Duration,

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use squall_checkers::history::Format;
+use squall_checkers::history::FileFormat;
 use squall_checkers::{Unknown, Value};
 
 pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
@@ -17,9 +17,9 @@ pub(super) fn parse_member(text: &str) -> Result<(String, IpAddr), String> {
     Ok((name.to_owned(), ip.parse().map_err(|error| format!("{ip}: {error}"))?))
 }
 
-pub(super) fn parse_format(text: &str) -> Result<Format, String> {
-    let names = || Format::ALL.map(Format::name);
-    Format::from_name(text).ok_or_else(|| Unknown::new("format", text, names()).to_string())
+pub(super) fn parse_format(text: &str) -> Result<FileFormat, String> {
+    let names = || FileFormat::ALL.iter().map(|format| format.name());
+    FileFormat::from_name(text).ok_or_else(|| Unknown::new("format", text, names()).to_string())
 }
 
 pub(super) fn parse_value(text: &str) -> Result<Value, String> {

@@ -1,10 +1,10 @@
 //! Warnings where another reading of an external history may give another verdict.
 
-use squall_checkers::history::{Format, Kind, OpRef, Raw};
+use squall_checkers::history::{FileFormat, Kind, OpRef, Raw};
 use squall_checkers::{History, Type, Verdict};
 
 /// The warnings that go with this verdict.
-pub(super) fn hints(history: &History, format: Format, verdict: &Verdict) -> Vec<String> {
+pub(super) fn hints(history: &History, format: FileFormat, verdict: &Verdict) -> Vec<String> {
     let hints = [guessed_keys(history), nil_read(history, format, verdict), equal_times(history, verdict)];
     hints.into_iter().flatten().map(str::to_owned).collect()
 }
@@ -16,14 +16,18 @@ fn guessed_keys(history: &History) -> Option<&'static str> {
     })
 }
 
-fn nil_read(history: &History, format: Format, verdict: &Verdict) -> Option<&'static str> {
+fn nil_read(history: &History, format: FileFormat, verdict: &Verdict) -> Option<&'static str> {
     let reads_nil = |event: OpRef<'_>| {
         let value = event.raw().pair().filter(|_| history.is_keyed()).map_or(event.raw(), |pair| pair.1);
         event.kind() == Type::Ok && Kind::of(event.f()) == Some(Kind::Read) && value == Raw::Null
     };
     let of_jepsen = matches!(
         format,
-        Format::Edn | Format::KvEdn | Format::JepsenLog | Format::JepsenTest | Format::JsonArray
+        FileFormat::Edn
+            | FileFormat::KvEdn
+            | FileFormat::JepsenLog
+            | FileFormat::JepsenTest
+            | FileFormat::JsonArray
     );
     let parts = verdict
         .parts

@@ -22,7 +22,7 @@ use anyhow::{Error, Result, bail};
 use serde_json::json;
 use squall_checkers::checker::check_all;
 use squall_checkers::history::intern::FastBuild;
-use squall_checkers::history::{self, Format, Parsed};
+use squall_checkers::history::{self, FileFormat, Parsed};
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Budget, Checker, History, Process, Profile, Spent, Type, Valid, Value, Verdict};
 use squall_results::{Figures, Report, Run, RunConfig, RunData, Store};
@@ -124,7 +124,7 @@ struct Judge<'a> {
 struct Judged {
     data: RunData,
     /// The format, of a history from elsewhere.
-    format: Option<Format>,
+    format: Option<FileFormat>,
     /// Whether its operations are transactions, whose parts name their keys.
     of_transactions: bool,
     /// How its checkers came to be chosen, where nobody named them.
@@ -183,7 +183,7 @@ impl Judge<'_> {
         let (read, reading) = mpsc::channel();
         std::thread::spawn(move || {
             let parsed = match open() {
-                Ok(source) => history::read_as(source, &path, format).map_err(Error::from),
+                Ok(source) => history::read_in(source, &path, format).map_err(Error::from),
                 Err(error) => Err(BadArgument(format!("{path} cannot be read: {error}")).into()),
             };
             // Nobody waits for it after a signal.
@@ -211,7 +211,7 @@ impl Judge<'_> {
     }
 
     fn foreign(&self, mut parsed: Parsed, name: &str, begun: Instant) -> Result<Judged> {
-        let mut history = parsed.history;
+        let (format, mut history) = (parsed.file_format(), parsed.history);
         if !history.iter().any(|op| op.is_client()) {
             let why = match parsed.warnings.last().filter(|_| parsed.torn) {
                 Some(torn) => format!("{name}: {torn}"),
@@ -239,18 +239,18 @@ impl Judge<'_> {
         if self.args.profile {
             let of = Profile::of(&history, &self.budget(begun)).map_err(BadArgument)?;
             let data = RunData { id: name.to_owned(), history, notes: parsed.warnings, ..RunData::default() };
-            return Ok(profile::judged(data, Some(parsed.format), facts.transactions(), of));
+            return Ok(profile::judged(data, Some(format), facts.transactions(), of));
         }
         let verdict = check_all(name, &chosen.checkers, &history, &self.budget(begun));
         let parts = verdict.parts.into_iter().map(|part| registry::unless_empty(part, &facts)).collect();
         let (id, verdict) = (name.to_owned(), Some(Verdict::compose(name, parts)));
         let mut notes = parsed.warnings;
-        notes.extend(verdict.iter().flat_map(|verdict| hints::hints(&history, parsed.format, verdict)));
+        notes.extend(verdict.iter().flat_map(|verdict| hints::hints(&history, format, verdict)));
         let data = RunData { id, history, verdict, notes, ..RunData::default() };
         let of_transactions = facts.transactions();
         Ok(Judged {
             data,
-            format: Some(parsed.format),
+            format: Some(format),
             of_transactions,
             why: chosen.why,
             report: None,
@@ -445,7 +445,7 @@ fn document_of(judged: &Judged) -> Result<Value> {
         return Ok(profile::document(judged, profile));
     }
     let mut document = document(&judged.data, judged.report.clone())?;
-    document["format"] = json!(judged.format.map(Format::name));
+    document["format"] = json!(judged.format.map(FileFormat::name));
     document["checkers"] = json!(judged.checkers());
     Ok(document)
 }

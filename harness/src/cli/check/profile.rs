@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use serde_json::json;
-use squall_checkers::history::Format;
+use squall_checkers::history::FileFormat;
 use squall_checkers::{Profile, Valid, Value, Verdict};
 use squall_results::RunData;
 
@@ -12,7 +12,7 @@ use super::{Judged, understood};
 /// The history with its profile. Its verdict is valid if some model holds; its parts are those of the models.
 pub(super) fn judged(
     mut data: RunData,
-    format: Option<Format>,
+    format: Option<FileFormat>,
     of_transactions: bool,
     profile: Profile,
 ) -> Judged {
@@ -64,7 +64,7 @@ pub(super) fn document(judged: &Judged, profile: &Profile) -> Value {
     json!({
         "id": judged.data.id,
         "word": "PROFILE",
-        "format": judged.format.map(Format::name),
+        "format": judged.format.map(FileFormat::name),
         "strongest": profile.strongest,
         "models": models,
     })

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::Unavailable;
 use squall_targets::agent::NodeFault;
 

@@ -18,7 +18,7 @@ use crate::words::count;
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::Unavailable;
 use squall_targets::agent::calls::{Answers, Calls};
 use squall_targets::agent::{NodeFault, target_pids};

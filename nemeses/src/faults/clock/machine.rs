@@ -12,7 +12,7 @@ use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_gettime, clock_settime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::Unavailable;
 use squall_targets::agent::NodeFault;
 

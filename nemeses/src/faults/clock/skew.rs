@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 use crate::faults::settings;
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::Unavailable;
 use squall_targets::agent::{Network, NodeFault};
 

@@ -31,7 +31,7 @@ use anyhow::{Context as _, Result, bail};
 use nix::unistd::{Pid, getpid, syncfs};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::Unavailable;
 use squall_targets::agent::NodeFault;
 use squall_targets::agent::calls::{Answers, Calls};

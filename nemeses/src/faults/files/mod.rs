@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::agent::NodeFault;
 
 use self::damage::fits;

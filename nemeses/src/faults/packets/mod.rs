@@ -27,7 +27,7 @@ pub use profile::{Gilbert, Profile, Spread};
 use rules::Rules;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_checkers::Receipt;
+use squall_history::Receipt;
 use squall_targets::agent::NodeFault;
 use wire::Wire;
 

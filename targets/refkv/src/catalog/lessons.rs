@@ -75,7 +75,7 @@ impl Design {
 mod tests {
     #[test]
     fn each_design_has_a_source() {
-        for design in crate::DESIGNS {
+        for design in crate::catalog::DESIGNS {
             assert!(!design.source().is_empty(), "{}", design.name);
         }
     }

@@ -36,7 +36,7 @@ use remote::{Binary, Remote};
 pub use via::Via;
 
 use super::{AgentLink as _, Cluster, NodeHandle, PipeLink, Unavailable};
-use crate::agent::{Guard, Reply, Request, Service, Setup};
+use crate::agent::{Guard, Message, Reply, Request, Service, Setup};
 
 /// The greatest number of nodes.
 pub const NODES_MAX: usize = 99;
@@ -186,13 +186,12 @@ impl Access {
                 logs: scratch.join("logs"),
                 prepare: prepare.to_vec(),
                 guard: Some(Guard { scratch, keep: self.keep }),
-                service,
                 lease_ms: Some(LEASE.as_millis() as u64),
                 ..Setup::of(&node.name)
             };
             starting.spawn(async move {
                 let _turn = bound.acquire().await;
-                start_agent(machine, node, setup, logs).await.map(|handle| (at, handle))
+                start_agent(machine, node, setup, service, logs).await.map(|handle| (at, handle))
             });
         }
         let (mut handles, mut failed) = (Vec::new(), None);
@@ -293,14 +292,24 @@ fn distinct(nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-async fn start_agent(machine: Machine, node: Node, setup: Setup, logs: PathBuf) -> Result<NodeHandle> {
+async fn start_agent(
+    machine: Machine,
+    node: Node,
+    setup: Setup,
+    service: Option<Service>,
+    logs: PathBuf,
+) -> Result<NodeHandle> {
     let logs = (setup.logs.clone(), logs);
     let running = machine.start_agent().await?;
     let said = running.said.clone();
     let last = said.clone();
     let epitaph = move || format!("ssh: {}", last.last());
     let link = PipeLink::over(node.name.clone(), running.child, running.output, epitaph);
-    match link.call(Request::Setup(setup)).await {
+    let first = match service {
+        Some(service) => Message::Adopt { setup, service },
+        None => Message::Request(Request::Setup(setup)),
+    };
+    match link.send_message(first).await {
         Ok(Reply::Done) => {}
         Ok(Reply::Unavailable(what)) => {
             return Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)));

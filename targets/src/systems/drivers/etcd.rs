@@ -7,7 +7,7 @@ mod lock;
 use anyhow::Result;
 use async_trait::async_trait;
 use serde_json::{Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
 
 use super::Purpose;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use serde_json::{Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::sleep;

@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 
 use anyhow::Result;
 use serde_json::Value;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use squall_workloads::{Client, Node};
 
 use super::endpoints::Endpoints;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
 use serde_json::{Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
 
 use super::Purpose;

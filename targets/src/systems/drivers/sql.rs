@@ -6,7 +6,7 @@
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use serde_json::{Map, Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_history::CAS_MISMATCH;
 use squall_workloads::{Completion, Op};
 
 use super::Purpose;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use serde_json::{Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 

@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
-use squall_checkers::Op;
+use squall_history::Op;
 use squall_workloads::{Client, Completion, Node, OpSet};
 use tokio::process::Command;
 

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use squall_workloads::{Client, Node};
 use tokio::time::sleep;
 

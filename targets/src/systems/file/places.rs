@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use serde::Deserialize;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use squall_workloads::Node;
 use toml::Value;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
 use serde::Deserialize;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use squall_workloads::op_set::OP_SETS;
 
 /// A model, or one for each op set or for each value of an option.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, bail, ensure};
 use serde::Deserialize;
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 
 use super::places::{self, Listing};
 use super::promise::Promise;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use serde_json::{Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
 
 use super::attendant::{Line, Network, request_of};

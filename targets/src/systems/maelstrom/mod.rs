@@ -70,7 +70,7 @@ impl Maelstrom {
         };
         let topology = options.last("topology").unwrap_or(topology::NAMES[0]);
         if !topology::NAMES.contains(&topology) {
-            bail!(squall_checkers::Unknown::new("topology", topology, topology::NAMES));
+            bail!(squall_history::Unknown::new("topology", topology, topology::NAMES));
         }
         // Nodes start elsewhere. What is not here may be on machines reached through ssh.
         let bin =

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use async_trait::async_trait;
 use reqwest::Method;
 use serde_json::{Value, json};
-use squall_checkers::Unknown;
+use squall_history::Unknown;
 use squall_workloads::{Client, Completion, Node, Op, Type};
 
 use crate::systems::http::{Failure, Http};

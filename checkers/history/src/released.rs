@@ -1,0 +1,75 @@
+//! Types of the first release that could not grow, because they are exhaustive. They forward to today's.
+#![expect(deprecated)]
+
+use std::fmt;
+
+use super::FileFormat;
+
+#[doc(hidden)]
+#[deprecated(note = "use `FileFormat`")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Format {
+    Jsonl,
+    JsonArray,
+    Edn,
+    KvEdn,
+    JepsenLog,
+    AwditTest,
+    PlumeText,
+    Dbcop,
+    DbcopJson,
+    DbcopText,
+    Fastlin,
+}
+
+impl Format {
+    pub const ALL: [Format; 11] = [
+        Format::Jsonl,
+        Format::JsonArray,
+        Format::Edn,
+        Format::KvEdn,
+        Format::JepsenLog,
+        Format::AwditTest,
+        Format::PlumeText,
+        Format::Dbcop,
+        Format::DbcopJson,
+        Format::DbcopText,
+        Format::Fastlin,
+    ];
+
+    pub fn name(self) -> &'static str {
+        self.today().name()
+    }
+
+    pub fn from_name(name: &str) -> Option<Format> {
+        Format::of(FileFormat::from_name(name)?)
+    }
+
+    pub fn detect(text: &[u8]) -> Option<Format> {
+        Format::of(FileFormat::detect(text)?)
+    }
+
+    /// `FileFormat::ALL` begins with these formats.
+    pub(super) fn today(self) -> FileFormat {
+        FileFormat::ALL[self as usize]
+    }
+
+    fn of(format: FileFormat) -> Option<Format> {
+        Format::ALL.into_iter().find(|released| released.today() == format)
+    }
+
+    /// Later formats count as the one whose events they hold.
+    pub(super) fn nearest(format: FileFormat) -> Format {
+        Format::of(format).unwrap_or(if format == FileFormat::JepsenTest {
+            Format::Edn
+        } else {
+            Format::Jsonl
+        })
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.today().fmt(f)
+    }
+}

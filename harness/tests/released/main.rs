@@ -1,0 +1,58 @@
+//! The library of each release keeps working.
+//!
+//! The files in `ed465d2/` use every public path, signature, field, variant and trait of that release, so this test stops
+//! compiling when one changes. The tests below try the old names that forward to new ones.
+#![expect(deprecated)]
+
+#[expect(unused, clippy::all, reason = "generated code that only has to compile")]
+mod ed465d2 {
+    mod harness {
+        include!("ed465d2/squall.txt");
+    }
+    mod checkers {
+        include!("ed465d2/squall_checkers.txt");
+    }
+    mod nemeses {
+        include!("ed465d2/squall_nemeses.txt");
+    }
+    mod refkv {
+        include!("ed465d2/squall_refkv.txt");
+    }
+    mod results {
+        include!("ed465d2/squall_results.txt");
+    }
+    mod targets {
+        include!("ed465d2/squall_targets.txt");
+    }
+    mod workloads {
+        include!("ed465d2/squall_workloads.txt");
+    }
+}
+
+use squall_checkers::history::{FileFormat, Format, read_as};
+use squall_nemeses::NodeSpec;
+use squall_results::{Run, RunSummary, Status};
+
+#[test]
+fn formats_keep_their_names() {
+    for format in Format::ALL {
+        assert_eq!(format!("{:?}", FileFormat::from_name(format.name()).unwrap()), format!("{format:?}"));
+    }
+    let edn = b"{:process 0, :type :invoke, :f :read}";
+    assert_eq!(read_as(&edn[..], "h", None).unwrap().format, Format::Edn);
+    assert!(read_as(&edn[..], "h", Some(Format::Jsonl)).is_err());
+}
+
+#[test]
+fn node_specs_parse_and_print() {
+    for text in ["one", "minority", "majority", "minority-third", "primaries", "followers", "all", "n1+n3"] {
+        assert_eq!(text.parse::<NodeSpec>().unwrap().to_string(), text);
+    }
+}
+
+#[test]
+fn a_run_without_a_verdict_is_incomplete() {
+    let folder = tempfile::tempdir().unwrap();
+    let status = RunSummary::read(&Run::at(folder.path())).status;
+    assert_eq!((status, status.to_string().as_str()), (Status::Incomplete, "incomplete"));
+}
