@@ -1,8 +1,8 @@
 //! The short way: a history in, a verdict out.
 
-use crate::history::with_mismatches;
-use crate::registry::{Facts, ModelName, fitting};
-use crate::{History, Verdict};
+use crate::checker::check_all;
+use crate::registry::{CheckerEntry, Facts, ModelName, fitting, unless_empty};
+use crate::{Budget, History, Verdict};
 
 /// Judges a history by the strongest model that its operations suggest: a linearizable register, a queue, strictly serializable
 /// transactions … The verdict says which one. Where nothing fits, it is unknown and gives the reason.
@@ -19,11 +19,9 @@ use crate::{History, Verdict};
 /// # Ok::<(), history::ReadError>(())
 /// ```
 pub fn check(history: &History) -> Verdict {
-    let rewritten = with_mismatches(history);
-    let history = rewritten.as_ref().unwrap_or(history);
     let facts = Facts::of(history);
     match fitting(&facts) {
-        Ok(entry) => (entry.build)(&facts).check(history),
+        Ok(entry) => by(entry, history, &facts, &Budget::default()),
         Err(why) => Verdict::unknown("fitting", why),
     }
 }
@@ -48,11 +46,15 @@ pub fn check(history: &History) -> Verdict {
 /// # Errors
 /// There is no such model, or it is none of such operations: the text says what there is.
 pub fn check_model(history: &History, model: &str) -> Result<Verdict, String> {
-    let rewritten = with_mismatches(history);
-    let history = rewritten.as_ref().unwrap_or(history);
     let facts = Facts::of(history);
     let entry = ModelName::find(model).map_err(|unknown| unknown.to_string())?.checker(&facts)?;
-    Ok((entry.build)(&facts).check(history))
+    Ok(by(entry, history, &facts, &Budget::default()))
+}
+
+/// The verdict of a ready-made checker, as the command line gives it.
+pub(crate) fn by(entry: &CheckerEntry, history: &History, facts: &Facts, budget: &Budget) -> Verdict {
+    let mut verdict = check_all(entry.name, &[(entry.build)(facts)], history, budget);
+    unless_empty(verdict.parts.remove(0), facts)
 }
 
 #[cfg(test)]

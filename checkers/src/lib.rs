@@ -33,6 +33,7 @@
 //! | [`polygraph`] | prefix, PSI, SI, serializable, strict serializable, where nobody knows the order of versions | pruning and a solver |
 //! | [`domain`] | sets, counters, queues, ids, banks, locks … as they are used | one pass or a few |
 //!
+//! [`read_file`] reads a history in any format.
 //! [`check`] takes the one that fits, [`check_model`] the one of a model, [`Profile`] all of an object, and [`registry`] has all by name. Each module tells its algorithm, its cost, its source,
 //! and shows an example.
 
@@ -77,6 +78,8 @@ pub use registers::sequential::{self, Sequential};
 pub use registers::session::{self, Guarantee, Session};
 pub use squall_history as history;
 use squall_history::intern;
+#[doc(inline)]
+pub use squall_history::read_file;
 pub use squall_history::{
     Anomaly, Budget, Checker, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase, Process,
     Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn, oks_by_key, unknown,

@@ -5,7 +5,7 @@
 //! invocation names its key: `["x", 1]`, or `"x"` alone where there is no argument. A completion repeats the key or
 //! leaves it out, and a read may name it there alone.
 
-use crate::history::{Kind, OpRef, Raw, adds};
+use crate::history::{OpRef, Raw, adds, split_input, split_output};
 use crate::model::{Outcome, RawCall};
 use crate::{Anomaly, History, Type, Valid, Verdict};
 
@@ -42,12 +42,12 @@ fn parse<'h>(
     puts: impl Fn(&str) -> bool,
 ) -> (Option<Raw<'h>>, RawCall<'h>) {
     let f = invocation.f();
-    let (mut key, mut input) = asked(keyed, f, invocation.raw());
+    let (mut key, mut input) = split_input(keyed, f, invocation.raw());
     let outcome = match completion.map(|c| (c.kind(), c)) {
         Some((Type::Fail, c)) => Outcome::Fail(c.error()),
         Some((kind, c)) if kind == Type::Ok || input == Raw::Null && puts(f) => {
             // What was asked without a key has none.
-            let (late, output) = told(keyed && (key.is_some() || input == Raw::Null), key, c.raw());
+            let (late, output) = split_output(keyed && (key.is_some() || input == Raw::Null), key, c.raw());
             key = key.or(late);
             // The server chose the value.
             if input == Raw::Null && !matches!(output, Raw::Null | Raw::Bool(_)) && puts(f) {
@@ -58,30 +58,6 @@ fn parse<'h>(
         _ => Outcome::Unknown,
     };
     (key, RawCall { f, input, outcome })
-}
-
-/// The key and the argument in the value of an invocation.
-#[inline]
-pub(crate) fn asked<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
-    match value {
-        _ if !keyed => (None, value),
-        Raw::Null => (None, value),
-        _ => match value.pair() {
-            Some((key, value)) => (Some(key), value),
-            None if Kind::of(f).is_some_and(Kind::names_only) => (Some(value), Raw::Null),
-            None => (None, value),
-        },
-    }
-}
-
-/// What was returned; and the key, where only the value of the completion has it.
-#[inline]
-pub(crate) fn told<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
-    match value.pair().filter(|_| keyed) {
-        Some((late, value)) if key.is_none() => (Some(late), value),
-        Some((again, value)) if key == Some(again) => (None, value),
-        _ => (None, value),
-    }
 }
 
 /// Anomalies that say that a value was never written.
@@ -125,7 +101,7 @@ fn unrecorded_writes(history: &History) -> Vec<(OpRef<'_>, Option<Raw<'_>>)> {
     {
         let (key, call) =
             operation_on_elements(keyed, event, pairs.of(event.index()).map(|at| history.get(at)));
-        match (asked(keyed, call.f, event.raw()).1, call.input, call.outcome) {
+        match (split_input(keyed, call.f, event.raw()).1, call.input, call.outcome) {
             (_, Raw::Null, Outcome::Unknown) => writes.push((event, key)),
             (_, Raw::Null, _) => {}
             (Raw::Null, ..) => by_server = true,

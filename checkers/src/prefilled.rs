@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::json;
 
-use crate::operations::operation;
+use crate::history::Does;
 use crate::{Anomaly, Budget, History, Op, Type, Value, Verdict};
 
 /// Memory for the two events of an insertion, with short values.
@@ -19,14 +19,16 @@ pub(crate) fn prefilled(
     budget: &Budget,
     judge: impl FnOnce(&History) -> Verdict,
 ) -> Verdict {
-    let inserts = |elements: &[Value]| {
-        let keys = if keyed { keys(history) } else { vec![Value::Null] };
-        let values = keys.iter().flat_map(|key| {
-            elements.iter().map(move |element| if keyed { json!([key, element]) } else { element.clone() })
-        });
-        values.map(|value| Op::new(insert).value(value)).collect()
+    let history = history.canonical();
+    let keys = match keyed && history.initial().is_some() {
+        true => history.by_key().iter().map(|(key, _)| key.to_value()).collect(),
+        false => vec![Value::Null],
     };
-    after(name, history, budget, inserts, judge)
+    let inserts = |key: &Value, elements: &[Value]| {
+        let value = |element: &Value| if keyed { json!([key, element]) } else { element.clone() };
+        elements.iter().map(|element| Op::new(insert).value(value(element))).collect()
+    };
+    after(name, history, budget, &keys, inserts, judge)
 }
 
 /// The same for transactions over lists. Weak models let a read miss the first appends, so reads are compared with the initial
@@ -37,12 +39,14 @@ pub(crate) fn prefilled_lists(
     budget: &Budget,
     judge: impl FnOnce(&History) -> Verdict,
 ) -> Verdict {
+    let history = history.canonical();
     let (mut keys, mut seen) = (Vec::new(), HashSet::new());
     if let Some(initial @ Value::Array(first)) = history.initial() {
         for event in history.iter().filter(|event| event.is_client() && event.raw().is_transaction()) {
             for mop in event.value().as_array().into_iter().flatten() {
                 let (key, list) = (&mop[1], &mop[2]);
-                let is_read = event.kind() == Type::Ok && (mop[0] == "r" || mop[0] == "read");
+                let is_read = event.kind() == Type::Ok
+                    && mop[0].as_str().and_then(|f| Does::of(f.as_bytes())) == Some(Does::Read);
                 if is_read && !list.as_array().map_or(&[][..], Vec::as_slice).starts_with(first) {
                     let sentence =
                         format!("{} read {list} of key {key}, which began as {initial}", event.actor());
@@ -55,11 +59,13 @@ pub(crate) fn prefilled_lists(
             }
         }
     }
-    let appends = |elements: &[Value]| {
-        let mops = |key| elements.iter().map(|element| json!(["append", key, element])).collect::<Value>();
-        keys.iter().map(|key| Op::new("txn").value(mops(key))).collect()
+    let appends = |key: &Value, elements: &[Value]| {
+        vec![
+            Op::new("txn")
+                .value(elements.iter().map(|element| json!(["append", key, element])).collect::<Value>()),
+        ]
     };
-    after(name, history, budget, appends, judge)
+    after(name, history, budget, &keys, appends, judge)
 }
 
 /// Judges a copy that begins with the operations which insert the initial elements.
@@ -67,12 +73,13 @@ fn after(
     name: &str,
     history: &History,
     budget: &Budget,
-    inserts: impl FnOnce(&[Value]) -> Vec<Op>,
+    keys: &[Value],
+    inserts: impl Fn(&Value, &[Value]) -> Vec<Op>,
     judge: impl FnOnce(&History) -> Verdict,
 ) -> Verdict {
-    let inserts = match history.initial() {
+    let elements = match history.initial() {
         None => return judge(history),
-        Some(Value::Array(elements)) => inserts(elements),
+        Some(Value::Array(elements)) => elements,
         Some(other) => {
             return Verdict::unknown(
                 name,
@@ -80,33 +87,11 @@ fn after(
             );
         }
     };
-    let _copy = match budget.lease(history.memory_bytes() + inserts.len() * INSERT_BYTES) {
+    let _copy = match budget.lease(history.memory_bytes() + keys.len() * elements.len() * INSERT_BYTES) {
         Ok(lease) => lease,
         Err(spent) => return Verdict::unknown(name, spent.to_string()),
     };
-    let filled = history.after(inserts.into_iter().flat_map(|op| [op.clone(), op.kind(Type::Ok)]));
-    without_first(judge(&filled), filled.len() - history.len())
-}
-
-/// The keys of a history, in the order of their first operations.
-fn keys(history: &History) -> Vec<Value> {
-    let (pairs, mut seen) = (history.pairs(), HashSet::new());
-    let invocations = history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
-    let keys = invocations
-        .filter_map(|event| operation(true, event, pairs.of(event.index()).map(|at| history.get(at))).0);
-    keys.filter(|key| seen.insert(*key)).map(|key| key.to_value()).collect()
-}
-
-/// Maps event indices back to the original history.
-fn without_first(mut verdict: Verdict, synthetic: usize) -> Verdict {
-    for anomaly in &mut verdict.anomalies {
-        anomaly.witness = anomaly.witness.iter().filter_map(|at| at.checked_sub(synthetic)).collect();
-        anomaly.edges.retain(|edge| edge.from.min(edge.to) >= synthetic);
-        for edge in &mut anomaly.edges {
-            (edge.from, edge.to) = (edge.from - synthetic, edge.to - synthetic);
-        }
-    }
-    let also = verdict.stats.remove(Verdict::ALSO_AT).unwrap_or_default();
-    let also = also.as_str().unwrap_or_default().split(' ');
-    verdict.also_at(also.filter_map(|at| at.parse::<usize>().ok()?.checked_sub(synthetic)))
+    let inserts = keys.iter().flat_map(|key| inserts(key, elements));
+    let filled = history.after(inserts.flat_map(|op| [op.clone(), op.kind(Type::Ok)]));
+    judge(&filled).renumbered(|at| at.checked_sub(filled.len() - history.len()))
 }

@@ -5,9 +5,9 @@
 //! asks for. They are checked from the top. What follows from a model that holds is not checked, and where a model cannot be decided
 //! but a weaker one is refuted, it is refuted, too.
 
-use crate::checker::check_all;
+use crate::check::by;
 use crate::history::Kind;
-use crate::registry::{CheckerEntry, Facts, all, find_model, fitting, unless_empty};
+use crate::registry::{CheckerEntry, Facts, all, find_model, fitting};
 use crate::{Budget, History, Valid, Verdict};
 
 /// A model of a ladder.
@@ -146,7 +146,7 @@ impl Profile {
         let facts = Facts::of(history);
         let fitting = fitting(&facts)?;
         let Some(ladder) = ladder(&facts) else {
-            let verdict = check(fitting, history, &facts, budget);
+            let verdict = by(fitting, history, &facts, budget);
             let strongest = if verdict.valid == Valid::True { vec![fitting.name] } else { Vec::new() };
             let level = Level { model: fitting.name, verdict, follows_from: None };
             return Ok(Profile { levels: vec![level], strongest });
@@ -164,7 +164,7 @@ impl Profile {
             let verdict = match (stronger, known.iter().find(decides)) {
                 (Some(stronger), _) => Verdict::valid(entry.name, format!("follows from {stronger}")),
                 (None, Some(known)) => known.clone(),
-                (None, None) => check(entry, history, &facts, budget),
+                (None, None) => by(entry, history, &facts, budget),
             };
             levels.push(Level { model: rung.name, verdict, follows_from: stronger });
         }
@@ -208,11 +208,6 @@ fn checker_of(rung: &Rung, facts: &Facts) -> Option<&'static CheckerEntry> {
         By::Checker("linearizable-mutex") if facts.has("write") => None,
         By::Checker(name) => named(name),
     }
-}
-
-fn check(entry: &CheckerEntry, history: &History, facts: &Facts, budget: &Budget) -> Verdict {
-    let mut verdict = check_all(entry.name, &[(entry.build)(facts)], history, budget);
-    unless_empty(verdict.parts.remove(0), facts)
 }
 
 fn implies(ladder: &[Rung], stronger: &str, weaker: &str) -> bool {
@@ -340,7 +335,7 @@ mod tests {
             let verdicts: Vec<(&str, Verdict)> = ladder
                 .iter()
                 .filter_map(|rung| {
-                    Some((rung.name, check(checker_of(rung, &facts)?, &history, &facts, &Budget::default())))
+                    Some((rung.name, by(checker_of(rung, &facts)?, &history, &facts, &Budget::default())))
                 })
                 .collect();
             for (stronger, _) in verdicts.iter().filter(|(_, verdict)| verdict.valid == Valid::True) {

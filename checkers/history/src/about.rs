@@ -28,4 +28,8 @@ pub(super) struct About {
     pub(super) origin: Option<Origin>,
     /// Number of synthetic events at the start, which insert the initial elements.
     pub(super) synthetic: usize,
+    /// Of a part of a history: the numbers that its other events have in the whole.
+    pub(super) numbers: std::sync::Arc<[usize]>,
+    /// Of a part of a history: whether the whole has times.
+    pub(super) timed: Option<bool>,
 }

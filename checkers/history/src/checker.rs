@@ -12,9 +12,10 @@ pub trait Checker: Send + Sync {
     /// The verdict, for no more than the budget. `Unknown` only with a reason; never panics on any history.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict;
 
-    /// The verdict, for no more than the default budget. Unknown where none of the operations is one that it judges.
+    /// The verdict, for no more than the default budget. Unknown where none of the operations is one that it judges,
+    /// or none was acknowledged.
     fn check(&self, history: &History) -> Verdict {
-        judged(self.check_within(history, &Budget::default()), history)
+        seen(judged(self.check_within(history, &Budget::default()), history), history)
     }
 
     /// Whether a violation in the beginning of a history is also one of the whole history, so that a run can end at its
@@ -34,6 +35,11 @@ pub trait Checker: Send + Sync {
         &[]
     }
 }
+
+/// The reason why the age of a stale read is unknown.
+#[doc(hidden)]
+pub const NO_TIMES: &str =
+    "some reads are stale, and the events have no times to say by how much: record `time`";
 
 /// What a checker that needs the real-time order answers on a history that has none; nothing if it has one.
 #[doc(hidden)]

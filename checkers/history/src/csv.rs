@@ -37,6 +37,7 @@ fn column(name: &str) -> Option<Field> {
 
 /// Reads the whole text.
 pub(super) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+    while c.eat(b' ') || c.eat(b'\r') || c.eat(b'\n') {}
     let header = c.rest().split(|&byte| byte == b'\n').next().unwrap_or_default();
     let Some(separator) = separator(header) else {
         return Err(c.misread("a header with the columns type and f, such as process,type,f,value"));

@@ -176,6 +176,7 @@ pub(super) fn blank_preamble(head: &mut [u8]) {
         let is_data = match line.trim_ascii_start() {
             line @ [b'#', ..] => is_tagged(line),
             [b';', ..] | [b'/', b'/', ..] => false,
+            line if csv::separator(line).is_some() => true,
             line if is_log(line) || is_dated_message(line) || contains(line, "\t:") => true,
             _ if format == Some(FileFormat::JepsenLog) => false,
             [b'{', ..] | [b'[' | b'(', b'{' | b'#' | b'\r' | b'\n', ..] => true,

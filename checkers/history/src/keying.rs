@@ -5,7 +5,6 @@ use std::sync::OnceLock;
 
 use serde_json::Value;
 
-use super::intern::Interner;
 use super::{History, OpRef, Raw, Type};
 
 /// The kinds of operations that a register has.
@@ -30,12 +29,16 @@ impl Kind {
             _ => None,
         }
     }
+}
 
-    /// Whether the value of such an invocation may be a key alone: it has no argument besides.
-    #[doc(hidden)]
-    pub fn names_only(self) -> bool {
-        matches!(self, Kind::Read | Kind::Delete)
-    }
+/// Names of a look at the next element of a queue or a stack.
+#[doc(hidden)]
+pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
+
+/// Whether the value of an invocation of this function may be a key alone.
+pub(super) fn takes_no_argument(f: &str) -> bool {
+    matches!(f, "read" | "get" | "delete" | "dequeue" | "deq" | "pop" | "poll" | "take" | "receive" | "drain")
+        || PEEKS.contains(&f)
 }
 
 /// Whether this function adds an element to a set. What is broadcast to a node is in what it has seen, as in Maelstrom.
@@ -79,11 +82,30 @@ struct Evidence {
     scalars: bool,
     /// Something is added to numbers or sets.
     adds: bool,
+    /// A `get` or a `delete` names a text, as those of maps do.
+    map_names: bool,
+    /// Invocations of other functions than those of registers: one has a pair, `[key, null]`, a name alone, none of these.
+    other_pairs: bool,
+    other_keys: bool,
+    other_names: bool,
+    other_plain: bool,
 }
 
 impl Evidence {
+    fn note_other(&mut self, invocation: OpRef<'_>) {
+        match invocation.raw().pair() {
+            Some((_, Raw::Null)) => self.other_keys = true,
+            Some(_) => self.other_pairs = true,
+            None if is_name(invocation.raw()) && takes_no_argument(invocation.f()) => self.other_names = true,
+            None => self.other_plain = true,
+        }
+    }
+
     fn note(&mut self, event: OpRef<'_>, kind: Kind) {
         let value = event.raw();
+        self.map_names |= matches!(value, Raw::Text([b'"', ..]))
+            && event.kind() == Type::Invoke
+            && matches!(event.f(), "get" | "delete");
         match (kind, event.kind()) {
             (Kind::Read, Type::Invoke) => {
                 if value.pair().is_some() {
@@ -125,17 +147,23 @@ impl Evidence {
     }
 
     fn keyed(&self, history: &History) -> bool {
+        let pairs = self.with.is_some() || self.other_pairs;
+        let by_others = !self.other_plain && (self.other_keys || self.other_names && pairs);
+        let by_names =
+            self.asks_names && (self.with.is_some() || !self.other_plain && (pairs || self.map_names));
+        if self.without.is_some() || self.asks_pairs.is_some() || by_names || by_others {
+            return self.without.is_none() && !(self.adds && self.lists && reads_sets_of_pairs(history));
+        }
         // Of a set that is read as a bare list, Jepsen takes what was added as it is, a pair or not.
-        if self.without.is_some() || (self.adds && self.returns_lists) {
+        if self.adds && self.returns_lists {
             return false;
         }
-        let named = self.asks_pairs.is_some() || (self.asks_names && self.with.is_some());
         let told = match (self.returns_pairs, self.returns_others) {
             (_, true) => false,
             (true, false) => self.adds || !self.scalars || !(self.lists || self.others),
             (false, false) => self.with.is_some(),
         };
-        (named || told) && !(self.adds && self.lists && reads_sets_of_pairs(history))
+        told && !(self.adds && self.lists && reads_sets_of_pairs(history))
     }
 
     /// Whether pairs are written and read, and no read names a key.
@@ -166,8 +194,12 @@ impl Keying {
         let kinds: Vec<Option<Kind>> = history.labels().map(|label| kind(label.f)).collect();
         evidence.adds = history.labels().any(|label| adds(label.f));
         for event in history.iter().filter(|event| event.is_client()) {
-            if let Some(kind) = kinds[event.label()].filter(|_| !event.raw().is_transaction()) {
-                evidence.note(event, kind);
+            match kinds[event.label()] {
+                None if event.kind() != Type::Invoke || evidence.other_plain => {}
+                None if event.f() == "txn" => evidence.other_plain = true,
+                _ if event.raw().is_transaction() => {}
+                Some(kind) => evidence.note(event, kind),
+                None => evidence.note_other(event),
             }
         }
         Keying { keyed: evidence.keyed(history), guessed: evidence.is_ambiguous(), clash: evidence.clash() }
@@ -226,8 +258,8 @@ pub(super) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool)
         if invokes {
             (if own.or(key).is_some() { &mut with } else { &mut without }).get_or_insert(at);
         }
-        // A completion needs the key only if its value could pass for one with a key.
-        if let Some(key) = key.filter(|_| invokes || own.is_some()) {
+        // A completion needs the key only if its value is a list, which could pass for one with a key.
+        if let Some(key) = key.filter(|_| invokes || event.raw().items().is_some()) {
             let value = Value::Array(vec![key.to_value(), event.value()]);
             history.records[at].value = history.arena.encode(&value);
         }
@@ -261,17 +293,4 @@ fn reads_sets_of_pairs(history: &History) -> bool {
         }
     }
     pairs.unwrap_or(scalar)
-}
-
-/// How many operations on each key were ok, in no order; empty where values carry no key.
-pub fn oks_by_key(history: &History) -> Vec<u64> {
-    let mut keys = Interner::default();
-    let mut oks = Vec::new();
-    for event in history.iter().filter(|event| event.is_client()) {
-        let Some((key, _)) = event.raw().pair() else { continue };
-        let key = keys.intern_raw(key) as usize;
-        oks.resize(oks.len().max(key + 1), 0);
-        oks[key] += u64::from(event.kind() == Type::Ok);
-    }
-    oks
 }

@@ -27,6 +27,7 @@
 mod about;
 mod awdit;
 mod budget;
+mod canonical;
 pub mod checker;
 mod csv;
 mod cursor;
@@ -50,7 +51,6 @@ mod format;
 mod frames;
 mod fressian;
 mod fressian_tags;
-mod habits;
 #[doc(hidden)]
 pub mod intern;
 mod jepsen_blocks;
@@ -61,6 +61,7 @@ mod json_op;
 mod jsonl;
 mod jsonl_writer;
 mod keying;
+mod keys;
 mod label;
 mod lines;
 mod loader;
@@ -78,6 +79,7 @@ mod read;
 mod recovery;
 mod refusal;
 mod released;
+mod repeated_keys;
 mod scan;
 mod sessions;
 mod shape;
@@ -100,11 +102,12 @@ pub use error::ReadError;
 pub use fault::{FaultEvent, Phase, Receipt};
 pub use faults::{Fault, FaultCount, FaultSummary, faults};
 pub use format::FileFormat;
-pub use habits::with_mismatches;
 pub use jsonl_writer::{JsonlWriter, write_jsonl};
-pub use keying::oks_by_key;
 #[doc(hidden)]
-pub use keying::{Keying, Kind, adds};
+pub use keying::{Keying, Kind, PEEKS, adds};
+pub use keys::oks_by_key;
+#[doc(hidden)]
+pub use keys::{split_input, split_output};
 use label::Labels;
 pub use op::{Op, Process, Type};
 use open_ops::OpenOps;
@@ -142,6 +145,8 @@ pub struct History {
     about: About,
     /// Whether its operations carry keys, once somebody has asked.
     keying: OnceLock<Keying>,
+    /// The cache of [`History::canonical`] and [`History::habits`].
+    canonical: OnceLock<Option<Box<canonical::Rewritten>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -184,6 +189,7 @@ impl History {
         };
         self.labels.count(label);
         self.keying.take();
+        self.canonical.take();
         self.records.push(Record { time_ns, value, process, label });
     }
 
@@ -225,6 +231,7 @@ impl History {
     /// Says whether the order of events is the order in which they happened; without a word it is.
     pub fn set_real_time(&mut self, known: bool) {
         self.about.untimed = !known;
+        self.canonical.take();
     }
 
     /// What kind of object the operations are on, where the file says so: `queue`, `stack` …
@@ -235,6 +242,7 @@ impl History {
     /// Says what kind of object the operations are on.
     pub fn set_object(&mut self, object: impl Into<Box<str>>) {
         self.about.object = Some(object.into());
+        self.canonical.take();
     }
 
     /// The run that recorded it, if its header says so.
@@ -251,6 +259,7 @@ impl History {
     pub fn set_keyed(&mut self, keyed: bool) {
         self.about.keyed = Some(keyed);
         self.keying.take();
+        self.canonical.take();
     }
 
     /// Whether its operations carry keys, and what contradicts it.
@@ -269,6 +278,7 @@ impl History {
     /// a collection's elements. By default null.
     pub fn set_initial(&mut self, initial: impl Into<Value>) {
         self.about.initial = initial.into();
+        self.canonical.take();
     }
 
     /// A copy that begins with these synthetic events instead of an initial value. Sentences keep the numbers of the others.
@@ -278,25 +288,29 @@ impl History {
         events.into_iter().for_each(|op| history.push(&op));
         history.records.rotate_left(self.len());
         history.about.synthetic = history.len() - self.len();
-        history.about.initial = Value::Null;
+        history.set_initial(Value::Null);
         history
     }
 
     /// What a sentence calls an event: `event 7`.
     #[doc(hidden)]
     pub fn event_name(&self, index: usize) -> String {
-        index
-            .checked_sub(self.about.synthetic)
-            .map_or_else(|| "the start".to_owned(), |index| format!("event {index}"))
+        self.number(index).map_or_else(|| "the start".to_owned(), |number| format!("event {number}"))
     }
 
     /// The names of two events: `events 3 and 7`.
     #[doc(hidden)]
     pub fn event_names(&self, first: usize, second: usize) -> String {
-        match self.about.synthetic {
-            0 => format!("events {first} and {second}"),
-            _ => format!("{} and {}", self.event_name(first), self.event_name(second)),
+        match self.number(first).zip(self.number(second)) {
+            Some((first, second)) => format!("events {first} and {second}"),
+            None => format!("{} and {}", self.event_name(first), self.event_name(second)),
         }
+    }
+
+    /// The index of an event in the recorded history; none for a synthetic event.
+    fn number(&self, index: usize) -> Option<usize> {
+        let index = index.checked_sub(self.about.synthetic)?;
+        Some(self.about.numbers.get(index).copied().unwrap_or(index))
     }
 
     /// Every distinct type, function and error, with the number of events that have it.
@@ -332,7 +346,8 @@ impl History {
     pub fn only(&self, events: &[usize]) -> History {
         // Alone, they may look otherwise.
         let synthetic = events.partition_point(|&event| event < self.about.synthetic);
-        let about = About { keyed: Some(self.is_keyed()), synthetic, ..self.about.clone() };
+        let about =
+            About { keyed: Some(self.is_keyed()), synthetic, numbers: [].into(), ..self.about.clone() };
         let mut witness = History { about, ..History::default() };
         let mut last_ns = 0;
         for &event in events {

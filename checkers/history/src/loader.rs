@@ -9,7 +9,7 @@ use super::process_names::Names;
 use super::validate::{Problem, Rules};
 use super::value::Word;
 use super::{EVENTS_MAX, FileFormat, History, Process, Type};
-use super::{habits, keying};
+use super::{keying, repeated_keys};
 
 /// Puts events together to a history, and holds the rules that every history keeps.
 pub(super) struct Loader {
@@ -322,9 +322,9 @@ impl Loader {
                 let has_key = |event| self.key_changes.partition_point(|&at| at <= event) % 2 == 1;
                 keying::share_keys(&mut self.history, has_key);
             }
-            if habits::drop_repeated_keys(&mut self.history) {
+            if repeated_keys::drop_repeated_keys(&mut self.history) {
                 self.warnings.push(
-                    "every value begins with the key that stands beside it: read as [key, value]".to_owned(),
+                    "values begin with the key that stands beside them: read as [key, value]".to_owned(),
                 );
             }
         }

@@ -44,7 +44,8 @@ impl History {
     /// Whether events have times. Those that count events, as a reader does where a file has none, tell nothing more.
     #[doc(hidden)]
     pub fn is_timed(&self) -> bool {
-        self.records.last().is_some_and(|last| last.time_ns >= (self.len() - self.about.synthetic) as u64)
+        let events = (self.len() - self.about.synthetic) as u64;
+        self.about.timed.unwrap_or_else(|| self.records.last().is_some_and(|last| last.time_ns >= events))
     }
 
     /// The moments of two events, with as many digits as tell them apart.

@@ -177,6 +177,18 @@ impl Verdict {
         if events.is_empty() { self } else { self.stat(Verdict::ALSO_AT, events.join(" ")) }
     }
 
+    /// Maps event indices to those of another history. Events without one are dropped.
+    #[doc(hidden)]
+    pub fn renumbered(mut self, index: impl Fn(usize) -> Option<usize>) -> Verdict {
+        for anomaly in &mut self.anomalies {
+            anomaly.witness = anomaly.witness.iter().filter_map(|&at| index(at)).collect();
+            let moved = |edge: Edge| Some(Edge { from: index(edge.from)?, to: index(edge.to)?, ..edge });
+            anomaly.edges = anomaly.edges.drain(..).filter_map(moved).collect();
+        }
+        let also = self.stats.remove(Verdict::ALSO_AT).unwrap_or_default();
+        self.also_at(also.as_str().unwrap_or_default().split(' ').filter_map(|at| index(at.parse().ok()?)))
+    }
+
     /// The verdict of several: as severe as the worst of them.
     pub fn compose(checker: impl Into<String>, parts: Vec<Verdict>) -> Verdict {
         let valid = parts.iter().map(|p| p.valid).max().unwrap_or(Valid::True);

@@ -12,7 +12,8 @@
 //! Under snapshot isolation and all that is stronger no read shows any of these, whichever transfers took effect: so
 //! operations of unknown outcome change nothing.
 //!
-//! **What is not configured is inferred.** The total is the one that most reads have; of several such totals, the one
+//! **Without a configuration or an initial value, both are inferred.**
+//! The total is the one that most reads have; of several such totals, the one
 //! that was read first. The read that was the first to have it is the *reference*. The accounts are those that the
 //! reference has and those that a transfer names. A single read that is wrong is then shown beside the reference.
 
@@ -79,6 +80,24 @@ impl Bank {
         Bank { negative_balances: true, ..self }
     }
 
+    /// Takes the total and the accounts from an initial value, unless they are configured.
+    fn starting_at(&self, initial: Option<&Value>) -> Result<Bank, Stop> {
+        let Some(initial) = initial else { return Ok(self.clone()) };
+        let balances = initial.as_object();
+        let sum = || balances?.values().try_fold(0_i64, |sum, balance| sum.checked_add(balance.as_i64()?));
+        let why = || {
+            format!(
+                r#"the initial value of a bank is its balances, such as {{"0":50,"1":50}}, not {initial}"#
+            )
+        };
+        let total = self.total.or_else(sum).ok_or_else(|| Stop::Shape(why()))?;
+        let accounts = self
+            .accounts
+            .clone()
+            .or_else(|| Some(balances?.keys().map(|name| name.as_str().into()).collect()));
+        Ok(Bank { total: Some(total), accounts, ..self.clone() })
+    }
+
     fn judge(&self, calls: &Calls<'_>) -> Result<Verdict, Stop> {
         let mut reads = Reads::default();
         let _held = calls.run(&mut reads)?;
@@ -140,7 +159,9 @@ impl Checker for Bank {
 
     /// Stats: `reads`, `accounts`, `total`, and how many reads show each kind of failure.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
-        judged(NAME, Order::Sessions, history, budget, |calls| self.judge(calls))
+        judged(NAME, Order::Sessions, history, budget, |calls| {
+            self.starting_at(history.initial())?.judge(calls)
+        })
     }
 }
 

@@ -24,6 +24,7 @@ pub(super) fn judged<'a>(
     budget: &'a Budget,
     judge: impl FnOnce(&Calls<'a>) -> Result<Verdict, Stop>,
 ) -> Verdict {
+    let history = history.canonical();
     let unknown = without_real_time(name, history).filter(|_| order == Order::RealTime);
     unknown.unwrap_or_else(|| {
         let verdict = Calls::of(history, budget).and_then(|calls| judge(&calls));

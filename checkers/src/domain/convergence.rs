@@ -18,9 +18,10 @@ use std::collections::{BTreeMap, HashMap};
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
-use crate::history::{Raw, adds};
+use crate::history::{Kind, Raw, adds};
 use crate::intern::{FastBuild, Interner};
-use crate::{Budget, Checker, History, Process, Verdict};
+use crate::prefilled::prefilled;
+use crate::{Budget, Checker, History, Process, Value, Verdict};
 
 const NAME: &str = "convergence";
 const KINDS: [&str; 2] = ["divergence", "lost-update"];
@@ -62,7 +63,10 @@ impl Checker for Convergence {
     /// Stats: `final_reads` (processes that have one), `updates`, `divergence` (processes that differ) and `lost_update`
     /// (elements that final reads lack).
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
-        judged(NAME, Order::RealTime, history, budget, judge)
+        let judge = |history: &History| judged(NAME, Order::RealTime, history, budget, judge);
+        let is_set = history.initial().is_some_and(Value::is_array)
+            && history.labels().all(|label| Kind::of(label.f) != Some(Kind::Write));
+        if is_set { prefilled(NAME, ("add", false), history, budget, judge) } else { judge(history) }
     }
 }
 
@@ -135,7 +139,7 @@ struct Updates {
 
 impl<'a> Pass<'a> for Updates {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        if call.f() != "read" {
+        if Kind::of(call.f()) != Some(Kind::Read) {
             self.quiet = call.at() + 1;
             self.count += 1;
             if call.f() == "remove" {
@@ -151,7 +155,7 @@ impl<'a> Pass<'a> for Updates {
     }
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        if call.f() != "read" {
+        if Kind::of(call.f()) != Some(Kind::Read) {
             self.quiet = call.complete().map_or(0, |event| event.index() as u32 + 1);
             if adds(call.f()) && call.is_ok() {
                 let id = self.element(call.asked());

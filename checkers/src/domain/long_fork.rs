@@ -60,11 +60,11 @@ impl Checker for LongFork {
         NAME
     }
 
-    /// Stats: `reads`, `groups`, `writes`, and how many `long_fork`s (at most one for each read) and `aborted_read`s.
     fn judges_live_prefixes(&self) -> bool {
         true
     }
 
+    /// Stats: `reads`, `groups`, `writes`, and how many `long_fork`s (at most one for each read) and `aborted_read`s.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         judged(NAME, Order::Sessions, history, budget, judge)
     }
@@ -72,6 +72,7 @@ impl Checker for LongFork {
 
 fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut txns = Txns::default();
+    txns.initial = calls.history.initial().map(|initial| txns.values.intern(initial));
     let _held = calls.run(&mut txns)?;
     let mut found = Findings::new(NAME, &KINDS, calls);
     // Without real time it is not known that the write that did not fail came later.
@@ -128,6 +129,8 @@ struct Read {
 struct Txns {
     ids: Interner,
     values: Interner,
+    /// The value that, like null, stands for a key that is not written yet.
+    initial: Option<u32>,
     keys: Vec<Key>,
     /// The keys of each group, four bytes a key.
     groups: Texts,
@@ -172,7 +175,12 @@ fn only_write<'a>(mut scan: Scan<'a>) -> Option<(Raw<'a>, Raw<'a>)> {
 
 impl<'a> Pass<'a> for Txns {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((id, value)) = mops(call.asked()).and_then(only_write) else { return Ok(()) };
+        let write = |txn| mops(txn).and_then(only_write);
+        let Some((id, mut value)) = write(call.asked()) else { return Ok(()) };
+        if value == Raw::Null {
+            // The server chose it.
+            value = call.complete().and_then(|end| write(end.raw())).map_or(value, |chosen| chosen.1);
+        }
         self.writes += 1;
         let failed = call.kind() == Type::Fail;
         let id = self.key(id);
@@ -195,6 +203,7 @@ impl<'a> Pass<'a> for Txns {
         let mut more = !scan.eat(b']');
         while more {
             let Some((id, value)) = self.read_mop(&mut scan) else { return Ok(()) };
+            let value = value.filter(|&value| Some(value) != self.initial);
             self.row.push((id, value.is_some()));
             if let Some(value) = value {
                 self.has_value(id, value);

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use super::Counter;
+use super::by_key::ByKey;
 use super::calls::{Calls, brief, judged};
 use super::findings::Findings;
 use crate::entry::{CheckerEntry, Object, Order};
@@ -23,7 +24,7 @@ const PN_COUNTER: CheckerEntry = CheckerEntry {
     about: "the final reads of a counter return the sum; earlier reads may be stale",
     order: Order::RealTime,
     on: Object::Counter,
-    build: |_| Box::new(FinalSum),
+    build: |_| Box::new(ByKey(FinalSum)),
 };
 
 struct Echo;

@@ -6,6 +6,7 @@
 //!
 //! - An operation of unknown outcome may have taken effect at any time from its invocation on, or never. Nothing is
 //!   called wrong that such an operation explains.
+//! - Where operations name keys, the ready-made checkers judge each key alone.
 //! - An anomaly's witness is whole operations, which fail by themselves. Unless its module says otherwise, no operation
 //!   can be left out.
 //! - The verdict is unknown, with the reason, where nothing was judged: no acknowledged read, no final read. So it is where
@@ -15,6 +16,7 @@
 
 pub mod answered;
 pub mod bank;
+mod by_key;
 mod calls;
 pub mod convergence;
 pub mod counter;
@@ -65,19 +67,10 @@ pub use unique_ids::UniqueIds;
 pub use watch::Watch;
 
 use crate::entry::{CheckerEntry, Facts, Object, Order};
-use crate::{Checker, Verdict, from_fn};
+use by_key::ByKey;
 
 fn set(facts: &Facts) -> SetFull {
     if facts.keyed_sets { SetFull::new().independent() } else { SetFull::new() }
-}
-
-/// It judges one queue: of several, values that one has and another gives out would be confused.
-fn one_queue(name: &'static str, facts: &Facts, queue: Queue) -> Box<dyn Checker> {
-    if !facts.keyed {
-        return Box::new(queue);
-    }
-    let why = "these operations are on several queues, by their keys, and it judges one: -c linearizable-queue judges each";
-    from_fn(name, move |_| Verdict::unknown(name, why))
 }
 
 /// The ready-made checkers of this family.
@@ -108,28 +101,28 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         about: "a queue gives out only what was put in, and no more often, in any order",
         order: Order::RealTime,
         on: Object::Single,
-        build: |facts| one_queue("unordered-queue", facts, Queue::new()),
+        build: |_| Box::new(ByKey(Queue::new())),
     },
     CheckerEntry {
         name: "total-queue",
         about: "what was put into a queue comes out, perhaps twice, and nothing else does",
         order: Order::RealTime,
         on: Object::Single,
-        build: |facts| one_queue("total-queue", facts, Queue::total()),
+        build: |_| Box::new(ByKey(Queue::total())),
     },
     CheckerEntry {
         name: "unique-ids",
         about: "no id is given out twice",
         order: Order::Any,
         on: Object::Single,
-        build: |_| Box::new(UniqueIds::new()),
+        build: |_| Box::new(ByKey(UniqueIds::new())),
     },
     CheckerEntry {
         name: "bank",
         about: "transfers keep a bank's total, and no balance is below 0",
         order: Order::Any,
         on: Object::Single,
-        build: |_| Box::new(Bank::new()),
+        build: |_| Box::new(ByKey(Bank::new())),
     },
     CheckerEntry {
         name: "long-fork",
@@ -143,7 +136,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         about: "a value that only grows is never seen to shrink",
         order: Order::RealTime,
         on: Object::Single,
-        build: |_| Box::new(Monotonic::new()),
+        build: |_| Box::new(ByKey(Monotonic::new())),
     },
     CheckerEntry {
         name: "kafka",
@@ -157,14 +150,14 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         about: "all who watch a value see the same changes in the same order",
         order: Order::Sessions,
         on: Object::Single,
-        build: |_| Box::new(Watch::new()),
+        build: |_| Box::new(ByKey(Watch::new())),
     },
     CheckerEntry {
         name: "fencing",
         about: "a lock has one holder, its tokens grow, and no write with an old one is accepted",
         order: Order::RealTime,
         on: Object::Single,
-        build: |_| Box::new(Fencing::new()),
+        build: |_| Box::new(ByKey(Fencing::new())),
     },
     CheckerEntry {
         name: "staleness",
@@ -178,21 +171,21 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         about: "what is submitted is processed, and not twice",
         order: Order::RealTime,
         on: Object::Single,
-        build: |_| Box::new(ExactlyOnce::new()),
+        build: |_| Box::new(ByKey(ExactlyOnce::new())),
     },
     CheckerEntry {
         name: "convergence",
         about: "the final reads of all processes agree and lack nothing that was acknowledged",
         order: Order::RealTime,
         on: Object::Single,
-        build: |_| Box::new(Convergence::new()),
+        build: |_| Box::new(ByKey(Convergence::new())),
     },
     CheckerEntry {
         name: "election",
         about: "no term has two leaders",
         order: Order::Any,
         on: Object::Single,
-        build: |_| Box::new(Election::new()),
+        build: |_| Box::new(ByKey(Election::new())),
     },
     CheckerEntry {
         name: "herd",

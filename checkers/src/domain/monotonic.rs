@@ -155,6 +155,15 @@ impl<'a> Pass<'a> for Values<'a> {
         }
         let seen = self.seen(event, told)?;
         self.seen += 1;
+        let initial = event.history().initial().and_then(Value::as_i64);
+        if let Some(initial) = initial.filter(|&initial| less(seen[1], Raw::Int(initial))) {
+            let key = self.options.independent.then(|| self.keys.value(key));
+            self.found.add(KINDS[1], key.as_ref(), |calls| {
+                let (did, seen) = (calls.did(call.at()), seen[1].to_value());
+                (format!("{did} returned {seen}, less than the initial value {initial}"), vec![call.at()])
+            });
+            return Ok(());
+        }
         let client = self.clients.get(&event.process()).copied().unwrap_or(0);
         let mine = *self.mine.entry((event.process(), client, key)).or_insert(NOTHING);
         for part in 0..2 {

@@ -19,6 +19,7 @@ use serde_json::{Map, Value, json};
 
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged, returned};
 use super::findings::{Findings, percentiles};
+use crate::checker::NO_TIMES;
 use crate::entry::Order;
 use crate::history::Raw;
 use crate::intern::{FastBuild, Interner};
@@ -91,6 +92,8 @@ impl Staleness {
             pass.twice.clone().or_else(|| ages.is_empty().then(|| "no read was acknowledged".to_owned()));
         let mut all: Vec<u64> = ages.iter().map(|(_, age)| *age).collect();
         let stale = all.iter().filter(|age| **age > 0).count();
+        let undecided =
+            undecided.or_else(|| (stale > 0 && !calls.history.is_timed()).then(|| NO_TIMES.to_owned()));
         let distribution = percentiles(&mut all);
         let summary =
             format!("{} reads, {stale} of them stale, the oldest {} ms", ages.len(), distribution["max"]);
@@ -151,7 +154,7 @@ struct Registers {
 impl<'a> Pass<'a> for Registers {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
         match call.f() {
-            "write" => {
+            "write" | "put" => {
                 let id = self.version(call)?;
                 let version = &mut self.versions[id as usize];
                 if call.kind() == Type::Fail {
@@ -166,7 +169,7 @@ impl<'a> Pass<'a> for Registers {
                     self.written.push(id);
                 }
             }
-            "read" => {}
+            "read" | "get" => {}
             _ => return Err(Stop::function(call.invoke(), "a register has read and write")),
         }
         Ok(())
@@ -174,7 +177,7 @@ impl<'a> Pass<'a> for Registers {
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
         let Some(event) = call.ok() else { return Ok(()) };
-        let reads = call.f() == "read";
+        let reads = matches!(call.f(), "read" | "get");
         let id = self.version(call)?;
         let version = &mut self.versions[id as usize];
         if version.known == NONE && (version.write != NONE) {

@@ -84,6 +84,7 @@ struct Seen {
 impl Facts {
     /// The facts of a history.
     pub fn of(history: &History) -> Facts {
+        let history = history.canonical();
         let mut facts = Facts {
             object: history.object().map(str::to_owned),
             real_time: history.has_real_time(),

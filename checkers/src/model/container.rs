@@ -1,5 +1,5 @@
 use super::{Operation, Outcome, RawCall, Symbol, Values};
-use crate::history::Raw;
+use crate::history::{PEEKS, Raw};
 
 /// The error of a failed removal that proves an empty container.
 const EMPTY: &str = "empty";
@@ -35,7 +35,7 @@ impl Action {
         Ok(match f {
             "enqueue" | "enq" | "push" | "offer" | "put" | "insert" | "add" | "send" => Action::Insert,
             "dequeue" | "deq" | "pop" | "poll" | "take" | "receive" | "remove" => Action::Remove,
-            "peek" | "front" | "top" | "first" | "head" => Action::Peek,
+            _ if PEEKS.contains(&f) => Action::Peek,
             _ => {
                 return Err(format!(
                     "no queue or stack has a `{f}`: they have enqueue, dequeue, push, pop, insert, poll and peek"

@@ -123,11 +123,27 @@ pub trait Model: Send + Sync {
         None
     }
 
+    /// The collection that this model is exactly, so that its engine can judge.
+    #[doc(hidden)]
+    fn collection(&self) -> Option<CollectionKind> {
+        None
+    }
+
     /// The operation as one on a read-write register, where it is one. Optional: it opens the near-linear check of
     /// registers whose writes are unique, and names the anomaly (`stale-read` …) where there is one.
     fn as_register(&self, _op: &Self::Op) -> Option<RegisterOp> {
         None
     }
+}
+
+/// A collection that has a near-linear engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum CollectionKind {
+    Queue,
+    Stack,
+    PriorityQueue { greatest_first: bool },
+    Set,
 }
 
 /// How a recorded call becomes a model's operation.

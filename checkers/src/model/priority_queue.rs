@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use super::{ContainerOp, Model};
+use super::{CollectionKind, ContainerOp, Model};
 
 /// A priority queue of integers: `insert v` adds `v`, `poll` removes the least value and returns it, or `null` where there
 /// is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
@@ -20,6 +20,10 @@ impl Model for PriorityQueue {
     /// In ascending order.
     type State = Arc<[i64]>;
     type Op = ContainerOp<i64>;
+
+    fn collection(&self) -> Option<CollectionKind> {
+        Some(CollectionKind::PriorityQueue { greatest_first: self.greatest_first })
+    }
 
     fn init(&self) -> Arc<[i64]> {
         Arc::default()

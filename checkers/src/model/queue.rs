@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use super::{ContainerOp, Model, Symbol};
+use super::{CollectionKind, ContainerOp, Model, Symbol};
 
 /// A first-in-first-out queue: `enqueue v` adds `v` at the end, `dequeue` removes the first value and returns it, or
 /// `null` where there is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
@@ -11,6 +11,10 @@ impl Model for Queue {
     /// The first value first.
     type State = Arc<[Symbol]>;
     type Op = ContainerOp<Symbol>;
+
+    fn collection(&self) -> Option<CollectionKind> {
+        Some(CollectionKind::Queue)
+    }
 
     fn init(&self) -> Arc<[Symbol]> {
         Arc::default()

@@ -79,7 +79,7 @@ impl Model for Register {
 
     fn describe(&self, call: &Call) -> String {
         match (call.f.as_str(), &call.outcome) {
-            ("read", Outcome::Ok(value)) => format!("read {value}"),
+            ("read" | "get", Outcome::Ok(value)) => format!("read {value}"),
             ("cas", outcome) => {
                 let suffix = match outcome {
                     Outcome::Ok(_) => "",
@@ -91,7 +91,7 @@ impl Model for Register {
                     _ => call.to_string(),
                 }
             }
-            ("write", Outcome::Ok(_)) => format!("write {}", call.input),
+            ("write" | "put", Outcome::Ok(_)) => format!("write {}", call.input),
             ("delete", Outcome::Ok(_)) => "delete".to_owned(),
             _ => call.to_string(),
         }
@@ -117,9 +117,10 @@ impl Model for Register {
 impl Operation for RegisterOp {
     fn decode(call: &RawCall<'_>, values: &mut Values) -> Result<Option<RegisterOp>, String> {
         Ok(match (call.f, call.outcome) {
-            ("read", Outcome::Ok(value)) => Some(RegisterOp::Read(values.intern(value))),
-            ("read" | "write" | "delete", Outcome::Fail(_)) | ("read", Outcome::Unknown) => None,
-            ("write", _) => Some(RegisterOp::Write(values.intern(call.input))),
+            ("read" | "get", Outcome::Ok(value)) => Some(RegisterOp::Read(values.intern(value))),
+            ("read" | "get" | "write" | "put" | "delete", Outcome::Fail(_))
+            | ("read" | "get", Outcome::Unknown) => None,
+            ("write" | "put", _) => Some(RegisterOp::Write(values.intern(call.input))),
             ("delete", _) => Some(RegisterOp::Write(values.intern(Raw::Null))),
             ("cas", outcome) => {
                 let (old, new) = pair(call.input)?;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use super::{Model, Operation, Outcome, RawCall, Symbol, Values};
+use super::{CollectionKind, Model, Operation, Outcome, RawCall, Symbol, Values};
 use crate::history::Raw;
 
 /// A set: `add v`, `remove v`, `contains v`, which returns `true` or `false`, and `read`, which returns the list of all
@@ -74,6 +74,10 @@ impl Model for Set {
     /// In ascending order.
     type State = Arc<[Symbol]>;
     type Op = SetOp;
+
+    fn collection(&self) -> Option<CollectionKind> {
+        Some(CollectionKind::Set)
+    }
 
     fn init(&self) -> Arc<[Symbol]> {
         Arc::default()

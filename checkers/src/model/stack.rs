@@ -1,7 +1,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use super::{ContainerOp, Model, Symbol};
+use super::{CollectionKind, ContainerOp, Model, Symbol};
 
 /// A last-in-first-out stack: `push v` puts `v` on top, `pop` removes the top value and returns it, or `null` where there
 /// is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
@@ -77,6 +77,10 @@ impl Drop for Layer {
 impl Model for Stack {
     type State = Pile;
     type Op = ContainerOp<Symbol>;
+
+    fn collection(&self) -> Option<CollectionKind> {
+        Some(CollectionKind::Stack)
+    }
 
     fn init(&self) -> Pile {
         Pile::default()

@@ -1,4 +1,5 @@
 //! Linearizability of single objects.
 
 pub(crate) mod collection;
+mod dispatch;
 pub mod linear;

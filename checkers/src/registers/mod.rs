@@ -84,6 +84,7 @@ pub(crate) fn judge(
     judge: impl Fn(&Kv) -> Result<Verdict, Stop>,
 ) -> Verdict {
     const ABORTED: &str = "aborted-read";
+    let history = history.canonical();
     let once = |trust| {
         let mut kv = resolve(history, trust, budget)?;
         let mut verdict = judge(&kv)?;

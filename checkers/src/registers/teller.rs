@@ -13,6 +13,27 @@ pub(crate) struct Teller<'a> {
 }
 
 impl Teller<'_> {
+    /// The first read of a value that was never written, or only by a failed operation.
+    pub(crate) fn unwritten_read(&self) -> Option<Anomaly> {
+        for (id, op) in (0..).zip(&self.kv.ops) {
+            let did = || self.did_read(id);
+            match op.source {
+                Source::ThinAir => {
+                    let sentence = format!("{}, a value that was never written", did());
+                    return Some(self.anomaly("thin-air-read", id, sentence, &[id]));
+                }
+                Source::Aborted(event) => {
+                    let sentence = format!("{}, which only a failed operation wrote", did());
+                    let mut anomaly = self.anomaly("aborted-read", id, sentence, &[id]);
+                    anomaly.witness.insert(0, event as usize);
+                    return Some(anomaly);
+                }
+                _ => {}
+            }
+        }
+        None
+    }
+
     pub(crate) fn event(&self, op: u32) -> usize {
         self.kv.ops[op as usize].event() as usize
     }

@@ -1,6 +1,7 @@
 //! The checker that a history gets where nobody names one.
 
 use super::{CheckerEntry, Facts, all};
+use crate::history::PEEKS;
 
 /// The checker that fits the operations of a history, or what its file says that they are on.
 ///
@@ -17,9 +18,6 @@ pub fn fitting(facts: &Facts) -> Result<&'static CheckerEntry, String> {
         )
     })
 }
-
-/// What a look at the next value is called.
-const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
 
 fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
     let has = |f: &str| facts.has(f);
@@ -60,7 +58,7 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
     } else if !facts.fs.is_empty() && facts.fs.iter().all(|f| PEEKS.contains(&f.as_str())) {
         // Where nothing is inserted and nothing removed, all that can be peeked at are alike.
         "linearizable-queue"
-    } else if any(&["get", "put"]) {
+    } else if any(&["get", "put"]) && !any(&["cas", "read", "write"]) {
         "linearizable-kv"
     } else if has("echo") {
         "echo"

@@ -19,7 +19,10 @@ pub fn begin_with(
     let any = |fs: &[&str]| fs.iter().any(|f| facts.has(f));
     let of_elements =
         |name: &str| name == "set-full" || ["queue", "stack", "set"].iter().any(|end| name.ends_with(end));
-    if facts.lists && !facts.registers || checkers.iter().any(|checker| of_elements(checker.name())) {
+    if facts.lists && !facts.registers
+        || facts.has("add") && facts.reads_lists
+        || checkers.iter().any(|checker| of_elements(checker.name()))
+    {
         if !initial.is_array() {
             return Err(format!(
                 "--initial of a queue, a stack, a set or a list is a list in the order of insertion, such as '[1, 2]', and not {initial}"
@@ -38,7 +41,7 @@ pub fn begin_with(
     if counter && !registers && !integer {
         return Err(format!("--initial of a counter is an integer, such as 5, and not {initial}"));
     }
-    if !counter && !registers && !any(&["acquire"]) {
+    if !counter && !registers && !any(&["acquire", "inc", "transfer"]) {
         return Err(
             "--initial is for registers, maps, counters, locks, permits, queues, stacks, sets and transactions".to_owned()
         );

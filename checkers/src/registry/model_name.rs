@@ -1,7 +1,7 @@
 //! The names that `--model` takes: those of the models, and the others that users try.
 
 use super::{CheckerEntry, Facts, ModelEntry, all, find_model, fitting};
-use crate::Unknown;
+use crate::{Consistency, Unknown, elle};
 
 /// A name that leads to a checker once the operations are known: that of a model, of a checker, of an isolation level or of a
 /// workload of Maelstrom, or `linearizable`.
@@ -39,7 +39,7 @@ impl ModelName {
             _ => name,
         };
         let lower = name.to_ascii_lowercase();
-        let of = |object: &str| checker(&format!("{object}-{lower}"));
+        let of = |object: &str| checker(&elle::checker_name(object, Consistency::from_name(name)?));
         let level = || Some(Meaning::Level([of("append")?, of("rw-register")?]));
         let other = |unknown| checker(&lower).map(Meaning::Checker).or_else(level).ok_or(unknown);
         find_model(name).map(Meaning::Model).or_else(other).map(ModelName)

@@ -239,12 +239,9 @@ fn the_form_of_a_history_changes_no_verdict() {
     const ROUNDS: usize = 1_000;
     let mut rng = Random(12);
     let mut valid = 0;
-    for _ in 0..ROUNDS {
-        let calls = calls(&mut rng);
-        // Of nothing that was seen, some forms say less than others.
-        if !calls.iter().any(|call| call.end == "ok" && !call.writes) {
-            continue;
-        }
+    // Without an acknowledged read, some forms say less than others.
+    let has_read = |calls: &Vec<Call>| calls.iter().any(|call| call.end == "ok" && !call.writes);
+    for calls in std::iter::repeat_with(|| calls(&mut rng)).filter(has_read).take(ROUNDS) {
         let forms = forms(&calls);
         let expected = judge(&forms[0].1);
         for (form, text) in &forms[1..] {

@@ -1,7 +1,7 @@
 //! Large histories of simulated collections: valid ones, and ones with a violation at a known place.
 
 use crate::collections::{Order, Use, collection};
-use squall_checkers::{Checker, Collection, History, Op, Type, Valid, Verdict};
+use squall_checkers::{Checker, Collection, History, Linearizable, Op, Type, Valid, Verdict, model};
 
 const QUEUE: Use = Use { order: Order::Fifo, ops: 100_000, clients: 10, crash_every: 0, empties: false };
 
@@ -27,6 +27,12 @@ fn large_collections_are_linearizable() {
             assert_eq!(verdict.valid, Valid::True, "{with:?} {verdict:?}");
         }
     }
+}
+
+#[test]
+fn the_model_of_a_queue_gets_the_engine_of_queues() {
+    let verdict = Linearizable::new("mine", model::Queue).steps_max(1).check(&collection(QUEUE, 1));
+    assert_eq!((verdict.valid, verdict.checker.as_str()), (Valid::True, "mine"));
 }
 
 /// Exchanges the results of two removals that are far from each other.

@@ -24,6 +24,17 @@ fn simulated_histories_are_linearizable() {
     }
 }
 
+/// Each of hundreds of crashed writes was tried at every dead end.
+#[test]
+fn time_outs_on_a_hot_key_with_many_values_do_not_multiply_the_search() {
+    for cas in [false, true] {
+        let shape = Shape { keys: 1, values: 5_000, crash_every: 10, cas, ..UNIQUE };
+        let verdict = check(&simulate(shape, 3));
+        assert_eq!(verdict.valid, Valid::True, "{verdict:?}");
+        assert!(verdict.stats["configurations"].as_u64().unwrap() < 100 * shape.ops as u64, "{verdict:?}");
+    }
+}
+
 #[test]
 fn a_hundred_thousand_operations_with_unique_writes_take_little_memory() {
     let verdict = check(&simulate(Shape { ops: 100_000, keys: 1, ..UNIQUE }, 7));

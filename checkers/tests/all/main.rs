@@ -16,6 +16,7 @@ mod fuzz;
 #[path = "../common/isolated.rs"]
 mod isolated;
 mod isolation;
+mod keys;
 mod large_collections;
 mod linear;
 mod malformed;

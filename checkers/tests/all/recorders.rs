@@ -226,3 +226,88 @@ fn a_key_may_stand_both_beside_and_inside_the_value() {
         ),
     );
 }
+
+#[test]
+fn keys_may_be_named_alone_and_left_out_of_answers() {
+    is(True, "", &ops(r#"append|[:x "a"];get|:x|"a";get|:y|nil"#));
+    is(True, "", &ops("enqueue|[:a 1];enqueue|[:b 2];dequeue|:b|2"));
+    is(False, "", &ops("enqueue|[:a 1];dequeue|[:b nil]|[:a 1]"));
+    is(True, "", &ops("put|[1 [1 2]];get|1|[1 2]"));
+    is(True, "", &ops("add|[1 1];read|[1 nil]|[1];add|[1 2];read|[1 nil]|[1 2]"));
+    for model in ["causal", "sequential", "session", "register"] {
+        is(True, model, &ops("put|[:x 1];delete|:x;get|:x|nil"));
+    }
+    for (key, valid) in [(":a", False), (":b", True)] {
+        is(valid, "", &ops(&format!("txn|[:a [[:w :x 1]]];txn|[{key} [[:r :x nil]]]")));
+    }
+    let repeated = "{:process 0 :type :invoke :f :write :key :x :value 1} {:process 0 :type :ok :f :write :key :x :value 1}
+                    {:process 0 :type :invoke :f :read :key :x} {:process 0 :type :ok :f :read :key :x :value [:x 1]}";
+    is(True, "", repeated);
+}
+
+#[test]
+fn a_completion_may_bring_the_value_or_the_result_of_an_update() {
+    for model in ["", "sequential", "strict"] {
+        is(True, model, &ops("write|1;cas|[1 nil]|[1 2];read|nil|2"));
+        is(True, model, &ops("put|:x|[:x 5];get|:x|5"));
+        is(True, model, &ops("write|1;cas|[2 3]|[2 3 false];read|nil|1"));
+        is(True, model, &ops("put|[:x 1];cas|[:x 2 3]|[:x 2 3 false];get|:x|1"));
+        is(False, model, &ops("write|1;cas|[2 3]|[2 3 true];read|nil|1"));
+    }
+    is(True, "long-fork", &ops("txn|[[:w 1 nil]]|[[:w 1 5]];txn|[[:r 1 5]]"));
+}
+
+#[test]
+fn every_use_heeds_the_initial_value() {
+    let fork = "txn|[[:w 1 1]];txn|[[:w 2 1]];txn|[[:r 1 1] [:r 2 0]];txn|[[:r 1 0] [:r 2 1]]";
+    let two_reads = ops("add|2;read|nil|[2]") + "[1 :invoke :read nil] [1 :ok :read [2]]";
+    for (model, text, initial, valid) in [
+        ("bank", ops("read|nil|{0 4 1 5}"), json!({"0": 5, "1": 5}), False),
+        ("bank", ops("read|nil|{0 4 1 6}"), json!({"0": 5, "1": 5}), True),
+        ("monotonic", ops("read|nil|1"), json!(5), False),
+        ("monotonic", ops("read|nil|5"), json!(5), True),
+        ("long-fork", ops(fork), json!(0), False),
+        ("convergence", two_reads, json!([1]), False),
+        ("kv", ops("delete|:x;get|:y|0"), json!(0), True),
+    ] {
+        let mut history = parsed(&text).history;
+        history.set_initial(initial);
+        assert_eq!(check_model(&history, model).unwrap().valid, valid, "{model}: {text}");
+    }
+}
+
+#[test]
+fn a_model_forbids_what_its_name_says() {
+    is(False, "ryw", &ops("write|1;read|nil|77"));
+    for (write, one) in [(":w", "1"), (":append", "[1]")] {
+        let both = format!("txn|[[{write} :x 1] [{write} :y 1]]");
+        is(False, "MAV", &ops(&format!("{both};txn|[[:r :x {one}] [:r :y nil]]")));
+        is(True, "MAV", &ops(&format!("{both};txn|[[:r :y nil] [:r :x {one}]]")));
+    }
+    let history = parsed(&ops("txn|[[:w 1 1]];txn|[[:r 1 nil]]")).history;
+    let summary = check_model(&history, "txn-serializable").unwrap().summary;
+    assert!(summary.starts_with("not serializable in the order of sessions"), "{summary}");
+}
+
+#[test]
+fn a_verdict_needs_an_acknowledgement_and_an_age_needs_times() {
+    is(Unknown, "", "[0 :invoke :write 1] [0 :info :write 1]");
+    for model in ["staleness", "delta-atomicity"] {
+        is(Unknown, model, &ops("write|1;write|2;read|nil|1"));
+    }
+}
+
+#[test]
+fn a_table_may_follow_a_title() {
+    for title in ["# of today", "My history", "// notes\n"] {
+        is(False, "", &format!("{title}\nprocess,type,f,value\n0,invoke,read,\n0,ok,read,1\n"));
+    }
+}
+
+#[test]
+fn the_anomaly_of_a_key_names_events_of_the_whole_history() {
+    let history = parsed(&ops("generate|[:a nil]|1;generate|[:b nil]|1;generate|[:b nil]|1")).history;
+    let anomaly = &check(&history).anomalies[0];
+    assert_eq!((&anomaly.key, &anomaly.witness[..]), (&Some(json!("b")), &[2, 3, 4, 5][..]));
+    assert!(anomaly.sentence.contains("event 5"), "{}", anomaly.sentence);
+}

@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context as _, Result, ensure};
 use squall_checkers::history::{read_file, write_edn, write_jsonl};
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{History, Value};
+use squall_checkers::{Consistency, History, Value};
 use squall_results::export::{self, Otlp, Porcupine};
 use squall_results::{Run, RunData, Store};
 
@@ -57,7 +57,9 @@ pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
             let file = args.output.as_ref().map_or("history.edn".into(), |path| path.display().to_string());
             // Elle's default is strict serializability, which needs real time.
             let is_untimed = !history.has_real_time() && ["list-append", "rw-register"].contains(&elle.model);
-            let models = if is_untimed { " --consistency-models serializable" } else { "" };
+            let promised = history.origin().and_then(|origin| Consistency::from_name(origin.model.as_ref()?));
+            let model = promised.or(is_untimed.then_some(Consistency::Serializable));
+            let models = model.map(|model| format!(" --consistency-models {model}")).unwrap_or_default();
             eprintln!("judge it with elle-cli --format edn --model {}{models} {file}", elle.model);
             to_output(args, |out| Ok(out.write_all(&elle.edn)?))
         }
@@ -112,6 +114,13 @@ fn warn_of_losses(form: Exported, history: &History) {
              events for real time and may report false anomalies. Judge it by a model without real time ({how}), or \
              export it --to jsonl"
         );
+    }
+    if let Some(origin) = history.origin().filter(|_| ["edn", "json", "csv"].contains(&form.as_str())) {
+        let flag = origin
+            .model
+            .as_ref()
+            .map_or(format!("--workload {}", origin.workload), |model| format!("--model {model}"));
+        eprintln!("judge it with squall check {flag}: {form} cannot name the run");
     }
     if let Some(initial) = history.initial().filter(|initial| !initial.is_null()) {
         eprintln!(

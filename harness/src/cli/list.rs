@@ -3,6 +3,7 @@
 use anyhow::Result;
 use clap::ValueEnum as _;
 use serde_json::json;
+use squall_checkers::Consistency;
 use squall_checkers::registry::{MODELS, ModelEntry, find_model};
 use squall_refkv::PARTS;
 use squall_refkv::catalog::{BUGS, DESIGNS};
@@ -151,6 +152,11 @@ pub(super) fn explained(squall: &Squall, name: &str) -> Option<String> {
             found.push(format!("{name} ({kind})\n  {about}\n"));
         }
     };
+    let level = name.strip_prefix("append-").or(name.strip_prefix("rw-register-"));
+    if let Some(level) = level.or(find_model(name).is_err().then_some(name)).and_then(Consistency::from_name)
+    {
+        named(&format!("isolation level {level}"), name, level.about());
+    }
     for workload in squall.workloads.iter().chain(&squall.maelstrom) {
         let operations = OpSet::find(workload.op_set)
             .map(|OpSet { name, operations, .. }| {
@@ -178,6 +184,7 @@ fn names(squall: &Squall) -> Vec<&str> {
     names.extend(squall.checkers.iter().map(|entry| entry.name));
     names.extend(squall.targets.iter().map(|entry| entry.name));
     names.extend(MODELS.iter().map(|model| model.name));
+    names.extend(Consistency::all().map(Consistency::name));
     names.extend(SCHEMAS.iter().map(|(file, _)| *file));
     names.sort_unstable();
     names.dedup();

@@ -21,18 +21,6 @@ const KNOWN: &[(&str, &str, &str)] = &[
         "cli cli::check cli::check::choice cli::doctor cli::heal cli::list cli::search cli::test squall",
     ),
     (
-        "squall-checkers",
-        "a witness is written by the explainer, which holds its proof",
-        "transactions::isolation::explain transactions::isolation::witness",
-    ),
-    (
-        "squall-checkers",
-        "the meter of all engines takes a limit from their portfolio",
-        "objects::linear::bags objects::linear::breadth objects::linear::cache objects::linear::clusters objects::linear::cursor objects::linear::depth \
-         objects::linear::engine objects::linear::foresight objects::linear::interner objects::linear::meter objects::linear::misread objects::linear::portfolio objects::linear::problem \
-         objects::linear::space objects::linear::zones",
-    ),
-    (
         "squall-refkv",
         "each is a part of what `Node` does",
         "designs::raft::client designs::raft::lease designs::raft::membership designs::raft::milestone designs::raft::node designs::raft::read_index designs::raft::replication \

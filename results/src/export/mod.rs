@@ -8,7 +8,7 @@ mod registers;
 mod tables;
 mod zip;
 
-use squall_history::{History, Op, OpRef, Type, Value};
+use squall_history::{History, OpRef, Type, Value};
 
 pub use elle::{Elle, elle};
 pub use otlp::{Otlp, otlp};
@@ -64,51 +64,16 @@ fn tracks(stretches: impl IntoIterator<Item = (u64, u64)>) -> Vec<usize> {
 
 /// The keys of a history whose operations have any, in the order in which they appear.
 pub fn keys(history: &History) -> Vec<Value> {
-    let mut keys: Vec<Value> = Vec::new();
-    if history.is_keyed() {
-        let mut seen = std::collections::HashSet::new();
-        for span in spans(history) {
-            let key = split(span.begun.value()).0;
-            if seen.insert(key.to_string()) {
-                keys.push(key);
-            }
-        }
-    }
-    keys
+    let history = history.canonical();
+    let keys = if history.is_keyed() { history.by_key() } else { Vec::new() };
+    keys.iter().map(|(key, _)| key.to_value()).collect()
 }
 
 /// The operations on one key alone, without the key.
 pub fn only_key(history: &History, key: &Value) -> History {
-    let pairs = history.pairs();
-    let mut only = History::new();
-    only.set_real_time(history.has_real_time());
-    only.set_keyed(false);
-    if let Some(initial) = history.initial() {
-        only.set_initial(initial.clone());
-    }
-    for event in history.iter().filter(|event| event.is_client()) {
-        let begun = match event.kind() {
-            Type::Invoke => event,
-            _ => pairs.of(event.index()).map_or(event, |at| history.get(at)),
-        };
-        if split(begun.value()).0 == *key {
-            let value = event.value();
-            let value = if value.is_null() { value } else { split(value).1 };
-            only.push(&Op { value, ..event.to_op() });
-        }
-    }
-    only
-}
-
-/// The key and the rest of a value that has one. A read may name its key alone.
-fn split(value: Value) -> (Value, Value) {
-    match value {
-        Value::Array(mut pair) if pair.len() == 2 => {
-            let rest = pair.pop().unwrap_or_default();
-            (pair.pop().unwrap_or_default(), rest)
-        }
-        key => (key, Value::Null),
-    }
+    let history = history.canonical();
+    let found = history.by_key().into_iter().find(|(other, _)| other.to_value() == *key);
+    history.object_of(&found.map(|(_, events)| events).unwrap_or_default(), true)
 }
 
 /// The functions that clients called, each once.

@@ -1,6 +1,6 @@
 //! The logs that Porcupine's own tests read: a register under Jepsen's logger of 2014, or puts and gets of several keys.
 
-use squall_history::{History, Type, Value};
+use squall_history::{History, Raw, Type, Value, split_input, split_output};
 
 use super::registers::{is_numeric, numbered, without_deletes};
 use super::{Span, functions, keys, only_key, spans};
@@ -74,9 +74,16 @@ fn is_told(span: &Span<'_>) -> bool {
 
 /// Whether its key and its argument or result are strings, as in Porcupine's map. Null is a missing key.
 fn is_of_texts(span: Span<'_>) -> bool {
-    let (key, argument) = super::split(span.begun.value());
-    let value = if is_read(&span) { super::split(span.value()).1 } else { argument };
+    let [key, argument, result] = split(&span);
+    let value = if is_read(&span) { result } else { argument };
     key.is_string() && (value.is_string() || value.is_null() && matches!(span.begun.f(), "get" | "write"))
+}
+
+/// The key, the argument and the result of an operation on a map.
+fn split(span: &Span<'_>) -> [Value; 3] {
+    let (key, argument) = split_input(true, span.begun.f(), span.begun.raw());
+    let (late, result) = split_output(true, key, span.ended.unwrap_or(span.begun).raw());
+    [key.or(late).unwrap_or(Raw::Null), argument, result].map(Raw::to_value)
 }
 
 fn is_read(span: &Span<'_>) -> bool {
@@ -125,7 +132,7 @@ fn key_value(history: &History) -> String {
             "write" => "put",
             f => f,
         };
-        let key = super::split(span.begun.value()).0;
+        let [key, ..] = split(span);
         let value = value.map_or("nil".to_owned(), text);
         format!(
             "{{:process {}, :type :{kind}, :f :{f}, :key {}, :value {value}}}",
@@ -133,13 +140,10 @@ fn key_value(history: &History) -> String {
             text(&key)
         )
     };
-    let begun = |span: &Span<'_>| {
-        let argument = super::split(span.begun.value()).1;
-        line(span, "invoke", (!is_read(span)).then_some(&argument))
-    };
+    let begun = |span: &Span<'_>| line(span, "invoke", (!is_read(span)).then_some(&split(span)[1]));
     let ended = |span: &Span<'_>| {
-        let value = super::split(span.value()).1;
-        (span.outcome() == Type::Ok).then(|| line(span, "ok", Some(&value)))
+        (span.outcome() == Type::Ok)
+            .then(|| line(span, "ok", Some(&split(span)[if is_read(span) { 2 } else { 1 }])))
     };
     lines(history, begun, ended)
 }

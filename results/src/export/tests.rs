@@ -3,7 +3,7 @@ use std::io::Read as _;
 
 use serde_json::json;
 use squall_checkers::{check, check_model};
-use squall_history::{FaultEvent, Phase, Process, Receipt, Valid, read};
+use squall_history::{FaultEvent, Op, Phase, Process, Receipt, Valid, read};
 
 use super::*;
 use crate::{RunConfig, RunData, Store};

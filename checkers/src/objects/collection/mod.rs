@@ -36,6 +36,7 @@ use ruling::Ruling;
 use crate::checker::without_real_time;
 use crate::entry::{self, CheckerEntry, Order};
 use crate::history::Pairs;
+use crate::model::CollectionKind as Kind;
 use crate::prefilled::prefilled;
 use crate::{Anomaly, Budget, Checker, History, Valid, Verdict};
 
@@ -85,15 +86,6 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     },
 ];
 
-/// Which collection it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Queue,
-    Stack,
-    PriorityQueue { greatest_first: bool },
-    Set,
-}
-
 impl Kind {
     /// The usual names of its insertion and its removal.
     fn words(self) -> (&'static str, &'static str) {
@@ -133,7 +125,7 @@ pub struct Collection {
 }
 
 impl Collection {
-    fn new(name: &'static str, kind: Kind) -> Collection {
+    pub(super) fn new(name: &'static str, kind: Kind) -> Collection {
         Collection { name, kind, independent: false, steps_max: None }
     }
 
@@ -168,7 +160,7 @@ impl Collection {
     }
 
     /// The same where the history has keys.
-    fn keyed(self, keyed: bool) -> Collection {
+    pub(super) fn keyed(self, keyed: bool) -> Collection {
         Collection { independent: keyed, ..self }
     }
 

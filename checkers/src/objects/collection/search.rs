@@ -6,7 +6,7 @@ use super::object::Object;
 use super::{Collection, Kind};
 use crate::history::Pairs;
 use crate::model::{Model, PriorityQueue, Queue, RawCall, Set, SetOp, Stack};
-use crate::{Budget, Checker, History, Linearizable, Op, Verdict};
+use crate::{Budget, History, Linearizable, Verdict};
 
 /// A set whose elements are judged one by one: without reads of the whole.
 struct ByElement;
@@ -51,13 +51,9 @@ pub(crate) fn search(
         events.extend(pairs.of(invoke));
     }
     events.sort_unstable();
-    let mut part = History::new();
-    for &event in &events {
-        let op = history.get(event).to_op();
-        part.push(&Op { value: if object.key.is_some() { stripped(op.value) } else { op.value }, ..op });
-    }
+    let part = history.object_of(&events, object.key.is_some());
     let steps_max = collection.steps_max;
-    let mut verdict = match collection.kind {
+    let verdict = match collection.kind {
         Kind::Queue => check(Queue, steps_max, &part, budget),
         Kind::Stack => check(Stack, steps_max, &part, budget),
         Kind::PriorityQueue { greatest_first: false } => {
@@ -69,26 +65,13 @@ pub(crate) fn search(
         Kind::Set if part.iter().any(|op| op.f() == "read") => check(Set, steps_max, &part, budget),
         Kind::Set => check(ByElement, steps_max, &part, budget),
     };
-    for anomaly in &mut verdict.anomalies {
-        anomaly.witness.iter_mut().for_each(|at| *at = events[*at]);
-        for edge in &mut anomaly.edges {
-            (edge.from, edge.to) = (events[edge.from], events[edge.to]);
-        }
-    }
-    verdict
+    verdict.renumbered(|at| Some(events[at]))
 }
 
 fn check<M: Model>(model: M, steps_max: Option<u64>, part: &History, budget: &Budget) -> Verdict {
     let checker = Linearizable::new("search", model);
     match steps_max {
-        Some(steps) => checker.steps_max(steps).check_within(part, budget),
-        None => checker.check_within(part, budget),
-    }
-}
-
-fn stripped(value: Value) -> Value {
-    match value {
-        Value::Array(mut pair) if pair.len() == 2 => pair.pop().unwrap_or_default(),
-        other => other,
+        Some(steps) => checker.steps_max(steps).search(part, budget),
+        None => checker.search(part, budget),
     }
 }

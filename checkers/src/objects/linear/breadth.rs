@@ -87,9 +87,7 @@ fn close<const N: usize>(
 /// All configurations one move away.
 fn expand<const N: usize>(board: &mut Board<'_, N>, config: &Config<N>, children: &mut Vec<Config<N>>) {
     // Crashed ones first: what is pushed last goes on first, and it should be what dominates.
-    for class in 0..board.problem.classes.len() {
-        children.extend(board.take_crashed(config, class));
-    }
+    board.crashed_moves(config, children);
     // An operation that only reads and was not legal when the state came about is not legal now.
     for slot in board.cursor.pending().minus(board.cursor.observers()).minus(&config.window).iter() {
         children.extend(board.take(config, slot));

@@ -50,8 +50,7 @@ fn walk<const N: usize>(
                 stack.pop();
                 // All at once, so that each is known before any goes on: a chain of crashed operations that ends where
                 // its last link alone would is dominated by that, and k of them do not make 2^k bags.
-                let classes = 0..board.problem.classes.len();
-                children.extend(classes.filter_map(|class| board.take_crashed(&config, class)));
+                board.crashed_moves(&config, &mut children);
             }
         }
     }

@@ -10,10 +10,9 @@ use serde_json::Value;
 use super::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use super::meter::{Limit, growing, growing_map};
 use super::split::{Keys, Objects};
-use crate::history::{OpRef, Raw};
+use crate::history::{OpRef, Raw, split_input, split_output};
 use crate::intern::{FastBuild, Interner};
 use crate::model::{Model, Operation, Outcome, RawCall, RegisterNames, RegisterOp, Symbol, Values};
-use crate::operations::{asked, told};
 use crate::{Budget, History, Lease, Process, Type};
 
 /// What the pass found.
@@ -77,7 +76,7 @@ pub(crate) fn judge(
             Action::Begin(role) => {
                 (process as usize) < processes_max && {
                     pass.widen(process as usize, &mut opens)?;
-                    let (key, value) = asked(pass.independent, event.f(), event.raw());
+                    let (key, value) = split_input(pass.independent, event.f(), event.raw());
                     if pass.independent && key.is_none() && role == Role::Read {
                         pass.opens[process as usize] = Open { role, called: time, object: LATE, ..NOTHING };
                     } else {
@@ -150,7 +149,7 @@ impl Open {
             return value;
         }
         let begin = end.history().get(self.called as usize - 1);
-        told(true, asked(true, begin.f(), begin.raw()).0, value).1
+        split_output(true, split_input(true, begin.f(), begin.raw()).0, value).1
     }
 }
 
@@ -327,7 +326,7 @@ impl<'h> Pass<'h> {
         }
         match (open.role, kind) {
             (Role::Read, Type::Ok) if open.object == LATE => {
-                let (key, value) = told(true, None, event.raw());
+                let (key, value) = split_output(true, None, event.raw());
                 let object = objects.number(key);
                 self.meet(object);
                 self.ops[object] += 1;

@@ -3,6 +3,7 @@
 use super::bags::Bags;
 use super::cache::Config;
 use super::cursor::Cursor;
+use super::demand::Demand;
 use super::foresight::Foresight;
 use super::meter::{Limit, Limits, Meter};
 use super::problem::{Entry, NEVER, Problem};
@@ -64,6 +65,7 @@ pub(crate) struct Board<'p, const N: usize> {
     pub(crate) space: Space<'p>,
     pub(crate) bags: Bags,
     foresight: Foresight,
+    demand: Option<Demand>,
 }
 
 impl<'p, const N: usize> Board<'p, N> {
@@ -73,6 +75,7 @@ impl<'p, const N: usize> Board<'p, N> {
             cursor: Cursor::new(problem),
             space: Space::new(problem.states()),
             bags: Bags::new(),
+            demand: Demand::new(problem),
             foresight: Foresight::new(problem),
         }
     }
@@ -138,8 +141,21 @@ impl<'p, const N: usize> Board<'p, N> {
         Some(next)
     }
 
+    /// Adds the configurations after each crashed operation that may help.
+    pub(crate) fn crashed_moves(&mut self, config: &Config<N>, children: &mut Vec<Config<N>>) {
+        let all = 0..self.problem.classes.len();
+        let open = self.cursor.pending().minus(&config.window);
+        let ops = open.iter().map(|slot| self.problem.register_of(self.cursor.kind(slot)));
+        match self.demand.as_ref().filter(|_| !all.is_empty()).and_then(|demand| demand.classes(ops)) {
+            Some(wanted) => {
+                children.extend(wanted.into_iter().filter_map(|class| self.take_crashed(config, class)))
+            }
+            None => children.extend(all.filter_map(|class| self.take_crashed(config, class))),
+        }
+    }
+
     /// The configuration after one more crashed operation of `class`, where there is one left and it changes something.
-    pub(crate) fn take_crashed(&mut self, config: &Config<N>, class: usize) -> Option<Config<N>> {
+    fn take_crashed(&mut self, config: &Config<N>, class: usize) -> Option<Config<N>> {
         if self.cursor.crashed(class) <= self.bags.count(config.used, class as u32) {
             return None;
         }
@@ -202,7 +218,9 @@ impl<'p, const N: usize> Board<'p, N> {
 
     /// Bytes that a new one takes.
     pub(crate) fn bytes(problem: &Problem<'_>) -> usize {
-        (problem.width + problem.classes.len()) * size_of::<u32>() + Foresight::bytes(problem)
+        (problem.width + problem.classes.len()) * size_of::<u32>()
+            + problem.classes.len() * Demand::BYTES
+            + Foresight::bytes(problem)
     }
 
     /// Bytes held, with the room for the next moves.

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-use super::portfolio::WIDTH_MAX;
 use crate::{Budget, Lease, Spent};
+
+/// Operations that may be pending at once.
+pub(crate) const WIDTH_MAX: usize = 1 << 16;
 
 /// What an engine may spend on one object.
 #[derive(Clone, Copy, Debug)]

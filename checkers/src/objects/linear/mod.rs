@@ -15,6 +15,7 @@ mod breadth;
 mod cache;
 pub(crate) mod clusters;
 mod cursor;
+mod demand;
 mod depth;
 mod direct;
 mod engine;
@@ -47,7 +48,8 @@ use begun::Begun;
 use engine::{Found, Report};
 use explain::Explainer;
 use meter::{Limit, Limits};
-use split::{Keys, Objects, Part, Refusal};
+pub(super) use split::Keys;
+use split::{Objects, Part, Refusal};
 
 use serde_json::Value;
 
@@ -55,7 +57,7 @@ use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Facts, Object, Order};
 use crate::model::{self, Counter, Kv, Model, MultiRegister, Register, Semaphore, Values};
 use crate::operations::excuse_phantoms;
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, History, Spent, Verdict};
 
 /// Configurations that a key may cost, where nothing else is said.
 const STEPS_MAX: u64 = 50_000_000;
@@ -141,12 +143,12 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
 /// assert_eq!(Linearizable::new("register", Register).check(&history).valid, Valid::False);
 /// ```
 pub struct Linearizable<M> {
-    name: String,
-    model: M,
-    keys: Keys,
-    steps_max: u64,
+    pub(super) name: String,
+    pub(super) model: M,
+    pub(super) keys: Keys,
+    pub(super) steps_max: u64,
     explains: bool,
-    initial: Option<Value>,
+    pub(super) initial: Option<Value>,
 }
 
 impl<M: Model> Linearizable<M> {
@@ -180,29 +182,14 @@ impl<M: Model> Linearizable<M> {
     pub(crate) fn unexplained(self) -> Linearizable<M> {
         Linearizable { explains: false, ..self }
     }
-}
 
-impl<M: Model> Checker for Linearizable<M> {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
-    /// An order of all operations begins with one of those in any prefix.
-    fn judges_prefixes(&self) -> bool {
-        true
-    }
-
-    /// That order of registers explains the reads of all sessions.
-    fn implies(&self) -> &[&str] {
-        const WEAKER: &[&str] =
-            &["sequential", "causal", "causal-convergence", "causal-memory", "pram", "session"];
-        if self.model.register_names().is_some() { WEAKER } else { &[] }
-    }
-
-    fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
+    /// The verdict of the engines that take any model.
+    pub(crate) fn search(&self, history: &History, budget: &Budget) -> Verdict {
         if let Some(unknown) = without_real_time(&self.name, history) {
             return unknown;
         }
+        // A model of one's own gets the events as they were recorded.
+        let history = if self.model.register_names().is_some() { history.canonical() } else { history };
         let given = self.initial.as_ref().or(history.initial());
         let model = Begun { model: &self.model, initial: given };
         let initial = given.cloned().unwrap_or_default();

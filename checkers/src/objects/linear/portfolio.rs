@@ -2,7 +2,7 @@
 
 use super::engine::{Found, Report};
 use super::foresight::Foresight;
-use super::meter::{Limit, Limits};
+use super::meter::{Limit, Limits, WIDTH_MAX};
 use super::problem::Problem;
 use super::zones::UniqueWrites;
 use super::{breadth, depth, misread};
@@ -17,9 +17,6 @@ pub(crate) enum Engine {
 
 /// Configurations that the first engine may explore before the second gets its turn.
 const FIRST_TURN: u64 = 1 << 16;
-
-/// Operations that may be pending at once.
-pub(crate) const WIDTH_MAX: usize = 1 << 16;
 
 /// How much longer each turn is than the one before.
 const TURN_GROWTH: u64 = 8;

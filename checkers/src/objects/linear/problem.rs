@@ -141,7 +141,13 @@ impl<'m> Problem<'m> {
     /// The operation as one on a register, where it is one.
     #[inline]
     pub(crate) fn register(&self, entry: &Entry) -> Option<RegisterOp> {
-        self.kinds.registers[entry.kind as usize]
+        self.register_of(entry.kind)
+    }
+
+    /// The same by its kind.
+    #[inline]
+    pub(crate) fn register_of(&self, kind: u32) -> Option<RegisterOp> {
+        self.kinds.registers[kind as usize]
     }
 
     /// All operations as those on a register, where they are.

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use cluster::{Conflict, Key, Times};
 
-use crate::checker::without_real_time;
+use crate::checker::{NO_TIMES, without_real_time};
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::registers::{self, Kv, NONE, Source, Stop, Teller};
 use crate::shrink::minimal;
@@ -235,7 +235,9 @@ impl DeltaAtomicity {
             Some(explain_delta(kv, &conflict, least))
         });
         let anomalies: Vec<Anomaly> = explained.collect();
-        let verdict = if anomalies.is_empty() {
+        let verdict = if anomalies.is_empty() && delta > 0 && !kv.history.is_timed() {
+            Verdict::unknown(self.name(), NO_TIMES)
+        } else if anomalies.is_empty() {
             let how = match delta {
                 0 => "no read is stale".to_owned(),
                 delta => format!("reads are at most {} stale", millis(delta)),

@@ -104,21 +104,8 @@ impl Sequential {
 
     fn explain(self, kv: &Kv, budget: &Budget) -> Anomaly {
         let teller = Teller { kv, within: None };
-        for (id, op) in (0..).zip(&kv.ops) {
-            let did = || teller.did_read(id);
-            match op.source {
-                Source::ThinAir => {
-                    let sentence = format!("{}, a value that was never written", did());
-                    return teller.anomaly("thin-air-read", id, sentence, &[id]);
-                }
-                Source::Aborted(event) => {
-                    let sentence = format!("{}, which only a failed operation wrote", did());
-                    let mut anomaly = teller.anomaly("aborted-read", id, sentence, &[id]);
-                    anomaly.witness.insert(0, event as usize);
-                    return anomaly;
-                }
-                _ => {}
-            }
+        if let Some(anomaly) = teller.unwritten_read() {
+            return anomaly;
         }
         let fails = |ops: &[u32]| {
             let cut = kv.cut(&kv.with_sources(ops));

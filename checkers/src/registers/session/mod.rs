@@ -14,6 +14,8 @@
 //! - *writes follow reads*: no other session A had read a newer version of x and then written a version, of any
 //!   key, that B had read. Also, `≺` has no cycle.
 //!
+//! Each also requires that a value which is read was written.
+//!
 //! **No false alarm.** If all four guarantees hold, none of these is reported. For then what B reads reflects all that
 //! B wrote or read before, and with each write all that its session had written or read before it, each in an order that
 //! all servers share and that contains `≺`; so the version of x that B reads is none that is older than one of these. By the
@@ -191,7 +193,11 @@ impl Checker for Session {
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         registers::judge(self, history, budget, |kv| {
             let finder = Finder::run(kv, budget)?;
-            let parts = self.guarantees.iter().map(|&g| self.part(g, kv, &finder, budget)).collect();
+            let mut parts: Vec<Verdict> =
+                self.guarantees.iter().map(|&g| self.part(g, kv, &finder, budget)).collect();
+            parts.extend(
+                Teller { kv, within: None }.unwritten_read().map(|read| Verdict::of("reads", vec![read])),
+            );
             Ok(Verdict::compose(self.name(), parts).stat("steps", finder.work))
         })
     }

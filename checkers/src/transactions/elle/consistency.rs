@@ -18,69 +18,34 @@ use std::fmt;
 use Consistency::*;
 use Phenomenon as P;
 
-/// A consistency model of transactions.
-///
-/// ```
-/// use squall_checkers::Consistency;
-///
-/// let model = Consistency::from_name("PL-SI").unwrap();
-/// assert_eq!(model, Consistency::SnapshotIsolation);
-/// assert!(Consistency::Serializable.implies(model));
-/// assert!(!model.implies(Consistency::RepeatableRead));
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Consistency {
-    /// Adya's PL-1: no dirty writes.
-    ReadUncommitted,
-    /// PL-1, and writes respect the order of each process.
-    StrongSessionReadUncommitted,
-    /// PL-1, and writes respect real time.
-    StrongReadUncommitted,
-    /// Adya's PL-2: no dirty reads.
-    ReadCommitted,
-    /// PL-2, and what is seen respects the order of each process.
-    StrongSessionReadCommitted,
-    /// PL-2, and what is seen respects real time.
-    StrongReadCommitted,
-    /// Adya's PL-2L.
-    MonotonicView,
-    /// Adya's PL-CS: no lost update.
-    CursorStability,
-    /// Adya's PL-MSR.
-    MonotonicSnapshotRead,
-    /// Bailis: once an effect of a transaction is seen, all are.
-    MonotonicAtomicView,
-    /// Adya's PL-2+.
-    ConsistentView,
-    /// Adya's PL-FCV.
-    ForwardConsistentView,
-    /// Adya's PL-3U.
-    UpdateSerializable,
-    /// Cerone: all effects of a transaction are seen together.
-    ReadAtomic,
-    /// Read atomic without lost updates.
-    Rola,
-    /// Cerone: what is seen is closed under what it had seen.
-    CausalCerone,
-    /// Cerone: causal consistency without lost updates.
-    ParallelSnapshotIsolation,
-    /// Cerone: what is seen is a prefix of one order.
-    Prefix,
-    /// Adya's PL-2.99.
-    RepeatableRead,
-    /// Adya's PL-SI in the generalized form: a snapshot may be old.
-    SnapshotIsolation,
-    /// Snapshots hold all that the process did before.
-    StrongSessionSnapshotIsolation,
-    /// Snapshots hold all that had completed before.
-    StrongSnapshotIsolation,
-    /// Adya's PL-3.
-    Serializable,
-    /// Serializable in an order that respects each process.
-    StrongSessionSerializable,
-    /// Serializable in an order that respects real time.
-    StrictSerializable,
+macro_rules! lattice {
+    ($($model:ident [$($name:literal)*] $about:literal implies [$($weaker:ident)*] forbids [$($bad:ident)*];)*) => {
+        /// A consistency model of transactions.
+        ///
+        /// ```
+        /// use squall_checkers::Consistency;
+        ///
+        /// let model = Consistency::from_name("PL-SI").unwrap();
+        /// assert_eq!(model, Consistency::SnapshotIsolation);
+        /// assert!(Consistency::Serializable.implies(model));
+        /// assert!(!model.implies(Consistency::RepeatableRead));
+        /// ```
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Consistency {
+            $(#[doc = $about] $model,)*
+        }
+
+        const ROWS: &[Row] = &[$(Row {
+            model: $model,
+            names: &[$($name),*],
+            about: $about,
+            implies: &[$($weaker),*],
+            rules_out: &[$(P::$bad),*],
+        },)*];
+    };
 }
+
+super::levels::levels!(lattice);
 
 /// Something that a model may rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -196,164 +161,15 @@ const IMPLIED: &[(Phenomenon, &[Phenomenon])] = &[
     (P::G2Process, &[P::G2Realtime]),
 ];
 
-/// What is said of a model: all but what follows from the weaker models that it implies.
+/// A row of the table of levels.
 struct Row {
     model: Consistency,
     /// The first is the one that is shown.
     names: &'static [&'static str],
+    about: &'static str,
     implies: &'static [Consistency],
     rules_out: &'static [Phenomenon],
 }
-
-/// In the order of the enum: a model comes after those that it implies.
-const ROWS: &[Row] = &[
-    Row {
-        model: ReadUncommitted,
-        names: &["read-uncommitted", "PL-1"],
-        implies: &[],
-        rules_out: &[P::G0, P::DuplicateElements, P::CyclicVersions, P::ThinAirRead],
-    },
-    Row {
-        model: StrongSessionReadUncommitted,
-        names: &["strong-session-read-uncommitted", "strong-session-PL-1"],
-        implies: &[ReadUncommitted],
-        rules_out: &[P::G0Process],
-    },
-    Row {
-        model: StrongReadUncommitted,
-        names: &["strong-read-uncommitted", "strong-PL-1"],
-        implies: &[StrongSessionReadUncommitted],
-        rules_out: &[P::G0Realtime],
-    },
-    Row {
-        model: ReadCommitted,
-        names: &["read-committed", "PL-2"],
-        implies: &[ReadUncommitted],
-        rules_out: &[P::G1a, P::G1b, P::G1c],
-    },
-    Row {
-        model: StrongSessionReadCommitted,
-        names: &["strong-session-read-committed", "strong-session-PL-2"],
-        implies: &[ReadCommitted, StrongSessionReadUncommitted],
-        rules_out: &[P::G1cProcess],
-    },
-    Row {
-        model: StrongReadCommitted,
-        names: &["strong-read-committed", "strong-PL-2"],
-        implies: &[StrongSessionReadCommitted, StrongReadUncommitted],
-        rules_out: &[P::G1cRealtime],
-    },
-    Row {
-        model: MonotonicView,
-        names: &["monotonic-view", "PL-2L"],
-        implies: &[ReadCommitted],
-        rules_out: &[],
-    },
-    Row {
-        model: CursorStability,
-        names: &["cursor-stability", "PL-CS"],
-        implies: &[ReadCommitted],
-        rules_out: &[P::LostUpdate],
-    },
-    Row {
-        model: MonotonicSnapshotRead,
-        names: &["monotonic-snapshot-read", "PL-MSR"],
-        implies: &[ReadCommitted],
-        rules_out: &[],
-    },
-    Row {
-        model: MonotonicAtomicView,
-        names: &["monotonic-atomic-view", "MAV"],
-        implies: &[ReadCommitted],
-        rules_out: &[],
-    },
-    Row {
-        model: ConsistentView,
-        names: &["consistent-view", "PL-2+"],
-        implies: &[CursorStability, MonotonicView],
-        rules_out: &[P::Single, P::Internal],
-    },
-    Row {
-        model: ForwardConsistentView,
-        names: &["forward-consistent-view", "PL-FCV"],
-        implies: &[ConsistentView],
-        rules_out: &[],
-    },
-    Row {
-        model: UpdateSerializable,
-        names: &["update-serializable", "PL-3U"],
-        implies: &[ForwardConsistentView],
-        rules_out: &[],
-    },
-    Row {
-        model: ReadAtomic,
-        names: &["read-atomic", "RA"],
-        implies: &[MonotonicAtomicView],
-        rules_out: &[P::Internal, P::FutureRead, P::Fractured],
-    },
-    Row { model: Rola, names: &["ROLA"], implies: &[ReadAtomic], rules_out: &[P::LostUpdate] },
-    Row { model: CausalCerone, names: &["causal-cerone"], implies: &[ReadAtomic], rules_out: &[P::Acausal] },
-    Row {
-        model: ParallelSnapshotIsolation,
-        names: &["parallel-snapshot-isolation", "PSI"],
-        implies: &[CausalCerone, Rola],
-        rules_out: &[P::Single],
-    },
-    Row {
-        model: Prefix,
-        names: &["prefix", "prefix-consistency"],
-        implies: &[CausalCerone],
-        rules_out: &[P::Unprefixed],
-    },
-    Row {
-        model: RepeatableRead,
-        names: &["repeatable-read", "PL-2.99"],
-        implies: &[CursorStability, MonotonicAtomicView],
-        rules_out: &[P::G2, P::Internal],
-    },
-    Row {
-        model: SnapshotIsolation,
-        names: &["snapshot-isolation", "PL-SI", "SI"],
-        implies: &[
-            ForwardConsistentView,
-            MonotonicAtomicView,
-            MonotonicSnapshotRead,
-            ParallelSnapshotIsolation,
-            Prefix,
-        ],
-        rules_out: &[P::Nonadjacent],
-    },
-    Row {
-        model: StrongSessionSnapshotIsolation,
-        names: &["strong-session-snapshot-isolation"],
-        implies: &[SnapshotIsolation, StrongSessionReadCommitted],
-        rules_out: &[P::NonadjacentProcess],
-    },
-    Row {
-        model: StrongSnapshotIsolation,
-        names: &["strong-snapshot-isolation"],
-        implies: &[StrongSessionSnapshotIsolation, StrongReadCommitted],
-        rules_out: &[P::NonadjacentRealtime],
-    },
-    Row {
-        model: Serializable,
-        names: &["serializable", "PL-3", "conflict-serializable", "view-serializable"],
-        implies: &[RepeatableRead, UpdateSerializable, SnapshotIsolation],
-        rules_out: &[P::G2],
-    },
-    Row {
-        model: StrongSessionSerializable,
-        names: &["strong-session-serializable"],
-        implies: &[Serializable, StrongSessionSnapshotIsolation],
-        rules_out: &[P::G2Process],
-    },
-    Row {
-        model: StrictSerializable,
-        names: &["strict-serializable", "strong-serializable", "PL-SS"],
-        implies: &[StrongSessionSerializable, StrongSnapshotIsolation],
-        rules_out: &[P::G2Realtime],
-    },
-];
 
 impl Consistency {
     /// All models; each comes after those that it implies.
@@ -363,7 +179,9 @@ impl Consistency {
 
     /// The model of this name; Adya's names and a few others are known, too.
     pub fn from_name(name: &str) -> Option<Consistency> {
-        ROWS.iter().find(|row| row.names.contains(&name)).map(|row| row.model)
+        ROWS.iter()
+            .find(|row| row.names.iter().any(|known| known.eq_ignore_ascii_case(name)))
+            .map(|row| row.model)
     }
 
     /// Its name, such as `snapshot-isolation`.
@@ -371,17 +189,29 @@ impl Consistency {
         self.row().names[0]
     }
 
+    /// Its meaning here, in one line.
+    pub fn about(self) -> &'static str {
+        self.row().about
+    }
+
     /// Whether every history of this model is one of the other model.
-    pub fn implies(self, other: Consistency) -> bool {
-        self == other || self.row().implies.iter().any(|weaker| weaker.implies(other))
+    pub const fn implies(self, other: Consistency) -> bool {
+        let mut weaker = self.row().implies;
+        while let [next, rest @ ..] = weaker {
+            if next.implies(other) {
+                return true;
+            }
+            weaker = rest;
+        }
+        self as u8 == other as u8
     }
 
     /// Whether it asks what had completed before what began.
-    pub(super) fn needs_real_time(self) -> bool {
+    pub(super) const fn needs_real_time(self) -> bool {
         self.implies(StrongReadUncommitted)
     }
 
-    fn row(self) -> &'static Row {
+    const fn row(self) -> &'static Row {
         &ROWS[self as usize]
     }
 

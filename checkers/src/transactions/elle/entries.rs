@@ -5,24 +5,22 @@ use super::{Append, RwRegister};
 use crate::entry::{CheckerEntry, Object, Order};
 
 /// The name of a checker: that of strict serializability is the plain one.
-pub(super) fn name(family: &str, model: Consistency) -> String {
-    match model {
-        Consistency::StrictSerializable => family.to_owned(),
-        _ => format!("{family}-{model}"),
-    }
+pub(crate) fn name(family: &str, model: Consistency) -> String {
+    if is_default(model) { family.to_owned() } else { format!("{family}-{model}") }
+}
+
+const fn is_default(model: Consistency) -> bool {
+    matches!(model, Consistency::StrictSerializable)
+}
+
+const fn order(model: Consistency) -> Order {
+    if model.needs_real_time() { Order::RealTime } else { Order::Sessions }
 }
 
 macro_rules! entries {
-    ($($model:ident $name:literal $order:ident,)*) => {
+    ($($model:ident [$name:literal $($alias:literal)*] $about:literal implies $weaker:tt forbids $bad:tt;)*) => {
         /// The ready-made checkers of this family.
         pub(crate) const CHECKERS: &[CheckerEntry] = &[
-            CheckerEntry {
-                name: "append",
-                about: "list-append transactions are strict-serializable",
-                order: Order::RealTime,
-                on: Object::Lists,
-                build: |_| Box::new(Append::default()),
-            },
             CheckerEntry {
                 name: "append-causal",
                 about: "list-append transactions are causally consistent, within sessions too",
@@ -31,23 +29,16 @@ macro_rules! entries {
                 build: |_| Box::new(Append::causal()),
             },
             $(CheckerEntry {
-                name: concat!("append-", $name),
+                name: if is_default(Consistency::$model) { "append" } else { concat!("append-", $name) },
                 about: concat!("list-append transactions are ", $name),
-                order: Order::$order,
+                order: order(Consistency::$model),
                 on: Object::Lists,
                 build: |_| Box::new(Append::new(Consistency::$model)),
             },)*
-            CheckerEntry {
-                name: "rw-register",
-                about: "transactions over registers with unique writes are strict-serializable",
-                order: Order::RealTime,
-                on: Object::Registers,
-                build: |_| Box::new(RwRegister::default()),
-            },
             $(CheckerEntry {
-                name: concat!("rw-register-", $name),
+                name: if is_default(Consistency::$model) { "rw-register" } else { concat!("rw-register-", $name) },
                 about: concat!("transactions over registers with unique writes are ", $name),
-                order: Order::$order,
+                order: order(Consistency::$model),
                 on: Object::Registers,
                 build: |_| Box::new(RwRegister::new(Consistency::$model)),
             },)*
@@ -62,32 +53,7 @@ macro_rules! entries {
     };
 }
 
-entries! {
-    ReadUncommitted "read-uncommitted" Sessions,
-    StrongSessionReadUncommitted "strong-session-read-uncommitted" Sessions,
-    StrongReadUncommitted "strong-read-uncommitted" RealTime,
-    ReadCommitted "read-committed" Sessions,
-    StrongSessionReadCommitted "strong-session-read-committed" Sessions,
-    StrongReadCommitted "strong-read-committed" RealTime,
-    MonotonicView "monotonic-view" Sessions,
-    CursorStability "cursor-stability" Sessions,
-    MonotonicSnapshotRead "monotonic-snapshot-read" Sessions,
-    MonotonicAtomicView "monotonic-atomic-view" Sessions,
-    ConsistentView "consistent-view" Sessions,
-    ForwardConsistentView "forward-consistent-view" Sessions,
-    UpdateSerializable "update-serializable" Sessions,
-    ReadAtomic "read-atomic" Sessions,
-    Rola "ROLA" Sessions,
-    CausalCerone "causal-cerone" Sessions,
-    ParallelSnapshotIsolation "parallel-snapshot-isolation" Sessions,
-    Prefix "prefix" Sessions,
-    RepeatableRead "repeatable-read" Sessions,
-    SnapshotIsolation "snapshot-isolation" Sessions,
-    StrongSessionSnapshotIsolation "strong-session-snapshot-isolation" Sessions,
-    StrongSnapshotIsolation "strong-snapshot-isolation" RealTime,
-    Serializable "serializable" Sessions,
-    StrongSessionSerializable "strong-session-serializable" Sessions,
-}
+super::levels::levels!(entries);
 
 #[cfg(test)]
 mod tests {

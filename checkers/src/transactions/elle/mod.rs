@@ -21,6 +21,7 @@
 //! | snapshot-isolation, strong-session-, strong-; parallel-snapshot-isolation, prefix | exact if each key has at most one transaction with unread appends | exact |
 //! | causal, causal-cerone, read-atomic, consistent-view, cursor-stability | the same | sound |
 //! | read-committed, read-uncommitted, strong-session-, strong- | the same | sound |
+//! | monotonic-atomic-view, monotonic-view | sound: read-committed, and no read misses a write of a transaction seen before | the same |
 //! | the others | sound: as the strongest weaker model above | sound |
 //!
 //! *Sound* means that `true` only says that nothing was found. Where that is for want of reads of lists, the verdict's
@@ -41,7 +42,9 @@ mod entries;
 mod explain;
 mod fault;
 mod judge;
+mod levels;
 mod lists;
+mod monotonic_view;
 mod part;
 mod registers;
 mod witness;
@@ -50,7 +53,7 @@ mod witness;
 pub(crate) mod tests;
 
 pub use consistency::Consistency;
-pub(crate) use entries::CHECKERS;
+pub(crate) use entries::{CHECKERS, name as checker_name};
 
 use crate::checker::without_real_time;
 use crate::prefilled::prefilled_lists;
@@ -170,7 +173,7 @@ impl Checker for Append {
             };
             let verdict =
                 self.judge(&txns, budget).unwrap_or_else(|spent| judge::spent(&self.name, &txns, spent));
-            txns.of_all(verdict)
+            txns.of_all(monotonic_view::decide(verdict, self.model, &txns, budget))
         })
     }
 }
@@ -301,6 +304,6 @@ impl Checker for RwRegister {
         if !self.assumptions.open {
             verdict = complete::decide(verdict, self.model, &txns, budget);
         }
-        txns.of_all(verdict)
+        txns.of_all(monotonic_view::decide(verdict, self.model, &txns, budget))
     }
 }

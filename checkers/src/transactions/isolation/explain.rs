@@ -2,7 +2,7 @@
 
 use super::order::{CO, Forced, SO};
 use super::plan::Plan;
-use super::witness::{Proof, path};
+use super::proof::{Proof, path};
 use crate::graph::Arc;
 use crate::transactions::txn::{Mop, NONE, Teller, Txns, title};
 use crate::{Anomaly, Edge};

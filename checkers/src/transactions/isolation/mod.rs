@@ -44,6 +44,7 @@ mod clocks;
 mod explain;
 mod order;
 mod plan;
+mod proof;
 mod witness;
 
 #[cfg(test)]

@@ -323,7 +323,10 @@ impl Polygraph {
     }
 
     fn invalid(&self, anomalies: Vec<Anomaly>) -> Verdict {
-        let summary = format!("not {}: {}", self.title(), anomalies[0].sentence);
+        let by_sessions = !self.real_time
+            && anomalies[0].edges.iter().any(|edge| edge.kind.contains("session") || edge.kind == "process");
+        let order = if by_sessions { " in the order of sessions" } else { "" };
+        let summary = format!("not {}{order}: {}", self.title(), anomalies[0].sentence);
         Verdict::invalid(self.name(), summary, anomalies)
     }
 }

@@ -145,7 +145,7 @@ impl<'a> Txns<'a> {
     /// acknowledged has only writes, but a cas has its read: if it took effect, that is what it saw. The error names the
     /// event that is malformed, or says that the budget is spent.
     pub(crate) fn parse(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
-        parse::parse(history, shape, budget)
+        parse::parse(history.canonical(), shape, budget)
     }
 
     /// A verdict as it is, unless it is valid and operations were left out that say something: then unknown.

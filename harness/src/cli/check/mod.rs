@@ -224,9 +224,9 @@ impl Judge<'_> {
         if let Some(keyed) = self.args.key {
             history.set_keyed(keyed);
         }
-        if let Some(rewritten) = history::with_mismatches(&history) {
-            history = rewritten;
-            parsed.warnings.push("a cas that is ok with the result false is read as a mismatch".to_owned());
+        if !history.habits().is_empty() {
+            parsed.warnings.extend(history.habits().iter().map(|&habit| habit.to_owned()));
+            history = history.canonical().clone();
         }
         let facts = Facts::of(&history);
         let chosen = match history.origin().filter(|_| is_as_recorded && self.choice.is_open()) {

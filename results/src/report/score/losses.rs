@@ -11,7 +11,7 @@ use std::collections::{HashMap, HashSet};
 
 use serde::Serialize;
 use serde_json::Value;
-use squall_history::{History, Kind, OpRef, Raw, Type, adds};
+use squall_history::{History, Kind, OpRef, Raw, Type, adds, split_input, split_output};
 
 use super::super::blame::recovered;
 
@@ -109,11 +109,7 @@ impl<'h> Registers<'h> {
             let Some(kind) = Kind::of(begun.f()) else { continue };
             let ended = pairs.of(begun.index()).map(|at| history.get(at));
             let outcome = ended.map_or(Type::Info, OpRef::kind);
-            let (key, value) = match begun.raw().pair().filter(|_| keyed) {
-                Some((key, value)) => (Some(key), value),
-                None if keyed && kind.names_only() => (Some(begun.raw()), Raw::Null),
-                None => (None, begun.raw()),
-            };
+            let (key, value) = split_input(keyed, begun.f(), begun.raw());
             let begin = begun.index() + 1;
             let end = ended.filter(|_| outcome == Type::Ok).map_or(OPEN, |ended| ended.index() + 1);
             let register = registers.keys.entry(key).or_default();
@@ -121,7 +117,7 @@ impl<'h> Registers<'h> {
                 (_, Type::Fail) | (Kind::Read, Type::Info) => {}
                 (Kind::Read, _) => {
                     let told = ended.map_or(Raw::Null, OpRef::raw);
-                    let told = told.pair().filter(|told| key == Some(told.0)).map_or(told, |told| told.1);
+                    let told = split_output(key.is_some(), key, told).1;
                     register.reads.push((begin, end, told));
                 }
                 (Kind::Cas, _) => register.write(begin, end, value.pair().map_or(Raw::Null, |cas| cas.1)),

@@ -192,7 +192,7 @@ fn agree_with_search<M: Model + Copy + 'static>(
             repeated += 1;
         }
         let history = history(&object);
-        let (ours, theirs) = (checker.check(&history), general.check(&history));
+        let (ours, theirs) = (checker.check(&history), general.search(&history, &crate::Budget::default()));
         if theirs.valid == Valid::Unknown || ours.valid == Valid::Unknown {
             continue;
         }

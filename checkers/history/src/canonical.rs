@@ -1,0 +1,205 @@
+//! Habits of recorders that show only in the whole history, rewritten to the form that checkers read.
+//!
+//! Reading a file does not rewrite them: a model of one's own may want the events as they were recorded.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::sync::OnceLock;
+
+use serde_json::{Value, json};
+
+use super::{CAS_MISMATCH, History, Kind, OpRef, Raw, Type, adds, split_input, split_output};
+
+/// A history without its habits, and their warnings.
+pub(super) type Rewritten = (History, Vec<&'static str>);
+
+/// A change of the event with this index.
+enum Edit {
+    Value(usize, Value),
+    Mismatch(usize, Value),
+}
+
+/// A habit's warning, and the edits that undo it.
+type Habit = (&'static str, fn(&History) -> Vec<Edit>);
+
+const HABITS: [Habit; 5] = [
+    ("a write that names only its key takes the value of its ok", named_writes),
+    ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
+    (
+        "reads return lists without their key, so a list that begins with the key is taken as it is",
+        bare_lists,
+    ),
+    ("a cas to null takes the new value of its ok", chosen_by_cas),
+    ("a cas that is ok with the result false is read as a mismatch", false_cas),
+];
+
+impl History {
+    /// The history as the built-in checkers read it: itself, or a copy without its [`habits`](History::habits). Events keep
+    /// their indices.
+    pub fn canonical(&self) -> &History {
+        self.rewritten().map_or(self, |rewritten| &rewritten.0)
+    }
+
+    /// A warning for each unusual form of its operations, such as a cas that is ok with the result `false`.
+    pub fn habits(&self) -> &[&'static str] {
+        self.rewritten().map_or(&[], |rewritten| &rewritten.1)
+    }
+
+    fn rewritten(&self) -> Option<&Rewritten> {
+        let rewrite = || {
+            let (mut history, mut warnings) = (Cow::Borrowed(self), Vec::new());
+            for (warning, edits) in HABITS {
+                let edits = edits(&history);
+                warnings.extend(edits.first().map(|_| warning));
+                edits.into_iter().for_each(|edit| history.to_mut().edit(edit));
+            }
+            let Cow::Owned(history) = history else { return None };
+            Some(Box::new((History { canonical: OnceLock::from(None), ..history }, warnings)))
+        };
+        self.canonical.get_or_init(rewrite).as_deref()
+    }
+
+    fn edit(&mut self, edit: Edit) {
+        if let Edit::Mismatch(at, _) = edit {
+            let label = self.labels.intern(Type::Fail, "cas", || "cas".into(), Some(CAS_MISMATCH));
+            self.labels.replace(&mut self.records[at].label, label);
+        }
+        let (Edit::Value(at, value) | Edit::Mismatch(at, value)) = edit;
+        self.records[at].value = self.arena.encode(&value);
+        if self.about.keyed.is_none() {
+            self.keying.take();
+        }
+    }
+
+    /// The clients' events of a type and of some functions. It costs no pass where there are none.
+    fn events(&self, kind: Type, f: fn(&str) -> bool) -> impl Iterator<Item = OpRef<'_>> {
+        let wanted: Vec<bool> = self.labels().map(|label| label.kind == kind && f(label.f)).collect();
+        let len = if wanted.contains(&true) { self.len() } else { 0 };
+        self.iter().take(len).filter(move |event| wanted[event.label()] && event.is_client())
+    }
+
+    /// Each of these events with its counterpart, if it has one.
+    fn paired<'h>(
+        &'h self,
+        events: impl Iterator<Item = OpRef<'h>>,
+    ) -> impl Iterator<Item = (OpRef<'h>, OpRef<'h>)> {
+        let mut pairs = None;
+        events.filter_map(move |event| {
+            Some((event, self.get(pairs.get_or_insert_with(|| self.pairs()).of(event.index())?)))
+        })
+    }
+}
+
+fn reads(f: &str) -> bool {
+    Kind::of(f) == Some(Kind::Read)
+}
+
+fn writes(f: &str) -> bool {
+    Kind::of(f) == Some(Kind::Write)
+}
+
+/// Whether the last scalar in a list is this one.
+fn ends_with(value: Raw<'_>, scalar: &[u8]) -> bool {
+    let Raw::Text(text) = value else { return false };
+    text[..text.len() - text.iter().rev().take_while(|&&byte| byte == b']').count()].ends_with(scalar)
+}
+
+/// `put "x"` completes as `["x", 5]`, and reads name keys.
+fn named_writes(history: &History) -> Vec<Edit> {
+    let names_keys =
+        || history.events(Type::Invoke, reads).next().is_some_and(|read| read.raw() != Raw::Null);
+    if history.about.keyed == Some(false) || history.is_keyed() || !names_keys() {
+        return Vec::new();
+    }
+    let named = || history.events(Type::Invoke, writes).filter(|write| write.raw().pair().is_none());
+    let mut oks = history.paired(named()).filter(|(_, end)| end.kind() == Type::Ok).peekable();
+    if oks.peek().is_none()
+        || !oks.all(|(write, ok)| ok.raw().pair().is_some_and(|(key, _)| key == write.raw()))
+    {
+        return Vec::new();
+    }
+    named().map(|write| Edit::Value(write.index(), json!([write.value(), null]))).collect()
+}
+
+/// `[key, [["r", x, null]]]`, as `jepsen.independent` records transactions.
+fn keyed_transactions(history: &History) -> Vec<Edit> {
+    let edit = |event: OpRef<'_>| {
+        let (key, mops) = event.raw().pair().filter(|(_, mops)| mops.is_transaction())?;
+        let mut mops = mops.to_value();
+        for inner in mops.as_array_mut()?.iter_mut().filter_map(|mop| mop.get_mut(1)) {
+            *inner = json!([key.to_value(), inner.take()]);
+        }
+        Some(Edit::Value(event.index(), mops))
+    };
+    let clients = || history.iter().filter(|event| event.is_client());
+    if clients().next().and_then(edit).is_none() {
+        return Vec::new();
+    }
+    clients().filter_map(edit).collect()
+}
+
+/// A read of key 1 returns `[1, 2]`: that is the value 2, unless other reads or a write show that the list is meant.
+fn bare_lists(history: &History) -> Vec<Edit> {
+    if !history.is_keyed() {
+        return Vec::new();
+    }
+    let is_list = |write: &OpRef<'_>| matches!(write.raw(), Raw::Text([.., b']', b']']));
+    let written = || history.events(Type::Invoke, writes);
+    let lists: HashSet<Value> = written().filter(is_list).map(OpRef::value).collect();
+    if lists.is_empty() && !history.labels().any(|label| adds(label.f)) {
+        return Vec::new();
+    }
+    let answers = || {
+        let oks = history.events(Type::Ok, reads).filter(|ok| ok.raw().items().is_some());
+        history.paired(oks).filter_map(|(ok, read)| Some((split_input(true, read.f(), read.raw()).0?, ok)))
+    };
+    let is_bare = |(key, ok): (Raw<'_>, OpRef<'_>)| split_output(true, Some(key), ok.raw()).1 == ok.raw();
+    let with_key = |(key, ok): (Raw<'_>, OpRef<'_>)| json!([key.to_value(), ok.value()]);
+    // One odd answer among those that repeat their key is an anomaly, and no habit.
+    let mostly_bare = 2 * answers().filter(|&answer| is_bare(answer)).count() >= answers().count();
+    if !mostly_bare && !answers().all(|answer| is_bare(answer) || lists.contains(&with_key(answer))) {
+        return Vec::new();
+    }
+    answers().map(|answer| Edit::Value(answer.1.index(), with_key(answer))).collect()
+}
+
+/// The key, the old value and the new value of a cas.
+fn change(cas: OpRef<'_>) -> Option<(Option<Raw<'_>>, Raw<'_>, Raw<'_>)> {
+    let (key, change) = split_input(cas.history().is_keyed(), "cas", cas.raw());
+    change.pair().map(|(old, new)| (key, old, new))
+}
+
+/// `cas [1, null]` completes as `[1, 2]`.
+fn chosen_by_cas(history: &History) -> Vec<Edit> {
+    let to_null = |cas: &OpRef<'_>| match cas.raw() {
+        Raw::Text(_) => ends_with(cas.raw(), b"null"),
+        packed => packed.pair().is_some_and(|(_, new)| new == Raw::Null),
+    };
+    let edit = |(cas, end): (OpRef<'_>, OpRef<'_>)| {
+        let ((key, old, new), (same_key, same_old, chosen)) = (change(cas)?, change(end)?);
+        let is_chosen =
+            new == Raw::Null && !matches!(chosen, Raw::Null | Raw::Bool(_)) && end.kind() != Type::Fail;
+        (is_chosen && (key, old) == (same_key, same_old)).then(|| Edit::Value(cas.index(), end.value()))
+    };
+    history.paired(history.events(Type::Invoke, |f| f == "cas").filter(to_null)).filter_map(edit).collect()
+}
+
+/// A cas is ok with `false`, alone or after its key or its arguments. Where its old or new value is `false`, a result
+/// without the arguments may be that value.
+fn false_cas(history: &History) -> Vec<Edit> {
+    let says_false = |ok: &OpRef<'_>| ok.raw() == Raw::Bool(false) || ends_with(ok.raw(), b",false");
+    let edit = |(ok, cas): (OpRef<'_>, OpRef<'_>)| {
+        let (key, old, new) = change(cas)?;
+        let mut result = scalars([ok.raw()]);
+        result.pop();
+        let alone = (result.is_empty() || result == scalars(key)) && ![old, new].contains(&Raw::Bool(false));
+        let is_result = alone || result == scalars([cas.raw()]) || result == scalars([old, new]);
+        (is_result && ok.raw() != cas.raw()).then(|| Edit::Mismatch(ok.index(), cas.value()))
+    };
+    history.paired(history.events(Type::Ok, |f| f == "cas").filter(says_false)).filter_map(edit).collect()
+}
+
+/// The values with all lists flattened.
+fn scalars<'h>(values: impl IntoIterator<Item = Raw<'h>>) -> Vec<Raw<'h>> {
+    values.into_iter().flat_map(|value| value.items().map_or_else(|| vec![value], scalars)).collect()
+}

@@ -1,0 +1,85 @@
+//! The key of an operation, and a history split by keys.
+
+use std::collections::HashMap;
+
+use super::intern::Interner;
+use super::keying::takes_no_argument;
+use super::{About, History, Op, Raw, Type};
+
+/// The key and the argument in the value of an invocation.
+#[inline]
+#[doc(hidden)]
+pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
+    match value {
+        _ if !keyed => (None, value),
+        Raw::Null => (None, value),
+        _ => match value.pair() {
+            Some((key, value)) => (Some(key), value),
+            None if takes_no_argument(f) => (Some(value), Raw::Null),
+            None => (None, value),
+        },
+    }
+}
+
+/// The result in the value of a completion, and the key if the invocation named none.
+#[inline]
+#[doc(hidden)]
+pub fn split_output<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
+    match value.pair().filter(|_| keyed) {
+        Some((late, value)) if key.is_none() => (Some(late), value),
+        Some((again, value)) if key == Some(again) => (None, value),
+        _ => (None, value),
+    }
+}
+
+impl History {
+    /// The events of the operations on each key, in the order in which keys appear. Operations without a key are left out.
+    #[doc(hidden)]
+    pub fn by_key(&self) -> Vec<(Raw<'_>, Vec<usize>)> {
+        let (pairs, mut numbers, mut keys) = (self.pairs(), Interner::default(), Vec::new());
+        for event in self.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke) {
+            let end = pairs.of(event.index());
+            let late = || split_output(event.raw() == Raw::Null, None, self.get(end?).raw()).0;
+            let Some(key) = split_input(true, event.f(), event.raw()).0.or_else(late) else { continue };
+            let number = numbers.intern_raw(key) as usize;
+            if number == keys.len() {
+                keys.push((key, Vec::new()));
+            }
+            keys[number].1.extend([event.index()].into_iter().chain(end));
+        }
+        keys.iter_mut().for_each(|(_, events)| events.sort_unstable());
+        keys
+    }
+
+    /// These ascending events as the history of one object, without their key if they are `keyed`. Sentences keep the events'
+    /// numbers; [`Verdict::renumbered`](super::Verdict::renumbered) maps witnesses back.
+    #[doc(hidden)]
+    pub fn object_of(&self, events: &[usize], keyed: bool) -> History {
+        let about = About {
+            keyed: Some(false),
+            origin: None,
+            synthetic: events.partition_point(|&event| event < self.about.synthetic),
+            numbers: events.iter().filter_map(|&event| self.number(event)).collect(),
+            timed: Some(self.is_timed()),
+            ..self.about.clone()
+        };
+        let (mut object, mut keys) = (History { about, ..History::default() }, HashMap::new());
+        for event in events.iter().map(|&at| self.get(at)) {
+            let (key, value) = match event.kind() {
+                Type::Invoke => split_input(keyed, event.f(), event.raw()),
+                _ => split_output(keyed, keys.remove(&event.process()), event.raw()),
+            };
+            keys.extend(key.filter(|_| event.kind() == Type::Invoke).map(|key| (event.process(), key)));
+            object.push(&Op { value: value.to_value(), ..event.to_op() });
+        }
+        object
+    }
+}
+
+/// The number of ok operations on each key, in no order; empty where values carry no key.
+pub fn oks_by_key(history: &History) -> Vec<u64> {
+    let oks =
+        |events: &[usize]| events.iter().filter(|&&at| history.get(at).kind() == Type::Ok).count() as u64;
+    let keys = if history.is_keyed() { history.by_key() } else { Vec::new() };
+    keys.iter().map(|(_, events)| oks(events)).collect()
+}

@@ -1,0 +1,76 @@
+//! A checker of one object, applied to each key of a history.
+
+use std::collections::BTreeMap;
+
+use crate::history::split_input;
+use crate::{Anomaly, Budget, Checker, History, Spent, Type, Valid, Verdict};
+
+/// Anomalies that a verdict spells out.
+const SHOWN: usize = 10;
+
+/// Judges each key alone where invocations name keys, and the whole history otherwise.
+pub(super) struct ByKey<C>(pub(super) C);
+
+impl<C: Checker> Checker for ByKey<C> {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn judges_prefixes(&self) -> bool {
+        self.0.judges_prefixes()
+    }
+
+    fn judges_live_prefixes(&self) -> bool {
+        self.0.judges_live_prefixes()
+    }
+
+    fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
+        let history = history.canonical();
+        let mut invocations =
+            history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
+        if !history.is_keyed()
+            || invocations.all(|event| split_input(true, event.f(), event.raw()).0.is_none())
+        {
+            return self.0.check_within(history, budget);
+        }
+        if let Some(clash) = history.keying().clash(history) {
+            return Verdict::unknown(self.name(), clash);
+        }
+        each_key(&self.0, history, budget)
+            .unwrap_or_else(|spent| Verdict::unknown(self.name(), spent.to_string()))
+    }
+}
+
+/// The worst verdict of all keys, with their counts added up.
+fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result<Verdict, Spent> {
+    let _parts = budget.lease(2 * history.memory_bytes() + 4 * history.len() * size_of::<usize>())?;
+    let keys = history.by_key();
+    let mut all = Verdict::valid(checker.name(), format!("no anomaly; keys judged: {}", keys.len()));
+    let mut counts = BTreeMap::<String, u64>::new();
+    for (key, events) in &keys {
+        match budget.ask() {
+            Err(_) if all.valid == Valid::False => break,
+            asked => asked?,
+        }
+        let key = key.to_value();
+        let of_key = |text: String| format!("key {key}: {text}");
+        let verdict =
+            checker.check_within(&history.object_of(events, true), budget).renumbered(|at| Some(events[at]));
+        if verdict.valid > all.valid {
+            (all.valid, all.summary, all.reason) =
+                (verdict.valid, of_key(verdict.summary), verdict.reason.map(of_key));
+        }
+        let keyed = |anomaly: Anomaly| Anomaly {
+            key: Some(key.clone()),
+            sentence: of_key(anomaly.sentence),
+            ..anomaly
+        };
+        all.anomalies.extend(verdict.anomalies.into_iter().take(SHOWN - all.anomalies.len()).map(keyed));
+        for (name, count) in verdict.stats.into_iter().filter_map(|(name, stat)| Some((name, stat.as_u64()?)))
+        {
+            let sum = counts.entry(name).or_default();
+            *sum = sum.saturating_add(count);
+        }
+    }
+    Ok(counts.into_iter().fold(all, |all, (name, count)| all.stat(name, count)).stat("keys", keys.len()))
+}
