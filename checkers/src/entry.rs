@@ -11,17 +11,17 @@ use crate::Checker;
 pub struct CheckerEntry {
     /// Its name, as `squall check -c` takes it.
     pub name: &'static str,
-    /// What it decides, in one line.
+    /// The property that it decides, in one line.
     pub about: &'static str,
-    /// What its verdict rests on.
+    /// The order that its verdict rests on.
     pub order: Order,
-    /// What it judges.
+    /// The data type that it judges.
     pub on: Object,
     /// Makes it for a history of which these facts are known. Where operations name keys, it judges each key alone.
     pub build: fn(&Facts) -> Box<dyn Checker>,
 }
 
-/// What the operations are on that a checker judges.
+/// The data type that a checker judges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
     /// Lists, by transactions.
@@ -44,7 +44,7 @@ pub enum Object {
     Single,
 }
 
-/// What a checker must know of the order in which operations happened.
+/// The order of operations that a checker needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Which had ended before which began. Where the format of a history does not tell that, the verdict is unknown.

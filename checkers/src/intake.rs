@@ -1,4 +1,4 @@
-//! How histories are taken in: whether there are keys, and what a value is, as verdicts tell it.
+//! Tests of how checkers read keys and values.
 
 use serde_json::{Value, json};
 use squall_history::Kind;

@@ -43,11 +43,11 @@ mod check;
 pub mod domain;
 mod entry;
 mod errors;
+mod gallop;
 mod graph;
 #[cfg(test)]
 mod intake;
 pub mod model;
-mod near;
 mod objects;
 mod operations;
 mod prefilled;

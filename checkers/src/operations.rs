@@ -1,4 +1,4 @@
-//! What an operation is, from the two events that record it: its key, what was asked and what came of it. Every checker of
+//! An operation from the two events that record it: its key, its input and its outcome. Every checker of
 //! objects starts here; those of transactions do so for single operations.
 //!
 //! Whether operations have keys, [`History::keying`](crate::History::keying) decides for the whole history. Then an

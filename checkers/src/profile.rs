@@ -141,7 +141,7 @@ impl Profile {
     /// The same where some checkers have judged the history: what their verdicts decide is not judged again.
     ///
     /// # Errors
-    /// Those of [`Profile::of`].
+    /// As [`Profile::of`].
     pub fn beside(history: &History, budget: &Budget, known: &[Verdict]) -> Result<Profile, String> {
         let facts = Facts::of(history);
         let fitting = fitting(&facts)?;

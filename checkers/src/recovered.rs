@@ -1,4 +1,4 @@
-//! Whether a cluster came back once all faults were healed.
+//! The check that a cluster came back once all faults were healed.
 
 use crate::history::{Expected, FinalRecovery};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};

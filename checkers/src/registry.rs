@@ -4,13 +4,14 @@ mod fitting;
 mod initial;
 mod model_name;
 mod models;
+mod released;
 
 pub use fitting::fitting;
 pub use initial::begin_with;
-#[expect(deprecated)]
-pub use initial::{Begun, mind_initial, with_initial};
 pub use model_name::ModelName;
 pub use models::{MODELS, ModelEntry, find_model};
+#[expect(deprecated)]
+pub use released::{Begun, mind_initial, with_initial};
 
 pub use crate::entry::{CheckerEntry, Facts, Object, Order};
 

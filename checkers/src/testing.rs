@@ -1,4 +1,4 @@
-//! What the unit tests share.
+//! Helpers of the unit tests.
 
 #[path = "../tests/common/random.rs"]
 mod random;

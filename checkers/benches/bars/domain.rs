@@ -1,4 +1,4 @@
-//! What systems are used as: sets, counters, queues, ids, banks, logs, locks.
+//! Bars of the checkers of uses: sets, counters, queues, ids, banks, logs, locks.
 
 use serde_json::{Value, json};
 use squall_checkers::domain::{

@@ -1,4 +1,4 @@
-//! What the benches measure with.
+//! Timing for the benches.
 
 /// What this thread has used: other load does not count.
 pub(crate) fn cpu_seconds() -> f64 {

@@ -16,11 +16,11 @@ pub struct Origin {
 pub(super) struct About {
     /// The order of events is not that in which they happened.
     pub(super) untimed: bool,
-    /// What kind of object the operations are on.
+    /// The kind of object that the operations are on.
     pub(super) object: Option<Box<str>>,
     /// Whether values are `[key, value]`, where that need not be found out.
     pub(super) keyed: Option<bool>,
-    /// What each object holds before the first operation.
+    /// The value of each object before the first operation.
     pub(super) initial: Value,
     /// The format of the file that it was read from.
     pub(super) format: Option<super::FileFormat>,

@@ -1,4 +1,4 @@
-//! What a check may spend, and how much of it is left.
+//! The limits of a check on time and memory.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -87,7 +87,7 @@ impl Budget {
     /// Whether there is time left. Costs as much as reading a clock: ask every few microseconds of work, not at every step.
     ///
     /// # Errors
-    /// What is spent.
+    /// The limit that was reached.
     pub fn ask(&self) -> Result<(), Spent> {
         if self.cancelled.load(Ordering::Relaxed) {
             return Err(Spent::Cancelled);

@@ -10,9 +10,9 @@ pub struct ReadError {
     pub line: usize,
     /// Column, from 1, in characters.
     pub column: usize,
-    /// What should have stood there.
+    /// The expected text.
     pub expected: String,
-    /// What stood there instead.
+    /// The text that was found.
     pub got: String,
 }
 

@@ -11,7 +11,7 @@ use super::error::{Misread, Parse};
 use super::lines::{Lines, end_of_line, is_blank};
 use super::loader::Loader;
 use super::sessions::Integer;
-use super::value::Word;
+use super::value::PackedValue;
 use super::{EVENTS_MAX, Process, Type, spans};
 
 /// The methods that are called with the value.
@@ -32,7 +32,7 @@ pub(super) struct Fastlin<'l> {
 struct Row {
     /// Into the given methods, then the taken ones.
     method: usize,
-    value: Word,
+    value: PackedValue,
     start: u64,
     end: u64,
 }
@@ -52,7 +52,7 @@ impl<'l> Fastlin<'l> {
                 Some(taken) => (TAKEN[taken], false),
             };
             let (kind, value) = match invokes {
-                true => (Type::Invoke, if given { row.value } else { Word::NULL }),
+                true => (Type::Invoke, if given { row.value } else { PackedValue::NULL }),
                 false => (Type::Ok, row.value),
             };
             let label = history.labels.intern(kind, f, || Cow::Borrowed(f), None);
@@ -84,7 +84,8 @@ impl<'l> Fastlin<'l> {
             return Err(Misread::new(start, format!("at most {EVENTS_MAX} events"), "one more"));
         }
         let empty = method >= GIVEN.len() && value == Integer::from(-1i64);
-        let value = if empty { Word::NULL } else { self.loader.history.arena.encode(&value.to_value()) };
+        let value =
+            if empty { PackedValue::NULL } else { self.loader.history.arena.encode(&value.to_value()) };
         self.rows.push(Row { method, value, start: from, end: to });
         Ok(())
     }

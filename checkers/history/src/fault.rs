@@ -66,7 +66,7 @@ pub enum Phase {
 /// A line of the fault journal, `faults.jsonl`: the lines of one fault share its `id`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultEvent {
-    /// Which fault, from 1.
+    /// The fault's number, from 1.
     pub id: u64,
     /// Nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -74,7 +74,7 @@ pub struct FaultEvent {
     pub phase: Phase,
     /// Its kind: `partition`, `kill`, `pause` …
     pub fault: String,
-    /// What it does, for a person: `{n1} | {n2,n3}`, `n2`.
+    /// Its effect, for a person: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
     /// The nodes that it touches.
     pub nodes: Vec<String>,

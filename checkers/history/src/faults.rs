@@ -11,11 +11,11 @@ use super::{FaultEvent, Phase, Receipt};
 /// A fault from its injection to its healing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Fault {
-    /// Which one, from 1.
+    /// Its number, from 1.
     pub id: u64,
     /// `partition`, `kill` …
     pub fault: String,
-    /// What it does, for a person: `{n1} | {n2,n3}`, `n2`.
+    /// Its effect, for a person: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
     /// The nodes that it touches.
     pub nodes: Vec<String>,
@@ -33,7 +33,7 @@ pub struct Fault {
     pub failed: bool,
     /// Whether the journal saw it healed.
     pub healed: bool,
-    /// What was measured, in the order of the journal.
+    /// The receipts, in the order of the journal.
     pub receipts: Vec<String>,
 }
 
@@ -126,11 +126,11 @@ pub struct FaultSummary {
 /// The faults of one kind, counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultCount {
-    /// Those whose receipts prove an effect.
+    /// Faults whose receipts prove an effect.
     pub confirmed: u64,
-    /// Those with a receipt that proves none, or without one.
+    /// Faults with a receipt that proves none, or without one.
     pub unconfirmed: u64,
-    /// Those that could not be injected.
+    /// Faults that could not be injected.
     pub failed: u64,
 }
 

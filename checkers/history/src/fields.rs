@@ -2,7 +2,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::value::Word;
+use super::value::PackedValue;
 use super::{Process, Type, date};
 
 /// The fields of one event as a reader found them.
@@ -19,7 +19,7 @@ pub(super) struct Fields<'a> {
     pub(super) named: Option<String>,
     pub(super) kind: Option<Type>,
     pub(super) f: Option<Cow<'a, str>>,
-    pub(super) value: Word,
+    pub(super) value: PackedValue,
     /// Whether a key stood beside the value: it is in the value now.
     pub(super) keyed: bool,
     pub(super) error: Option<Cow<'a, str>>,
@@ -36,7 +36,7 @@ impl<'a> Fields<'a> {
             named: None,
             kind: None,
             f: None,
-            value: Word::NULL,
+            value: PackedValue::NULL,
             keyed: false,
             error: None,
         }

@@ -1,4 +1,4 @@
-//! Whether the operations of a history carry a key: decided once, for all checkers.
+//! Detection of keys in a history: once, for all checkers.
 
 use std::collections::HashSet;
 use std::sync::OnceLock;

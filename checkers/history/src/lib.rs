@@ -122,7 +122,7 @@ pub use scan::{Does, Scan};
 pub use serde_json::Value;
 pub use unknown::Unknown;
 pub use validate::{Problem, validate};
-use value::{Arena, Word};
+use value::{Arena, PackedValue};
 pub use verdict::{Anomaly, Edge, Valid, Verdict};
 #[expect(deprecated)]
 pub use {read::read_as, released::Format};
@@ -152,7 +152,7 @@ pub struct History {
 #[derive(Clone, Copy, Debug)]
 struct Record {
     time_ns: u64,
-    value: Word,
+    value: PackedValue,
     /// Client id, or `u32::MAX` for the nemesis.
     process: u32,
     /// Type, function and error.
@@ -181,7 +181,7 @@ impl History {
 
     /// Appends an event whose parts are interned already.
     #[inline]
-    fn push_record(&mut self, time_ns: u64, process: Process, label: u32, value: Word) {
+    fn push_record(&mut self, time_ns: u64, process: Process, label: u32, value: PackedValue) {
         assert!(self.records.len() < EVENTS_MAX, "a history holds at most {EVENTS_MAX} events");
         let process = match process {
             Process::Nemesis => u32::MAX,
@@ -234,7 +234,7 @@ impl History {
         self.canonical.take();
     }
 
-    /// What kind of object the operations are on, where the file says so: `queue`, `stack` …
+    /// The kind of object that the operations are on, where the file says so: `queue`, `stack` …
     pub fn object(&self) -> Option<&str> {
         self.about.object.as_deref()
     }
@@ -269,7 +269,7 @@ impl History {
         *self.keying.get_or_init(decide)
     }
 
-    /// What each object holds before the first operation, unless that is null.
+    /// The value of each object before the first operation, unless that is null.
     pub fn initial(&self) -> Option<&Value> {
         Some(&self.about.initial).filter(|initial| !initial.is_null())
     }
@@ -456,7 +456,7 @@ impl<'a> OpRef<'a> {
         self.record().time_ns
     }
 
-    /// Who did it.
+    /// The process that did it.
     #[inline]
     pub fn process(self) -> Process {
         match self.record().process {

@@ -7,7 +7,7 @@ use super::fields::Fields;
 use super::file_order::{FileOrder, by_time};
 use super::process_names::Names;
 use super::validate::{Problem, Rules};
-use super::value::Word;
+use super::value::PackedValue;
 use super::{EVENTS_MAX, FileFormat, History, Process, Type};
 use super::{keying, repeated_keys};
 
@@ -97,7 +97,7 @@ impl Loader {
 
     /// The value of an event with the key that stands in a field beside it: `[key, value]`. A cas of `[key, old, new]`, as
     /// wrappers of key-value stores record it, is one of `[key, [old, new]]`.
-    pub(super) fn value(&mut self, key: Option<Value>, value: Value, f: Option<&str>) -> Word {
+    pub(super) fn value(&mut self, key: Option<Value>, value: Value, f: Option<&str>) -> PackedValue {
         let value = match (key.filter(|key| !key.is_null()), value) {
             (Some(key), value) => Value::Array(vec![key, value]),
             (None, Value::Array(mut items)) if f == Some("cas") && items.len() == 3 => {

@@ -1,4 +1,4 @@
-//! How sentences say when an event was.
+//! The times of events, as sentences give them.
 
 use super::{History, OpRef, Type};
 

@@ -64,7 +64,7 @@ pub struct Op {
     pub index: usize,
     /// Nanoseconds since the start of the run.
     pub time_ns: u64,
-    /// Who did it.
+    /// The process that did it.
     pub process: Process,
     /// Invocation, or how it completed.
     pub kind: Type,

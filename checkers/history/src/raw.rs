@@ -111,7 +111,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// What an object has under `name`.
+    /// The value of an object under `name`.
     pub fn entry(self, name: &str) -> Option<Raw<'a>> {
         self.entries()?.find(|(key, _)| key.plain_str() == Some(name)).map(|(_, value)| value)
     }

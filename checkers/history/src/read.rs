@@ -41,7 +41,7 @@ pub struct Parsed {
     #[deprecated(note = "use `file_format`")]
     #[expect(deprecated)]
     pub format: super::Format,
-    /// What a person should know of the file, such as times that run backwards.
+    /// Warnings about the file, such as times that run backwards.
     pub warnings: Vec<String>,
     /// The file ended in the middle of a record, as after a crash. What was whole is in the history.
     pub torn: bool,

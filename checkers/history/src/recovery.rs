@@ -47,10 +47,10 @@ pub struct Expected {
 }
 
 impl Recovery {
-    /// What a node that is `silent` is said to have done where no process of the target lives on it.
+    /// The reason given for a `silent` node where no process of the target lives on it.
     pub const ENDED: &str = "it has ended";
 
-    /// What the first node is said to have done, before the reason, where all nodes answer and a failover or the like goes on.
+    /// The start of the first node's reason where all nodes answer and a failover or the like goes on.
     pub const UNSETTLED: &str = "the cluster has not settled: ";
 
     /// The last one in a history: where the run came to its end, that after the final healing.

@@ -16,7 +16,7 @@ use super::cursor::Cursor;
 use super::error::{Misread, Parse};
 use super::json::small_integer;
 use super::loader::Loader;
-use super::value::{Word, write_integer};
+use super::value::{PackedValue, write_integer};
 use super::{EVENTS_MAX, Process, Raw, Type};
 
 /// A transaction under construction.
@@ -138,7 +138,7 @@ impl Sessions<'_> {
     }
 }
 
-fn array(history: &mut super::History, mops: &[u8]) -> Word {
+fn array(history: &mut super::History, mops: &[u8]) -> PackedValue {
     history.arena.store(|bytes| {
         bytes.push(b'[');
         bytes.extend_from_slice(mops);

@@ -213,7 +213,7 @@ fn name(text: &[u8], at: usize, field: Field, language: Language) -> Option<&[u8
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::value::Word;
+    use crate::value::PackedValue;
     use crate::{FileFormat, cursor::Cursor, edn_op, json_op};
 
     /// Events read by their shape are those that the whole parser reads.
@@ -246,7 +246,8 @@ mod tests {
             assert_eq!(c.at, 2 * event.len() + 1, "{event}");
             let value = |fields: &Fields<'_>| loader.history.arena.decode(fields.value);
             assert_eq!(value(&first), value(&second), "{event}");
-            let told = |fields: Fields<'_>| format!("{:?}", Fields { at: 0, value: Word::NULL, ..fields });
+            let told =
+                |fields: Fields<'_>| format!("{:?}", Fields { at: 0, value: PackedValue::NULL, ..fields });
             assert_eq!(told(first), told(second), "{event}");
         }
     }

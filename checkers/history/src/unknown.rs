@@ -1,15 +1,15 @@
-//! What to say when nothing has the name that was asked for.
+//! The error for an unknown name, with the nearest known one.
 
 use std::fmt;
 
 /// Nothing of this kind has this name. Its text names what there is, and what was probably meant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
-    /// Of which kind: `workload`, `checker` …
+    /// The kind of name: `workload`, `checker` …
     pub kind: &'static str,
-    /// What was asked for.
+    /// The name that was asked for.
     pub name: String,
-    /// What there is.
+    /// The known names.
     pub known: Vec<String>,
 }
 

@@ -11,10 +11,10 @@ use super::raw::Raw;
 /// The low two bits are the tag; the other 62 hold null and booleans, an integer, a pair of small integers
 /// (an independent key and its value, the commonest case), or the offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Word(u64);
+pub(super) struct PackedValue(u64);
 
-impl Word {
-    pub(super) const NULL: Word = Word(TAG_CONST);
+impl PackedValue {
+    pub(super) const NULL: PackedValue = PackedValue(TAG_CONST);
 }
 
 const TAG_CONST: u64 = 0;
@@ -39,17 +39,17 @@ pub(super) struct Arena {
 }
 
 impl Arena {
-    pub(super) fn encode(&mut self, value: &Value) -> Word {
+    pub(super) fn encode(&mut self, value: &Value) -> PackedValue {
         match value {
-            Value::Null => Word(TAG_CONST),
-            Value::Bool(b) => Word(TAG_CONST | (1 + u64::from(*b)) << 2),
+            Value::Null => PackedValue(TAG_CONST),
+            Value::Bool(b) => PackedValue(TAG_CONST | (1 + u64::from(*b)) << 2),
             Value::Number(n) => match n.as_i64() {
-                Some(i) if (INT_MIN..=INT_MAX).contains(&i) => Word(TAG_INT | (i as u64) << 2),
+                Some(i) if (INT_MIN..=INT_MAX).contains(&i) => PackedValue(TAG_INT | (i as u64) << 2),
                 _ => self.store_value(value),
             },
             Value::Array(items) => match items.as_slice() {
                 [a, b] => match (half(a), half(b)) {
-                    (Some(a), Some(b)) => Word(TAG_PAIR | a << 2 | b << 33),
+                    (Some(a), Some(b)) => PackedValue(TAG_PAIR | a << 2 | b << 33),
                     _ => self.store_value(value),
                 },
                 _ => self.store_value(value),
@@ -58,7 +58,7 @@ impl Arena {
         }
     }
 
-    pub(super) fn decode(&self, word: Word) -> Value {
+    pub(super) fn decode(&self, word: PackedValue) -> Value {
         match word.0 & 3 {
             TAG_ARENA => json::trusted(self.stored(word)),
             _ => self.raw(word).to_value(),
@@ -67,7 +67,7 @@ impl Arena {
 
     /// The value without decoding it.
     #[inline(always)]
-    pub(super) fn raw(&self, word: Word) -> Raw<'_> {
+    pub(super) fn raw(&self, word: PackedValue) -> Raw<'_> {
         match word.0 & 3 {
             TAG_CONST => match word.0 >> 2 {
                 0 => Raw::Null,
@@ -80,7 +80,7 @@ impl Arena {
     }
 
     /// Appends the value as JSON.
-    pub(super) fn write_json(&self, word: Word, out: &mut Vec<u8>) {
+    pub(super) fn write_json(&self, word: PackedValue, out: &mut Vec<u8>) {
         match word.0 & 3 {
             TAG_ARENA => out.extend_from_slice(self.stored(word)),
             TAG_INT => write_integer(out, (word.0 as i64) >> 2),
@@ -96,7 +96,7 @@ impl Arena {
     }
 
     /// Reads the JSON value under the cursor. The usual ones never become a [`Value`].
-    pub(super) fn read_json(&mut self, c: &mut Cursor<'_>) -> Parse<Word> {
+    pub(super) fn read_json(&mut self, c: &mut Cursor<'_>) -> Parse<PackedValue> {
         let before = self.len();
         if let Some((word, len)) = self.read_plain(c.rest(), Language::Json) {
             c.at += len;
@@ -108,7 +108,7 @@ impl Arena {
 
     /// Reads a plain value at the start of `text`, and how long it is there. After a `None` what was stored is to be taken back.
     #[inline]
-    pub(super) fn read_plain(&mut self, text: &[u8], language: Language) -> Option<(Word, usize)> {
+    pub(super) fn read_plain(&mut self, text: &[u8], language: Language) -> Option<(PackedValue, usize)> {
         if let Some(found) = inline_word(text, language) {
             return Some(found);
         }
@@ -132,7 +132,7 @@ impl Arena {
     }
 
     /// Ends the pair that was begun at this place.
-    pub(super) fn end_pair(&mut self, at: usize) -> Word {
+    pub(super) fn end_pair(&mut self, at: usize) -> PackedValue {
         *self.bytes.last_mut().expect("two items were appended") = b']';
         self.end(at)
     }
@@ -146,7 +146,7 @@ impl Arena {
     }
 
     /// The word for the text that was begun at this place; what fits a word is not kept.
-    fn end(&mut self, at: usize) -> Word {
+    fn end(&mut self, at: usize) -> PackedValue {
         let text = &self.bytes[at + LENGTH_BYTES..];
         match inline_word(text, Language::Json) {
             Some((word, len)) if len == text.len() => {
@@ -164,7 +164,7 @@ impl Arena {
     }
 
     /// Whether the value is an array.
-    pub(super) fn is_array(&self, word: Word) -> bool {
+    pub(super) fn is_array(&self, word: PackedValue) -> bool {
         word.0 & 3 == TAG_PAIR || word.0 & 3 == TAG_ARENA && self.stored(word).first() == Some(&b'[')
     }
 
@@ -175,18 +175,18 @@ impl Arena {
 
     /// The JSON text behind a word with that tag.
     #[inline]
-    fn stored(&self, word: Word) -> &[u8] {
+    fn stored(&self, word: PackedValue) -> &[u8] {
         let at = (word.0 >> 2) as usize;
         let len = u32::from_le_bytes(self.bytes[at..at + 4].try_into().expect("4 bytes")) as usize;
         &self.bytes[at + 4..at + 4 + len]
     }
 
-    fn store_value(&mut self, value: &Value) -> Word {
+    fn store_value(&mut self, value: &Value) -> PackedValue {
         self.store(|bytes| serde_json::to_writer(bytes, value).expect("a Value is always JSON"))
     }
 
     /// Puts a text of at most the same length in the place of a stored one.
-    pub(super) fn shorten(&mut self, word: Word, text: &[u8]) {
+    pub(super) fn shorten(&mut self, word: PackedValue, text: &[u8]) {
         let room = self.stored(word).len();
         assert!(word.0 & 3 == TAG_ARENA && text.len() <= room, "{} bytes into {room}", text.len());
         let at = (word.0 >> 2) as usize;
@@ -195,27 +195,27 @@ impl Arena {
     }
 
     /// Stores the JSON text of an array or object, as [`Value`] prints it.
-    pub(super) fn store(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Word {
+    pub(super) fn store(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> PackedValue {
         let at = self.begin();
         write(&mut self.bytes);
         self.stored_at(at)
     }
 
-    fn stored_at(&mut self, at: usize) -> Word {
+    fn stored_at(&mut self, at: usize) -> PackedValue {
         let len = u32::try_from(self.bytes.len() - at - 4).expect("a value takes less than 4 GiB of JSON");
         self.bytes[at..at + 4].copy_from_slice(&len.to_le_bytes());
-        Word(TAG_ARENA | (at as u64) << 2)
+        PackedValue(TAG_ARENA | (at as u64) << 2)
     }
 }
 
 /// The word and the length of a null, a boolean, a small integer or a pair of small halves at the start of `text`.
 #[inline]
-fn inline_word(text: &[u8], language: Language) -> Option<(Word, usize)> {
+fn inline_word(text: &[u8], language: Language) -> Option<(PackedValue, usize)> {
     let null = null(language);
     match text.first()? {
-        b'n' => text.starts_with(null).then_some((Word::NULL, null.len())),
-        b't' => text.starts_with(b"true").then_some((Word(TAG_CONST | 2 << 2), 4)),
-        b'f' => text.starts_with(b"false").then_some((Word(TAG_CONST | 1 << 2), 5)),
+        b'n' => text.starts_with(null).then_some((PackedValue::NULL, null.len())),
+        b't' => text.starts_with(b"true").then_some((PackedValue(TAG_CONST | 2 << 2), 4)),
+        b'f' => text.starts_with(b"false").then_some((PackedValue(TAG_CONST | 1 << 2), 5)),
         b'[' => {
             let (a, len) = half_text(&text[1..], null)?;
             let mut at = 1 + len;
@@ -224,9 +224,9 @@ fn inline_word(text: &[u8], language: Language) -> Option<(Word, usize)> {
             }
             let (b, len) = half_text(&text[at + 1..], null)?;
             at += 1 + len;
-            (text.get(at) == Some(&b']')).then_some((Word(TAG_PAIR | a << 2 | b << 33), at + 1))
+            (text.get(at) == Some(&b']')).then_some((PackedValue(TAG_PAIR | a << 2 | b << 33), at + 1))
         }
-        _ => json::small_integer(text).map(|(n, len)| (Word(TAG_INT | (n as u64) << 2), len)),
+        _ => json::small_integer(text).map(|(n, len)| (PackedValue(TAG_INT | (n as u64) << 2), len)),
     }
 }
 

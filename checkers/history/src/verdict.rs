@@ -1,4 +1,4 @@
-//! What a checker says.
+//! Verdicts and their anomalies.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -58,7 +58,7 @@ pub struct Verdict {
     pub checker: String,
     /// The answer.
     pub valid: Valid,
-    /// What was checked and found, in one line.
+    /// The subject and the result, in one line.
     pub summary: String,
     /// Why the answer is unknown, and what would resolve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,7 +82,7 @@ pub struct Anomaly {
     /// The independent key it happened on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// What happened, in one plain sentence with operations and times.
+    /// The anomaly, in one plain sentence with operations and times.
     pub sentence: String,
     /// Indices of the events that show it: a sub-history that itself fails.
     pub witness: Vec<usize>,

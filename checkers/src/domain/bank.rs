@@ -141,7 +141,7 @@ impl Bank {
         } else if exist(&mut balances(calls.call(reference.at)).map(|(account, _)| account)) {
             let transfers = calls.iter().filter(|call| call.f() == "transfer");
             let named =
-                |call: Call<'a>| ["from", "to"].into_iter().filter_map(move |end| call.asked().entry(end));
+                |call: Call<'a>| ["from", "to"].into_iter().filter_map(move |end| call.input().entry(end));
             exist(&mut transfers.flat_map(named));
         }
         known
@@ -187,7 +187,7 @@ struct Reads<'a> {
 
 /// The accounts of an acknowledged read and their balances.
 fn balances<'a>(read: Call<'a>) -> impl Iterator<Item = (Raw<'a>, Raw<'a>)> {
-    read.told().and_then(|(told, _)| told.entries()).into_iter().flatten()
+    read.output().and_then(|(told, _)| told.entries()).into_iter().flatten()
 }
 
 impl Reads<'_> {
@@ -204,7 +204,7 @@ impl Reads<'_> {
 
 impl<'a> Pass<'a> for Reads<'a> {
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((told, event)) = call.told().filter(|_| call.f() == "read") else { return Ok(()) };
+        let Some((told, event)) = call.output().filter(|_| call.f() == "read") else { return Ok(()) };
         let malformed = || Stop::shape(event, "a bank is read as an object of integers");
         let mut read = Read { at: call.at(), newest: 0, nil: false, negative: false, total: 0 };
         for (at, (account, balance)) in told.entries().ok_or_else(malformed)?.enumerate() {
@@ -268,7 +268,7 @@ impl Judge<'_, '_> {
             self.wrong_total(read);
         } else if read.negative && !self.bank.negative_balances {
             self.found.add("negative-balance", None, |calls| {
-                let told = calls.call(read.at).told().map_or(Raw::Null, |(told, _)| told);
+                let told = calls.call(read.at).output().map_or(Raw::Null, |(told, _)| told);
                 (format!("{} has a negative balance: {}", calls.did(read.at), brief(told)), vec![read.at])
             });
         }

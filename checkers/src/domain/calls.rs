@@ -80,7 +80,7 @@ impl<'a> Call<'a> {
 
     /// The argument.
     #[inline]
-    pub(super) fn asked(self) -> Raw<'a> {
+    pub(super) fn input(self) -> Raw<'a> {
         match self.invoke().raw() {
             Raw::Null => operation_on_elements(false, self.invoke(), self.complete()).1.input,
             asked => asked,
@@ -99,7 +99,7 @@ impl<'a> Call<'a> {
 
     /// What an acknowledged operation returned, and its event.
     #[inline]
-    pub(super) fn told(self) -> Option<(Raw<'a>, OpRef<'a>)> {
+    pub(super) fn output(self) -> Option<(Raw<'a>, OpRef<'a>)> {
         self.ok().map(|op| (op.raw(), op))
     }
 

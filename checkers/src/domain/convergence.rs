@@ -80,7 +80,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut held = Vec::new();
     for &at in &finals {
         calls.budget.ask()?;
-        let state = updates.state(updates.told(calls, at));
+        let state = updates.state(updates.output(calls, at));
         held.push(calls.budget.lease(state.capacity() * size_of::<u32>())?);
         states.push(state);
     }
@@ -119,7 +119,7 @@ fn lacking(calls: &Calls<'_>, read: u32, other: u32) -> Option<String> {
 
 /// What a read returned.
 fn returned<'a>(calls: &Calls<'a>, read: u32) -> Raw<'a> {
-    calls.call(read).told().map_or(Raw::Null, |(told, _)| told)
+    calls.call(read).output().map_or(Raw::Null, |(told, _)| told)
 }
 
 /// The updates, and the last read of each process.
@@ -143,12 +143,12 @@ impl<'a> Pass<'a> for Updates {
             self.quiet = call.at() + 1;
             self.count += 1;
             if call.f() == "remove" {
-                let id = self.element(call.asked());
+                let id = self.element(call.input());
                 self.removed[id] = true;
             }
         } else if call.is_ok() {
             self.last.insert(call.invoke().process(), call.at());
-            let told = call.told().map_or(Raw::Null, |(told, _)| told);
+            let told = call.output().map_or(Raw::Null, |(told, _)| told);
             self.others |= told != Raw::Null && told.items().is_none();
         }
         Ok(())
@@ -158,7 +158,7 @@ impl<'a> Pass<'a> for Updates {
         if Kind::of(call.f()) != Some(Kind::Read) {
             self.quiet = call.complete().map_or(0, |event| event.index() as u32 + 1);
             if adds(call.f()) && call.is_ok() {
-                let id = self.element(call.asked());
+                let id = self.element(call.input());
                 self.added[id] = self.added[id].min(call.at());
             }
         }
@@ -183,7 +183,7 @@ impl Updates {
     }
 
     /// The value that a read returned. Null is the empty set where elements are added.
-    fn told<'a>(&self, calls: &Calls<'a>, read: u32) -> Raw<'a> {
+    fn output<'a>(&self, calls: &Calls<'a>, read: u32) -> Raw<'a> {
         match returned(calls, read) {
             Raw::Null if !self.others && !self.added.is_empty() => Raw::Text(b"[]"),
             told => told,
@@ -204,7 +204,7 @@ impl Updates {
             .iter()
             .copied()
             .zip(states)
-            .filter(|(at, _)| self.told(calls, *at).items().is_some())
+            .filter(|(at, _)| self.output(calls, *at).items().is_some())
             .collect();
         let mut next = vec![0; lists.len()];
         for (id, &add) in self.added.iter().enumerate() {

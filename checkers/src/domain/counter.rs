@@ -137,7 +137,7 @@ struct Bounds<'a> {
 
 impl<'a> Pass<'a> for Bounds<'a> {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        match (call.f(), call.told()) {
+        match (call.f(), call.output()) {
             ("add", _) => {
                 self.adds += 1;
                 let (counter, n) = self.add(call)?;

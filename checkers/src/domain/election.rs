@@ -80,7 +80,7 @@ struct Terms<'a> {
 
 impl<'a> Pass<'a> for Terms<'a> {
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((told, event)) = call.told().filter(|_| call.f() == "read") else { return Ok(()) };
+        let Some((told, event)) = call.output().filter(|_| call.f() == "read") else { return Ok(()) };
         let (Some(Raw::Int(term)), Some(leader)) = (told.entry("term"), told.entry("leader")) else {
             return Err(Stop::shape(event, "`read` returns {\"term\": 5, \"leader\": \"n2\"}"));
         };

@@ -125,7 +125,7 @@ impl<'a> Pass<'a> for Works<'a> {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
         match call.f() {
             "submit" => {
-                let work = self.work(call.asked());
+                let work = self.work(call.input());
                 if call.kind() == Type::Fail {
                     work.failed = call.at();
                 } else {
@@ -139,16 +139,16 @@ impl<'a> Pass<'a> for Works<'a> {
     }
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((told, event)) = call.told() else { return Ok(()) };
+        let Some((told, event)) = call.output() else { return Ok(()) };
         match call.f() {
             "submit" => {
-                let work = self.work(call.asked());
+                let work = self.work(call.input());
                 if work.acknowledged == NONE {
                     (work.by, work.acknowledged) = (call.at(), event.index() as u32);
                 }
             }
             "process" => {
-                let id = if call.asked() == Raw::Null { told } else { call.asked() };
+                let id = if call.input() == Raw::Null { told } else { call.input() };
                 self.process(call.at(), id);
             }
             _ => {
@@ -262,7 +262,7 @@ impl<'a> Works<'a> {
     fn final_ids(&mut self, last: u32) -> Vec<bool> {
         let calls = self.found.calls();
         let mut has = vec![false; self.works.len()];
-        for id in calls.call(last).told().and_then(|(told, _)| told.items()).into_iter().flatten() {
+        for id in calls.call(last).output().and_then(|(told, _)| told.items()).into_iter().flatten() {
             has[self.ids.intern_raw(id) as usize] = true;
         }
         has

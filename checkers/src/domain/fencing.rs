@@ -165,7 +165,7 @@ impl<'a> Pass<'a> for Locks<'a, '_> {
     }
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((told, event)) = call.told() else { return Ok(()) };
+        let Some((told, event)) = call.output() else { return Ok(()) };
         match call.f() {
             "acquire" => {
                 self.acquires += 1;
@@ -180,7 +180,7 @@ impl<'a> Pass<'a> for Locks<'a, '_> {
             }
             "write" => {
                 self.writes += 1;
-                if let Some(token) = self.token(call.asked(), call.invoke())? {
+                if let Some(token) = self.token(call.input(), call.invoke())? {
                     self.wrote(call.at(), token);
                 }
             }

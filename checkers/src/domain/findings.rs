@@ -1,4 +1,4 @@
-//! What a checker found, and its verdict.
+//! A checker's findings, and the verdict made from them.
 
 use serde_json::{Value, json};
 

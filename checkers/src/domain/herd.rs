@@ -93,7 +93,7 @@ struct Computed<'a> {
 
 impl<'a> Pass<'a> for Computed<'a> {
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((told, event)) = call.told().filter(|_| call.f() == "read") else { return Ok(()) };
+        let Some((told, event)) = call.output().filter(|_| call.f() == "read") else { return Ok(()) };
         let Raw::Int(count) = told else {
             return Err(Stop::shape(event, "`read` returns how often the value was computed"));
         };

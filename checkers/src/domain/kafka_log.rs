@@ -1,4 +1,4 @@
-//! What is known of a key's log: which message lies at which offset, who sent it, who polled it.
+//! The log of a key: the message at each offset, its sender and its pollers.
 
 use std::collections::HashMap;
 use std::ops::Deref;

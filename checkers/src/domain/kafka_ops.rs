@@ -149,7 +149,7 @@ impl<'a> Ops<'a> {
         let client = self.client(call);
         let was_subscribed = std::mem::replace(&mut client.subscribed, subscribes);
         let told = call.complete().and_then(|event| event.raw().items());
-        let mut keys: Vec<u32> = match told.or_else(|| call.asked().items()) {
+        let mut keys: Vec<u32> = match told.or_else(|| call.input().items()) {
             Some(keys) if subscribes || !was_subscribed => keys.map(|key| self.key(key).0).collect(),
             _ => Vec::new(),
         };

@@ -176,7 +176,7 @@ fn only_write<'a>(mut scan: Scan<'a>) -> Option<(Raw<'a>, Raw<'a>)> {
 impl<'a> Pass<'a> for Txns {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
         let write = |txn| mops(txn).and_then(only_write);
-        let Some((id, mut value)) = write(call.asked()) else { return Ok(()) };
+        let Some((id, mut value)) = write(call.input()) else { return Ok(()) };
         if value == Raw::Null {
             // The server chose it.
             value = call.complete().and_then(|end| write(end.raw())).map_or(value, |chosen| chosen.1);

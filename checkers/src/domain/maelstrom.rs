@@ -46,7 +46,7 @@ impl Checker for Echo {
 fn echoes(calls: &Calls<'_>) -> Verdict {
     let (mut found, mut ops) = (Findings::new(ECHO.name, &["wrong-echo"], calls), 0_usize);
     for call in calls.iter().filter(|call| call.f() == "echo") {
-        let (sent, Some((back, event))) = (call.asked(), call.told()) else { continue };
+        let (sent, Some((back, event))) = (call.input(), call.output()) else { continue };
         ops += 1;
         // Maelstrom records the whole body of the reply.
         if back != sent && back.entry("echo") != Some(sent) {

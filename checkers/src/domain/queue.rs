@@ -160,7 +160,7 @@ impl<'a> Pass<'a> for Items<'a> {
         match (call.f(), call.kind()) {
             ("enqueue", kind) => {
                 let at = call.at();
-                let item = self.item(call.asked());
+                let item = self.item(call.input());
                 if kind == Type::Fail {
                     item.failed = at;
                 } else {
@@ -180,8 +180,8 @@ impl<'a> Pass<'a> for Items<'a> {
         let Some(event) = call.complete() else { return Ok(()) };
         match (call.f(), event.kind()) {
             ("enqueue", Type::Ok) => {
-                self.item(call.asked()).acknowledged += 1;
-                let id = self.ids.intern_raw(call.asked());
+                self.item(call.input()).acknowledged += 1;
+                let id = self.ids.intern_raw(call.input());
                 self.enqueues.push((id, call.at()));
             }
             ("dequeue", Type::Ok) if event.raw() != Raw::Null => self.dequeue(call, event.raw()),
@@ -314,7 +314,7 @@ impl<'a> Items<'a> {
 
 /// The elements that a call dequeued, if it was a drain.
 fn drained(call: Call<'_>) -> impl Iterator<Item = Raw<'_>> {
-    call.told().and_then(|(told, _)| told.items()).into_iter().flatten()
+    call.output().and_then(|(told, _)| told.items()).into_iter().flatten()
 }
 
 fn phantom(calls: &Calls<'_>, element: Raw<'_>, at: u32, failed: u32) -> (String, Vec<u32>) {

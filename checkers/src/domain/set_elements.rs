@@ -1,4 +1,4 @@
-//! What a history says of each element of each set.
+//! The adds and reads of each element of each set.
 
 use std::collections::BTreeMap;
 

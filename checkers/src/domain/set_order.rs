@@ -1,10 +1,10 @@
-//! Whether a set without stale reads is linearizable: see [`set`](super::set) for the argument.
+//! Linearizability of a set without stale reads: see [`set`](super::set) for the argument.
 
 use super::calls::{Calls, NONE, Stop};
 use super::findings::Findings;
 use super::set_elements::{Element, Set, list};
+use crate::gallop::partition_near;
 use crate::intern::Interner;
-use crate::near::partition_near;
 
 /// Finds a pair of reads of which each has something that the other lacks, or one of adds whose order a read contradicts.
 pub(super) fn judge(

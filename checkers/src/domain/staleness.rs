@@ -160,7 +160,7 @@ impl<'a> Pass<'a> for Registers {
                 if call.kind() == Type::Fail {
                     version.failed = version.failed.min(call.at());
                 } else if version.write != NONE || version.initial {
-                    let value = brief(call.asked());
+                    let value = brief(call.input());
                     self.twice.get_or_insert_with(|| {
                         format!("{value} was written twice: which one is read is not known")
                     });
@@ -275,7 +275,7 @@ impl Judge<'_, '_> {
     /// The age of a read, unless there is something worse about it.
     fn read(&mut self, calls: &Calls<'_>, read: Read, overwritten: &[u32]) -> Option<u64> {
         let version = self.registers.versions[read.version as usize];
-        let value = || calls.call(read.at).told().map_or_else(String::new, |(told, _)| brief(told));
+        let value = || calls.call(read.at).output().map_or_else(String::new, |(told, _)| brief(told));
         let end = calls.call(read.at).acknowledged();
         if !version.initial && (version.write == NONE || version.write > end) {
             let failed = version.failed;
@@ -308,7 +308,7 @@ impl Judge<'_, '_> {
             self.found.add("stale-read", None, |calls| {
                 let old = Judge::evidence(calls, version, |event| event < newer.write);
                 let new = Judge::evidence(calls, newer, |event| event < read.at && since(event) > self.bound);
-                let with = brief(calls.call(newer.write).asked());
+                let with = brief(calls.call(newer.write).input());
                 let sentence = format!(
                     "{} returned {}, which had been overwritten with {with} for {}",
                     calls.did(read.at),

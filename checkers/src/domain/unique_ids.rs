@@ -105,7 +105,7 @@ impl<'a> Pass<'a> for Ids<'a> {
     }
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some((told, event)) = call.told().filter(|_| call.f() == "generate") else { return Ok(()) };
+        let Some((told, event)) = call.output().filter(|_| call.f() == "generate") else { return Ok(()) };
         if told == Raw::Null {
             return Err(Stop::shape(event, "`generate` returns an id"));
         }

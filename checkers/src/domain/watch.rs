@@ -34,9 +34,9 @@ use super::calls::{Calls, NONE, Pass as _, Stop};
 use super::findings::{Findings, judged_minimal};
 use super::watch_ops::{Event, Link, Seen, Watches, log};
 use crate::entry::Order;
+use crate::gallop::partition_near;
 use crate::history::Raw;
 use crate::intern::Interner;
-use crate::near::partition_near;
 use crate::{Budget, Checker, History, Verdict};
 
 const NAME: &str = "watch";

@@ -127,8 +127,8 @@ impl Watches {
     }
 
     fn write(&mut self, call: Call<'_>) {
-        let id = self.event(call.asked());
-        if let Some((Raw::Int(_), _)) = call.asked().pair() {
+        let id = self.event(call.input());
+        if let Some((Raw::Int(_), _)) = call.input().pair() {
             self.pair.get_or_insert(call.at());
         }
         let event = &mut self.events[id as usize];
@@ -147,7 +147,7 @@ impl Watches {
         self.writes += usize::from(event.acknowledged == NONE);
         event.acknowledged = event.acknowledged.min(completion.index() as u32);
         if let Some((Raw::Int(revision), value)) = completion.raw().pair()
-            && value == call.asked()
+            && value == call.input()
         {
             self.revisions.push((revision, id, call.at()));
         }

@@ -1,4 +1,4 @@
-//! What a history is of, seen in one pass.
+//! The shape of a history's operations, found in one pass.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::Object;
 use crate::history::{Does, Kind, OpRef, Raw, adds};
 use crate::{History, Type};
 
-/// What the operations of a history say of the object that they are on.
+/// The shape of a history's operations, from which its object is inferred.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The functions of the clients' operations.
@@ -32,7 +32,7 @@ pub struct Facts {
     pub maps: bool,
     /// A read asks for a map: for the values of the names in it.
     pub asks_maps: bool,
-    /// What the file says that the object is.
+    /// The kind of object that the file names.
     pub object: Option<String>,
     /// Whether the order of events is known to be that of time.
     pub real_time: bool,

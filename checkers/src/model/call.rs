@@ -50,7 +50,7 @@ impl RawCall<'_> {
 }
 
 impl Call {
-    /// What an acknowledged call returned.
+    /// The result of an acknowledged call.
     pub fn output(&self) -> Option<&Value> {
         match &self.outcome {
             Outcome::Ok(value) => Some(value),

@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::FinalRecovery;
-use crate::registers::{self, Kv, NONE, Source, Stop, Teller};
+use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::{Anomaly, Budget, Checker, History, Verdict};
 
 /// How many anomalies a verdict spells out; its numbers count all.
@@ -162,13 +162,13 @@ fn judge(name: &str, kv: &Kv, ends: &[End]) -> Result<Verdict, Stop> {
 }
 
 fn unwritten(kv: &Kv, read: u32) -> Anomaly {
-    let teller = Teller { kv, within: None };
+    let describer = Describer { kv, within: None };
     let (kind, who) = match kv.ops[read as usize].source {
         Source::Aborted(_) => ("aborted-read", "only a failed operation wrote"),
         _ => ("thin-air-read", "was never written"),
     };
-    let sentence = format!("{} when all writes had ended, which {who}", teller.did_read(read));
-    let mut anomaly = teller.anomaly(kind, read, sentence, &[read]);
+    let sentence = format!("{} when all writes had ended, which {who}", describer.did_read(read));
+    let mut anomaly = describer.anomaly(kind, read, sentence, &[read]);
     if let Source::Aborted(event) = kv.ops[read as usize].source {
         anomaly.witness.insert(0, event as usize);
     }
@@ -176,17 +176,17 @@ fn unwritten(kv: &Kv, read: u32) -> Anomaly {
 }
 
 fn disagreement(kv: &Kv, one: u32, other: u32) -> Anomaly {
-    let teller = Teller { kv, within: None };
+    let describer = Describer { kv, within: None };
     let sentence = format!(
         "{} and {}, the last of each, after all writes had ended",
-        teller.did_read(one),
-        teller.did_read(other)
+        describer.did_read(one),
+        describer.did_read(other)
     );
     let ops = kv.with_sources(&[one, other]);
-    let mut anomaly = teller.anomaly("diverged", one, sentence, &ops);
+    let mut anomaly = describer.anomaly("diverged", one, sentence, &ops);
     for read in [one, other] {
         if let Some(write) = kv.source(read) {
-            teller.reads_from(&mut anomaly, write, read);
+            describer.reads_from(&mut anomaly, write, read);
         }
     }
     anomaly

@@ -18,18 +18,18 @@
 
 pub mod atomicity;
 pub mod causal;
+mod describer;
 pub mod eventual;
 mod parse;
 pub mod regular;
 mod resolve;
 pub mod sequential;
 pub mod session;
-mod teller;
 #[cfg(test)]
 pub(crate) mod tiny;
 
+pub(crate) use describer::Describer;
 pub(crate) use resolve::{Kv, KvOp, Sessions, Source, resolve};
-pub(crate) use teller::Teller;
 
 use crate::model::Register;
 use crate::operations::excuse_phantoms;

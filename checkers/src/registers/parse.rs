@@ -126,7 +126,7 @@ impl<'a> Registers<'a> {
 
 impl Registers<'_> {
     fn invoke(&mut self, event: OpRef, slot: &mut Slot) {
-        // What was open stays without a completion: whatever follows is another session.
+        // An open operation gets no completion, and the process starts a new session.
         if std::mem::replace(&mut slot.open, self.ops.len() as u32) != NONE {
             slot.session = NONE;
         }

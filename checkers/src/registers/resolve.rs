@@ -1,4 +1,4 @@
-//! What a key-value history says, once nobody's guesses are left: which operations took effect, in which session, and
+//! A key-value history, resolved: which operations took effect, in which session, and
 //! which write each read saw.
 
 use std::collections::HashMap;

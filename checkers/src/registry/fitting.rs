@@ -276,7 +276,7 @@ mod tests {
                 assert_eq!((entry.build)(&facts).check(&history).valid, valid, "{name}");
             }
         }
-        // What is no set of each key is none.
+        // Values that are not sets per key are rejected.
         let history = asked_and_told(&counters(json!(1)));
         let verdict = (named("set").build)(&Facts::of(&history)).check(&history);
         assert!(verdict.reason.unwrap().ends_with("a set is read as a list, not [\"x\",1]"));

@@ -3,8 +3,7 @@
 use serde_json::Value;
 
 use super::{Facts, Object, all};
-use crate::checker::check_all;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Checker, History};
 
 /// Says that the objects of a history held `initial` before their first operation: see [`History::set_initial`].
 ///
@@ -50,61 +49,13 @@ pub fn begin_with(
     Ok(())
 }
 
-/// A history of which the initial value is known.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct Begun {
-    /// The history.
-    pub history: History,
-}
-
-impl Begun {
-    /// What the checkers say of it.
-    pub fn check(
-        &self,
-        _own: &History,
-        name: &str,
-        checkers: &[Box<dyn Checker>],
-        budget: &Budget,
-    ) -> Verdict {
-        check_all(name, checkers, &self.history, budget)
-    }
-}
-
-/// As [`begin_with`], of a copy.
-///
-/// # Errors
-/// As [`begin_with`].
-#[doc(hidden)]
-#[deprecated(note = "use `begin_with`")]
-pub fn with_initial(
-    history: &History,
-    facts: &Facts,
-    checkers: &[Box<dyn Checker>],
-    initial: &Value,
-) -> Result<Begun, String> {
-    let mut history = history.clone();
-    begin_with(&mut history, facts, checkers, initial)?;
-    Ok(Begun { history })
-}
-
-/// Every checker takes an initial value.
-///
-/// # Errors
-/// None.
-#[doc(hidden)]
-#[deprecated(note = "every checker takes an initial value")]
-pub fn mind_initial(_checkers: &[Box<dyn Checker>], _facts: &Facts) -> Result<(), String> {
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
     use crate::registry::{find_model, fitting};
-    use crate::{Op, Process, Type, Valid};
+    use crate::{Budget, Op, Process, Type, Valid, Verdict};
 
     fn history(ops: &[(&'static str, Value)]) -> History {
         let events = ops.iter().flat_map(|(f, value)| [Type::Invoke, Type::Ok].map(|kind| (f, value, kind)));
@@ -245,8 +196,8 @@ mod tests {
     fn the_names_of_before_still_work() {
         let own = history(&[("read", json!(7))]);
         let (facts, checkers) = (Facts::of(&own), [(all().next().unwrap().build)(&Facts::default())]);
-        super::mind_initial(&checkers, &facts).unwrap();
-        let begun = super::with_initial(&own, &facts, &checkers, &json!(7)).unwrap();
+        crate::registry::mind_initial(&checkers, &facts).unwrap();
+        let begun = crate::registry::with_initial(&own, &facts, &checkers, &json!(7)).unwrap();
         assert_eq!(begun.check(&own, "all", &checkers, &Budget::default()).valid, Valid::True);
     }
 }

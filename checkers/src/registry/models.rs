@@ -10,7 +10,7 @@ pub struct ModelEntry {
     pub name: &'static str,
     /// Other names of it.
     pub aliases: &'static [&'static str],
-    /// What it is, in one line.
+    /// Its meaning, in one line.
     pub about: &'static str,
     /// The checkers that decide it: the first that fits the history does.
     pub checkers: &'static [&'static str],

@@ -1,4 +1,4 @@
-//! What is said of a collection that is not linearizable.
+//! The anomalies of a collection that is not linearizable.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! How many values are critical in each class of gaps.
+//! Counts of the critical values in each class of gaps.
 
 /// Counts over a range of classes that are lowered range by range. Which class is at zero is found in logarithmic time.
 ///

@@ -2,7 +2,7 @@
 //!
 //! Where each value is inserted at most once, what was removed says when it must have been there, and there is an order
 //! exactly if a few patterns are absent. [`queue`] needs linear time (Henzinger, Sezgin & Vafeiadis, CONCUR 2013), [`stack`]
-//! and [`priority`] O(n log n) (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581), and [`elements`] judges a set one
+//! and [`priority`] O(n log n) (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581), and [`set`] judges a set one
 //! element after the other. Each module says why it is right, and what becomes of operations that found nothing
 //! and of those whose outcome is unknown.
 //!
@@ -13,25 +13,25 @@
 //!
 //! A witness holds all operations on the fewest values that fail by themselves: no value can be left out.
 
-mod cover;
-mod elements;
+mod decision;
+mod empty_results;
 mod explain;
 mod facts;
 mod layers;
 mod object;
 mod priority;
 mod queue;
-mod ruling;
 mod search;
+mod set;
 mod stack;
 #[cfg(test)]
 mod tests;
 mod witness;
 
+use decision::Decision;
 use explain::Explainer;
 use facts::Facts;
 use object::{Object, Stop};
-use ruling::Ruling;
 
 use crate::checker::without_real_time;
 use crate::entry::{self, CheckerEntry, Order};
@@ -154,7 +154,7 @@ impl Collection {
         Collection::new("linearizable-set", Kind::Set)
     }
 
-    /// Of independent collections: every value is `[key, value]`.
+    /// The same checker for independent collections: every value is `[key, value]`.
     pub fn independent(self) -> Collection {
         Collection { independent: true, ..self }
     }
@@ -214,15 +214,15 @@ impl Checker for Collection {
 }
 
 /// Facts of a queue, a stack or a priority queue, and what its engine says.
-fn judge_container(kind: Kind, object: &Object) -> (Facts, Ruling) {
+fn judge_container(kind: Kind, object: &Object) -> (Facts, Decision) {
     let facts = Facts::new(kind, object);
-    let ruling = match kind {
+    let decision = match kind {
         Kind::Queue => queue::judge(&facts, object),
         Kind::Stack => stack::judge(&facts, object),
         Kind::PriorityQueue { .. } => priority::judge(&facts, object),
-        Kind::Set => Ruling::Unsure,
+        Kind::Set => Decision::Unsure,
     };
-    (facts, ruling)
+    (facts, decision)
 }
 
 /// What was found on one collection.
@@ -253,7 +253,7 @@ impl Judge<'_> {
     }
 
     fn container(&self, kind: Kind, object: Object) -> Outcome {
-        let (facts, ruling) = judge_container(kind, &object);
+        let (facts, decision) = judge_container(kind, &object);
         let mut outcome = Outcome::default();
         for &(value, flaw) in facts.flaws.iter().take(EXPLAINED_MAX) {
             outcome.anomalies.push(self.explainer.flaw(&object, value, flaw));
@@ -261,17 +261,17 @@ impl Judge<'_> {
         outcome.more = facts.flaws.len().saturating_sub(EXPLAINED_MAX);
         let distinct = facts.distinct;
         drop(facts);
-        if let Ruling::Illegal(found) = &ruling {
+        if let Decision::Illegal(found) = &decision {
             outcome.anomalies.push(self.explainer.core(&witness::core(kind, &object, found)));
         }
-        if outcome.anomalies.is_empty() && (!distinct || ruling == Ruling::Unsure) {
+        if outcome.anomalies.is_empty() && (!distinct || decision == Decision::Unsure) {
             self.search(&object, |_| true, &mut outcome);
         }
         outcome
     }
 
     fn set(&self, object: Object) -> Outcome {
-        let judged = elements::judge(&object);
+        let judged = set::judge(&object);
         let mut outcome = Outcome::default();
         for ops in judged.illegal.iter().take(EXPLAINED_MAX) {
             outcome.anomalies.push(self.explainer.element(&object, ops));

@@ -13,26 +13,26 @@
 
 use std::collections::BTreeSet;
 
-use super::cover::{chain, overlapping};
+use super::decision::{Decision, Found};
+use super::empty_results::{chain, overlapping};
 use super::facts::{Facts, Span, take};
 use super::object::Object;
-use super::ruling::{Found, Ruling};
 
 /// Gaps that are tried for one operation before a search must tell.
 const TRIES: usize = 64;
 
-pub(crate) fn judge(facts: &Facts, object: &Object) -> Ruling {
+pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     let found = violation(facts, object);
     if found.is_none() {
-        return Ruling::Legal;
+        return Decision::Legal;
     }
     let relaxed = facts.all_taken();
     if let Some(found) = relaxed.as_ref().map_or(found, |relaxed| violation(relaxed, object)) {
-        return Ruling::Illegal(found);
+        return Decision::Illegal(found);
     }
     match taken_from_the_way(facts, object) {
-        Some(taken) if violation(&taken, object).is_none() => Ruling::Legal,
-        _ => Ruling::Unsure,
+        Some(taken) if violation(&taken, object).is_none() => Decision::Legal,
+        _ => Decision::Unsure,
     }
 }
 

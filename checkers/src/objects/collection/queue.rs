@@ -16,22 +16,22 @@
 //! of the enqueues, so if a value enqueued after `g` has a deadline before some `T`, all values enqueued before `g` have one
 //! too, and the count at `T` is the same without the empty result; if there is none, it is that at `g`.
 
-use super::cover::{empty, false_empty};
+use super::decision::{Decision, Found};
+use super::empty_results::{empty, false_empty};
 use super::facts::Facts;
 use super::object::{Act, NEVER, Object};
-use super::ruling::{Found, Ruling};
 
-pub(crate) fn judge(facts: &Facts, object: &Object) -> Ruling {
+pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     if let Some(at) = false_empty(facts, object) {
-        return Ruling::Illegal(empty(facts, object, at));
+        return Decision::Illegal(empty(facts, object, at));
     }
     if let Some((first, second)) = overtaken(facts, object) {
-        return Ruling::Illegal(Found::values([first, second]));
+        return Decision::Illegal(Found::values([first, second]));
     }
     if let Some(values) = too_few_removals(facts, object) {
-        return Ruling::Illegal(Found::values(values));
+        return Decision::Illegal(Found::values(values));
     }
-    if facts.peeks.is_empty() { Ruling::Legal } else { Ruling::Unsure }
+    if facts.peeks.is_empty() { Decision::Legal } else { Decision::Unsure }
 }
 
 /// Values of which the first was enqueued before the second was, and dequeued after it or never.

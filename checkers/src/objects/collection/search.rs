@@ -1,4 +1,4 @@
-//! What the engines cannot tell, searched for an order.
+//! Fallback to the general linearizability search.
 
 use serde_json::Value;
 

@@ -13,23 +13,23 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::cover::{empty, false_empty, overlapping};
+use super::decision::{Decision, Found};
+use super::empty_results::{empty, false_empty, overlapping};
 use super::facts::{Facts, take};
 use super::layers::{Layers, Ranges};
 use super::object::{NEVER, Object};
-use super::ruling::{Found, Ruling};
 
-pub(crate) fn judge(facts: &Facts, object: &Object) -> Ruling {
+pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     let found = violation(facts, object);
-    let legal = if facts.peeks.is_empty() { Ruling::Legal } else { Ruling::Unsure };
+    let legal = if facts.peeks.is_empty() { Decision::Legal } else { Decision::Unsure };
     if found.is_none() {
         return legal;
     }
     let relaxed = facts.all_taken();
     if let Some(found) = relaxed.as_ref().map_or(found, |relaxed| violation(relaxed, object)) {
-        return Ruling::Illegal(found);
+        return Decision::Illegal(found);
     }
-    if are_enough(facts, object) { legal } else { Ruling::Unsure }
+    if are_enough(facts, object) { legal } else { Decision::Unsure }
 }
 
 /// What fails where removals of unknown result took nothing.

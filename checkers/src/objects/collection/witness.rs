@@ -1,9 +1,9 @@
 //! The smallest part of an illegal collection that fails by itself.
 
 use super::Kind;
+use super::decision::{Decision, Found};
 use super::judge_container;
 use super::object::{Act, Object};
-use super::ruling::{Found, Ruling};
 use crate::shrink::without_pieces;
 
 /// Operations that all attempts together may judge, for each one in the part to begin with, and besides.
@@ -49,7 +49,7 @@ pub(crate) fn core(kind: Kind, object: &Object, found: &Found) -> Core {
         let part = part(&start, units);
         minimal &= work > 0;
         work = work.saturating_sub(part.ops.len());
-        (work > 0).then(|| matches!(judge_container(kind, &part).1, Ruling::Illegal(_)))
+        (work > 0).then(|| matches!(judge_container(kind, &part).1, Decision::Illegal(_)))
     });
     Core { object: part(&start, &units), minimal }
 }

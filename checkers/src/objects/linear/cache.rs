@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, Hash};
 
-use super::bags::Bags;
+use super::crashed_ops::Bags;
 use super::meter::growing;
 use super::window::Window;
 use crate::intern::FastBuild;

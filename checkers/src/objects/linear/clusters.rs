@@ -21,7 +21,7 @@
 
 use super::meter::Limit;
 use crate::Budget;
-use crate::near::partition_near;
+use crate::gallop::partition_near;
 
 /// A time that never comes, and no cluster.
 pub(crate) const NONE: u32 = u32::MAX;

@@ -1,4 +1,4 @@
-//! What is pending at a return, moved along the schedule in both directions.
+//! The operations pending at a return, moved along the schedule in both directions.
 
 use super::problem::{Entry, Problem, Step};
 use super::window::Window;

@@ -1,13 +1,13 @@
-//! What the engines share: the moves between configurations, and their answers.
+//! The moves between configurations, and the answers, that the engines share.
 
-use super::bags::Bags;
 use super::cache::Config;
+use super::crashed_ops::Bags;
 use super::cursor::Cursor;
 use super::demand::Demand;
-use super::foresight::Foresight;
+use super::lookahead::Lookahead;
 use super::meter::{Limit, Limits, Meter};
 use super::problem::{Entry, NEVER, Problem};
-use super::space::Space;
+use super::transitions::Space;
 use super::window::Window;
 
 /// What an engine found.
@@ -64,7 +64,7 @@ pub(crate) struct Board<'p, const N: usize> {
     pub(crate) cursor: Cursor<'p, N>,
     pub(crate) space: Space<'p>,
     pub(crate) bags: Bags,
-    foresight: Foresight,
+    lookahead: Lookahead,
     demand: Option<Demand>,
 }
 
@@ -76,7 +76,7 @@ impl<'p, const N: usize> Board<'p, N> {
             space: Space::new(problem.states()),
             bags: Bags::new(),
             demand: Demand::new(problem),
-            foresight: Foresight::new(problem),
+            lookahead: Lookahead::new(problem),
         }
     }
 
@@ -191,13 +191,13 @@ impl<'p, const N: usize> Board<'p, N> {
             )
     }
 
-    /// Whether a later observation could not be made after this operation: see [`foresight`](super::foresight).
+    /// Whether a later observation could not be made after this operation: see [`lookahead`](super::lookahead).
     fn hopeless(&self, config: &Config<N>, kind: u32, slot: usize) -> bool {
-        let Some(goal) = self.foresight.goal(self.cursor.position()) else { return false };
+        let Some(goal) = self.lookahead.goal(self.cursor.position()) else { return false };
         let leads = |kind| self.space.leads_to(config.state, kind, goal);
         let other_reset = |other: usize| {
             let kind = self.cursor.kind(other);
-            other != slot && self.foresight.resets(kind) && leads(kind)
+            other != slot && self.lookahead.resets(kind) && leads(kind)
         };
         !leads(kind) && !self.cursor.pending().minus(&config.window).iter().any(other_reset)
     }
@@ -220,7 +220,7 @@ impl<'p, const N: usize> Board<'p, N> {
     pub(crate) fn bytes(problem: &Problem<'_>) -> usize {
         (problem.width + problem.classes.len()) * size_of::<u32>()
             + problem.classes.len() * Demand::BYTES
-            + Foresight::bytes(problem)
+            + Lookahead::bytes(problem)
     }
 
     /// Bytes held, with the room for the next moves.

@@ -1,4 +1,4 @@
-//! What is said of a key that is not linearizable, or not decided.
+//! The anomaly of a key that is not linearizable, or the reason why it is undecided.
 
 use serde_json::Value;
 

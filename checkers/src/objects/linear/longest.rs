@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 
 use super::problem::{Entry, NEVER, Problem};
-use super::space::Space;
+use super::transitions::Space;
 
 /// A proof of more operations is not read.
 pub(crate) const OPS_MAX: usize = 24;

@@ -1,4 +1,4 @@
-//! What an engine spends, against what it may.
+//! An engine's steps and memory, counted against its limits.
 
 use std::fmt;
 

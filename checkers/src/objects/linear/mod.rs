@@ -3,26 +3,25 @@
 //!
 //! Operations whose outcome is unknown may take effect at any time after their invocation, or never.
 //!
-//! Registers whose values are set once each are judged straight from the events, in near-linear time ([`direct`],
+//! Registers whose values are set once each are judged straight from the events, in near-linear time ([`unique_writes`],
 //! [`clusters`]: Gibbons & Korach 1997). What these do not decide is split into independent objects ([`split`]), and
 //! each is searched alone and in parallel, by two engines in turns ([`portfolio`]): depth first (Wing & Gong 1993, Lowe
 //! 2017) and just in time, return by return (Lowe 2017). That is exponential in the operations that are pending at once
 //! and linear in the length of the history. A failure is explained by a small witness.
 
-mod bags;
 mod begun;
 mod breadth;
 mod cache;
 pub(crate) mod clusters;
+mod crashed_ops;
 mod cursor;
 mod demand;
 mod depth;
-mod direct;
 mod engine;
 mod explain;
-mod foresight;
 mod interner;
 mod longest;
+mod lookahead;
 pub(crate) mod meter;
 mod misread;
 mod portfolio;
@@ -30,10 +29,11 @@ mod problem;
 mod sentence;
 mod shape;
 mod sharing;
-mod space;
 mod split;
 #[cfg(test)]
 mod tests;
+mod transitions;
+mod unique_writes;
 mod window;
 mod witness;
 mod zones;
@@ -158,12 +158,12 @@ impl<M: Model> Linearizable<M> {
         Linearizable { name: name.into(), model, keys, steps_max, explains: true, initial: None }
     }
 
-    /// Of independent objects: every value is `[key, value]`, and the model sees `value` only.
+    /// The same checker for independent objects: every value is `[key, value]`, and the model sees `value` only.
     pub fn independent(self) -> Linearizable<M> {
         Linearizable { keys: Keys::Independent, ..self }
     }
 
-    /// Of independent objects where the history has keys.
+    /// The same checker for independent objects where the history has keys.
     fn keyed(self, facts: &Facts) -> Linearizable<M> {
         if facts.keyed { self.independent() } else { self }
     }
@@ -201,8 +201,8 @@ impl<M: Model> Linearizable<M> {
         let mut objects = Objects::default();
         let direct = match model.register_names() {
             Some(names) => {
-                let initial = (&initial, direct::empty_is_initial(&model, &names, &initial));
-                direct::judge(&names, self.keys, initial, history, &mut objects, budget)
+                let initial = (&initial, unique_writes::empty_is_initial(&model, &names, &initial));
+                unique_writes::judge(&names, self.keys, initial, history, &mut objects, budget)
             }
             None => Ok(None),
         };

@@ -1,7 +1,7 @@
-//! Which engine judges an object, and for how long.
+//! The choice of engines for an object, and their turns.
 
 use super::engine::{Found, Report};
-use super::foresight::Foresight;
+use super::lookahead::Lookahead;
 use super::meter::{Limit, Limits, WIDTH_MAX};
 use super::problem::Problem;
 use super::zones::UniqueWrites;
@@ -37,13 +37,13 @@ pub(crate) fn solve(problem: &Problem<'_>, limits: &Limits<'_>) -> Report {
     {
         report = Report { found: Found::Illegal, reached: misread, ..report };
     }
-    if report.found == Found::Illegal && Foresight::applies(problem) {
+    if report.found == Found::Illegal && Lookahead::applies(problem) {
         return first_illegal(problem, limits, report);
     }
     report
 }
 
-/// The answer with the return that no order passes, which a search with foresight need not have reached. A prefix of a
+/// The answer with the return that no order passes, which a search with lookahead need not have reached. A prefix of a
 /// linearizable history is linearizable, so it is found by halving. The probes share the steps that are left; one that
 /// gives up says nothing, and then the answer is the first return that is known to fail.
 fn first_illegal(problem: &Problem<'_>, limits: &Limits<'_>, mut report: Report) -> Report {

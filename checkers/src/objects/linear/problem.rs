@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::interner::Interner;
-use super::space::{Object, States};
+use super::transitions::{Object, States};
 use crate::model::{Growth, Model, Operation, RegisterOp};
 
 /// The completion of an operation that never returned.

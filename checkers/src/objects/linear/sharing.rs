@@ -1,4 +1,4 @@
-//! Which reads follow which of several operations that set the same value.
+//! The ways to assign reads to several operations that set the same value.
 //!
 //! Take an order of all operations, and the setters of one value in it. Of the reads that follow the first of them, let one have
 //! begun last. A read that follows a later setter, but had begun before that one, may as well come right after it: it had

@@ -1,4 +1,4 @@
-//! Which prefix of a register's operations has an order, where its values are set once, or a few of them more often: see
+//! The linearizable prefix of a register whose values are set once, or a few of them more often: see
 //! [`clusters`] and [`sharing`](super::sharing).
 
 use std::collections::{BTreeMap, HashMap};

@@ -1,4 +1,4 @@
-//! How far registers are from atomic: in versions (k-atomicity) and in time (Δ-atomicity).
+//! The distance of registers from atomic: in versions (k-atomicity) and in time (Δ-atomicity).
 //!
 //! A history is *k-atomic* (Aiyer, Alvisi and Bazzi, *On the availability of non-strict quorum systems*, DISC 2005) if some
 //! order of its operations that respects real time lets each read return one of the last k values written. It is
@@ -26,7 +26,7 @@ use cluster::{Conflict, Key, Times};
 
 use crate::checker::{NO_TIMES, without_real_time};
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::registers::{self, Kv, NONE, Source, Stop, Teller};
+use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
@@ -163,14 +163,14 @@ fn explain_k(
     bound: u64,
     budget: &Budget,
 ) -> Result<Anomaly, Spent> {
-    let teller = Teller { kv, within: None };
+    let describer = Describer { kv, within: None };
     let (mut ops, sentence);
     if let Some(proof) = k.proof.as_ref().filter(|proof| proof.between.len() as u64 >= bound) {
         let between = &proof.between[..bound as usize];
         sentence = format!(
             "{}, although {} had been written since, and before that read began",
-            teller.did_read(proof.read),
-            between.iter().map(|&(op, _)| teller.wrote(op)).collect::<Vec<_>>().join(", ")
+            describer.did_read(proof.read),
+            between.iter().map(|&(op, _)| describer.wrote(op)).collect::<Vec<_>>().join(", ")
         );
         ops = between.iter().flat_map(|&(op, end)| [op, end]).chain([proof.read]).collect::<Vec<u32>>();
         ops.extend((proof.saw != NONE).then_some(proof.saw));
@@ -195,7 +195,7 @@ fn explain_k(
     }
     let kind = if bound == 1 { "stale-read".to_owned() } else { format!("not-{bound}-atomic") };
     let first = ops.first().copied().unwrap_or(0);
-    Ok(teller.anomaly(&kind, first, sentence, &ops))
+    Ok(describer.anomaly(&kind, first, sentence, &ops))
 }
 
 impl Checker for DeltaAtomicity {
@@ -272,39 +272,39 @@ fn millis(ns: u64) -> String {
 }
 
 fn explain_delta(kv: &Kv, conflict: &Conflict, least: u64) -> Anomaly {
-    let teller = Teller { kv, within: None };
+    let describer = Describer { kv, within: None };
     let ops = kv.with_sources(&conflict.ops());
-    let names: Vec<String> = ops.iter().map(|&op| teller.name(op)).collect();
+    let names: Vec<String> = ops.iter().map(|&op| describer.name(op)).collect();
     let sentence = format!(
         "reads are {} stale{}: no order that respects real time fits {}",
         millis(least),
         kv.registers.key_phrase(kv.ops[ops[0] as usize].key).replacen(" from", " on", 1),
         names.join("; ")
     );
-    teller.anomaly("stale-read", ops[0], sentence, &ops)
+    describer.anomaly("stale-read", ops[0], sentence, &ops)
 }
 
 /// What makes a measure void: reads of what was never written or not yet, which are anomalies, and what the theory does
 /// not take, which is a reason.
 fn unreadable(name: &str, kv: &Kv) -> Result<Option<Verdict>, Stop> {
-    let teller = Teller { kv, within: None };
+    let describer = Describer { kv, within: None };
     let mut anomalies = Vec::new();
     for (id, op) in (0u32..).zip(&kv.ops) {
-        let did = || teller.did_read(id);
+        let did = || describer.did_read(id);
         match op.source {
             Source::ThinAir => {
                 let sentence = format!("{}, a value that was never written", did());
-                anomalies.push(teller.anomaly("thin-air-read", id, sentence, &[id]));
+                anomalies.push(describer.anomaly("thin-air-read", id, sentence, &[id]));
             }
             Source::Aborted(event) => {
                 let sentence = format!("{}, which only a failed operation wrote", did());
-                let mut anomaly = teller.anomaly("aborted-read", id, sentence, &[id]);
+                let mut anomaly = describer.anomaly("aborted-read", id, sentence, &[id]);
                 anomaly.witness.insert(0, event as usize);
                 anomalies.push(anomaly);
             }
             Source::Write(write) if kv.ops[write as usize].invoke > op.complete => {
-                let sentence = format!("{}, before the {} had begun", did(), teller.name(write));
-                anomalies.push(teller.anomaly("future-read", id, sentence, &kv.with_sources(&[id])));
+                let sentence = format!("{}, before the {} had begun", did(), describer.name(write));
+                anomalies.push(describer.anomaly("future-read", id, sentence, &kv.with_sources(&[id])));
             }
             _ => {}
         }

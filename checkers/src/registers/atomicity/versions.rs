@@ -1,4 +1,4 @@
-//! How many versions back the reads of a key go.
+//! The staleness of a key's reads, in versions.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(super) struct Proof {
 /// Bounds on the k of a key, which meet if it is 1 or 2 and often else.
 ///
 /// # Errors
-/// What is spent.
+/// The limit that was reached.
 pub(super) fn bounds(key: &Key, budget: &Budget) -> Result<Bounds, Spent> {
     budget.ask()?;
     let mut steps = 2 * key.ops.len() as u64;

@@ -77,7 +77,7 @@ pub(crate) struct Causality<'a> {
 /// Finds the bad patterns of CC. A history has none of them exactly if it is CC (POPL 2017, theorem 4, lemma 5).
 ///
 /// # Errors
-/// What is spent.
+/// The limit that was reached.
 pub(crate) fn causality<'a>(kv: &Sessions, keep: Keep, budget: &'a Budget) -> Result<Causality<'a>, Spent> {
     let (mut patterns, mut conflicts, mut work) = (Vec::new(), Vec::new(), 0);
     let mut lease = budget.lease(0)?;

@@ -13,7 +13,7 @@ pub(super) const CONFLICT: u8 = 2;
 /// (POPL 2017, lemma 7). The number is the work done.
 ///
 /// # Errors
-/// What is spent.
+/// The limit that was reached.
 pub(crate) fn cycles(
     kv: &Sessions,
     causality: &Causality,

@@ -1,18 +1,18 @@
 //! Bad patterns as anomalies: a sentence, the operations, and the proof.
 
 use super::cc::{Pattern, Step};
-use crate::registers::{Kv, Teller};
+use crate::registers::{Describer, Kv};
 use crate::{Anomaly, Edge};
 
 /// The anomaly that a bad pattern is.
 pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
-    let teller = &Teller { kv, within: None };
+    let describer = &Describer { kv, within: None };
     match *pattern {
-        Pattern::ThinAirRead { read } => thin_air(teller, read),
-        Pattern::AbortedRead { event, read } => aborted(teller, event, read),
-        Pattern::WriteCoRead { old, new, read } => overwritten(teller, old, new, read),
-        Pattern::WriteCoInitRead { write, read } => initial(teller, "write-co-init-read", write, read),
-        Pattern::WriteHbInitRead { write, read } => initial(teller, "write-hb-init-read", write, read),
+        Pattern::ThinAirRead { read } => thin_air(describer, read),
+        Pattern::AbortedRead { event, read } => aborted(describer, event, read),
+        Pattern::WriteCoRead { old, new, read } => overwritten(describer, old, new, read),
+        Pattern::WriteCoInitRead { write, read } => initial(describer, "write-co-init-read", write, read),
+        Pattern::WriteHbInitRead { write, read } => initial(describer, "write-hb-init-read", write, read),
         Pattern::CyclicCo(ref circle) => {
             let steps: Vec<Step> = (0..circle.len())
                 .flat_map(|i| {
@@ -23,83 +23,90 @@ pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
                 .filter(|step| !matches!(step, Step::Causal { from, to } if from == to))
                 .collect();
             cycle(
-                teller,
+                describer,
                 "cyclic-co",
                 "each comes causally before the next, and the last before the first",
                 &steps,
             )
         }
-        Pattern::CyclicCf(ref steps) => {
-            cycle(teller, "cyclic-cf", "no one order of the conflicting writes fits all that was read", steps)
-        }
+        Pattern::CyclicCf(ref steps) => cycle(
+            describer,
+            "cyclic-cf",
+            "no one order of the conflicting writes fits all that was read",
+            steps,
+        ),
         Pattern::CyclicHb(ref steps) => {
-            cycle(teller, "cyclic-hb", "no one order of the writes fits all that the session read", steps)
+            cycle(describer, "cyclic-hb", "no one order of the writes fits all that the session read", steps)
         }
     }
 }
 
-fn thin_air(teller: &Teller, read: u32) -> Anomaly {
-    let sentence = format!("{}, a value that was never written", teller.did_read(read));
-    teller.anomaly("thin-air-read", read, sentence, &[read])
+fn thin_air(describer: &Describer, read: u32) -> Anomaly {
+    let sentence = format!("{}, a value that was never written", describer.did_read(read));
+    describer.anomaly("thin-air-read", read, sentence, &[read])
 }
 
-fn aborted(teller: &Teller, event: u32, read: u32) -> Anomaly {
-    let failed = teller.kv.history.get(event as usize);
+fn aborted(describer: &Describer, event: u32, read: u32) -> Anomaly {
+    let failed = describer.kv.history.get(event as usize);
     let sentence = format!(
         "{}, which only the failed {} of process {} wrote",
-        teller.did_read(read),
+        describer.did_read(read),
         failed.f(),
         failed.process()
     );
-    let mut anomaly = teller.anomaly("aborted-read", read, sentence, &[read]);
+    let mut anomaly = describer.anomaly("aborted-read", read, sentence, &[read]);
     anomaly.witness.insert(0, event as usize);
-    anomaly.edges.push(Edge { from: event as usize, to: teller.event(read), kind: "reads from".to_owned() });
+    anomaly.edges.push(Edge {
+        from: event as usize,
+        to: describer.event(read),
+        kind: "reads from".to_owned(),
+    });
     anomaly
 }
 
-fn overwritten(teller: &Teller, old: u32, new: u32, read: u32) -> Anomaly {
+fn overwritten(describer: &Describer, old: u32, new: u32, read: u32) -> Anomaly {
     let sentence = format!(
         "{}{}, although {} was causally overwritten by {}",
-        teller.did_read(read),
-        knowing(teller, new, read),
-        teller.wrote(old),
-        teller.wrote(new)
+        describer.did_read(read),
+        knowing(describer, new, read),
+        describer.wrote(old),
+        describer.wrote(new)
     );
-    let mut anomaly = teller.anomaly("write-co-read", read, sentence, &[old, new, read]);
-    teller.causal(&mut anomaly, old, new);
-    teller.causal(&mut anomaly, new, read);
-    teller.reads_from(&mut anomaly, old, read);
+    let mut anomaly = describer.anomaly("write-co-read", read, sentence, &[old, new, read]);
+    describer.causal(&mut anomaly, old, new);
+    describer.causal(&mut anomaly, new, read);
+    describer.reads_from(&mut anomaly, old, read);
     anomaly
 }
 
 /// How the session of `read` knew of `write`.
-fn knowing(teller: &Teller, write: u32, read: u32) -> String {
-    let session = teller.kv.ops[read as usize].session;
-    if teller.kv.ops[write as usize].session == session {
-        return format!(" after writing {}", teller.wrote(write));
+fn knowing(describer: &Describer, write: u32, read: u32) -> String {
+    let session = describer.kv.ops[read as usize].session;
+    if describer.kv.ops[write as usize].session == session {
+        return format!(" after writing {}", describer.wrote(write));
     }
-    let start = teller.kv.session(session as usize).start;
-    match (start..read).rev().any(|op| teller.kv.source(op) == Some(write)) {
-        true => format!(" after reading {}", teller.wrote(write)),
+    let start = describer.kv.session(session as usize).start;
+    match (start..read).rev().any(|op| describer.kv.source(op) == Some(write)) {
+        true => format!(" after reading {}", describer.wrote(write)),
         false => String::new(),
     }
 }
 
-fn initial(teller: &Teller, kind: &str, write: u32, read: u32) -> Anomaly {
+fn initial(describer: &Describer, kind: &str, write: u32, read: u32) -> Anomaly {
     let order =
         if kind == "write-co-init-read" { "causally before" } else { "before, in every order that fits," };
     let sentence = format!(
         "{}{}, although the {} comes {order} that read",
-        teller.did_read(read),
-        knowing(teller, write, read),
-        teller.name(write)
+        describer.did_read(read),
+        knowing(describer, write, read),
+        describer.name(write)
     );
-    let mut anomaly = teller.anomaly(kind, read, sentence, &[write, read]);
-    teller.causal(&mut anomaly, write, read);
+    let mut anomaly = describer.anomaly(kind, read, sentence, &[write, read]);
+    describer.causal(&mut anomaly, write, read);
     anomaly
 }
 
-fn cycle(teller: &Teller, kind: &str, why: &str, steps: &[Step]) -> Anomaly {
+fn cycle(describer: &Describer, kind: &str, why: &str, steps: &[Step]) -> Anomaly {
     let mut ops: Vec<u32> = Vec::new();
     for step in steps {
         match *step {
@@ -112,37 +119,37 @@ fn cycle(teller: &Teller, kind: &str, why: &str, steps: &[Step]) -> Anomaly {
     let first = match steps[0] {
         Step::Causal { from, .. } | Step::Conflict { from, .. } => from,
     };
-    let names: Vec<String> = ops.iter().map(|&op| teller.name(op)).collect();
+    let names: Vec<String> = ops.iter().map(|&op| describer.name(op)).collect();
     let sentence = format!("{why}: {}", names.join("; "));
-    let mut anomaly = teller.anomaly(kind, first, sentence, &ops);
+    let mut anomaly = describer.anomaly(kind, first, sentence, &ops);
     for step in steps {
         match *step {
-            Step::Causal { from, to } => teller.causal(&mut anomaly, from, to),
-            Step::Conflict { from, to, read } => conflict(teller, &mut anomaly, from, to, read),
+            Step::Causal { from, to } => describer.causal(&mut anomaly, from, to),
+            Step::Conflict { from, to, read } => conflict(describer, &mut anomaly, from, to, read),
         }
     }
     anomaly
 }
 
-fn conflict(teller: &Teller, anomaly: &mut Anomaly, from: u32, to: u32, read: u32) {
+fn conflict(describer: &Describer, anomaly: &mut Anomaly, from: u32, to: u32, read: u32) {
     anomaly.steps.push(format!(
         "{} must come before {}: {} with {} in its past",
-        teller.wrote(from),
-        teller.wrote(to),
-        teller.did_read(read),
-        teller.wrote(from)
+        describer.wrote(from),
+        describer.wrote(to),
+        describer.did_read(read),
+        describer.wrote(from)
     ));
-    teller.edge(anomaly, from, to, "conflict");
-    teller.reads_from(anomaly, to, read);
+    describer.edge(anomaly, from, to, "conflict");
+    describer.reads_from(anomaly, to, read);
 }
 
 /// The operations of a pattern and those by which they come causally one before the other.
 pub(crate) fn ops(kv: &Kv, pattern: &Pattern) -> Vec<u32> {
-    let teller = Teller { kv, within: None };
+    let describer = Describer { kv, within: None };
     let mut ops = Vec::new();
     let mut way = |from: u32, to: u32| {
         ops.extend([from, to]);
-        ops.extend(teller.path(from, to).iter().map(|&(op, _)| op));
+        ops.extend(describer.path(from, to).iter().map(|&(op, _)| op));
     };
     match *pattern {
         Pattern::ThinAirRead { read } | Pattern::AbortedRead { read, .. } => ops.push(read),

@@ -1,4 +1,4 @@
-//! Who writes which key.
+//! The writers of each key.
 
 use crate::registers::Sessions;
 

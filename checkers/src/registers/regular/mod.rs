@@ -22,7 +22,7 @@ use std::collections::HashMap;
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::intern::FastBuild;
-use crate::registers::{self, Kv, KvOp, NONE, Source, Teller};
+use crate::registers::{self, Describer, Kv, KvOp, NONE, Source};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
 /// How many anomalies a verdict spells out; its numbers count all.
@@ -257,9 +257,9 @@ impl<'a> Sweep<'a> {
 
 impl Misread {
     fn explain(self, kv: &Kv) -> Anomaly {
-        let teller = Teller { kv, within: None };
+        let describer = Describer { kv, within: None };
         let read = self.read;
-        let did = teller.did_read(read);
+        let did = describer.did_read(read);
         let (kind, sentence, ops) = match self.why {
             Why::ThinAir => ("thin-air-read", format!("{did}, a value that was never written"), vec![read]),
             Why::Aborted(_) => {
@@ -267,18 +267,20 @@ impl Misread {
             }
             Why::Future(write) => (
                 "future-read",
-                format!("{did}, before the {} had begun", teller.name(write)),
+                format!("{did}, before the {} had begun", describer.name(write)),
                 vec![read, write],
             ),
             Why::Stale { newer, write } => {
                 let since = match write {
-                    Some(write) => format!("after the {} had ended and ", teller.name(write)),
+                    Some(write) => format!("after the {} had ended and ", describer.name(write)),
                     None => String::new(),
                 };
-                let sentence =
-                    format!("{did}, although the {} began {since}ended before that read", teller.name(newer));
+                let sentence = format!(
+                    "{did}, although the {} began {since}ended before that read",
+                    describer.name(newer)
+                );
                 let sentence = if write.is_none() {
-                    format!("{did}, although the {} had ended before that read", teller.name(newer))
+                    format!("{did}, although the {} had ended before that read", describer.name(newer))
                 } else {
                     sentence
                 };
@@ -293,20 +295,20 @@ impl Misread {
                 |op: &u32| (kv.ops[*op as usize].key, kv.ops[*op as usize].wrote) == (saw.key, saw.read);
             ops.extend((0..kv.ops.len() as u32).filter(same));
         }
-        let mut anomaly = teller.anomaly(kind, read, sentence, &ops);
+        let mut anomaly = describer.anomaly(kind, read, sentence, &ops);
         match self.why {
             Why::Aborted(event) => anomaly.witness.insert(0, event as usize),
-            Why::Future(write) => teller.reads_from(&mut anomaly, write, read),
+            Why::Future(write) => describer.reads_from(&mut anomaly, write, read),
             Why::Stale { newer, write } => {
                 if let Some(write) = write {
-                    teller.edge(&mut anomaly, write, newer, "real time");
-                    teller.reads_from(&mut anomaly, write, read);
+                    describer.edge(&mut anomaly, write, newer, "real time");
+                    describer.reads_from(&mut anomaly, write, read);
                 }
-                teller.edge(&mut anomaly, newer, read, "real time");
+                describer.edge(&mut anomaly, newer, read, "real time");
                 anomaly.steps.push(format!(
                     "the {} ended before the {} began",
-                    teller.name(newer),
-                    teller.name(read)
+                    describer.name(newer),
+                    describer.name(read)
                 ));
             }
             Why::ThinAir => {}

@@ -23,7 +23,7 @@ use search::{Found, Search};
 use crate::entry::{self, CheckerEntry};
 use crate::objects::linear::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use crate::objects::linear::meter::Limit;
-use crate::registers::{self, Kv, Sessions, Source, Teller};
+use crate::registers::{self, Describer, Kv, Sessions, Source};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
@@ -103,8 +103,8 @@ impl Sequential {
     }
 
     fn explain(self, kv: &Kv, budget: &Budget) -> Anomaly {
-        let teller = Teller { kv, within: None };
-        if let Some(anomaly) = teller.unwritten_read() {
+        let describer = Describer { kv, within: None };
+        if let Some(anomaly) = describer.unwritten_read() {
             return anomaly;
         }
         let fails = |ops: &[u32]| {
@@ -117,17 +117,17 @@ impl Sequential {
             // In the order of events, so that the first operations that fail are found.
             ops = kv.with_sources(&minimal(&kv.by_event(), fails));
         }
-        let names: Vec<String> = ops.iter().take(20).map(|&op| teller.name(op)).collect();
+        let names: Vec<String> = ops.iter().take(20).map(|&op| describer.name(op)).collect();
         let sentence = if small {
             format!("no one order that respects each process fits {}", names.join("; "))
         } else {
             format!("no one order that respects each process fits the {} operations", ops.len())
         };
-        let mut anomaly = teller.anomaly("not-sequential", ops[0], sentence, &ops);
+        let mut anomaly = describer.anomaly("not-sequential", ops[0], sentence, &ops);
         if small {
             for &op in &ops {
                 if let Some(write) = kv.source(op) {
-                    teller.reads_from(&mut anomaly, write, op);
+                    describer.reads_from(&mut anomaly, write, op);
                 }
             }
         } else {

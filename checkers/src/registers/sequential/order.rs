@@ -1,4 +1,4 @@
-//! What every sequential order of a history must hold.
+//! The constraints that every sequential order of a history must keep.
 
 use crate::registers::causal::Writers;
 use crate::registers::{Sessions, Source};
@@ -20,7 +20,7 @@ impl<'a> Order<'a> {
     /// `None` if that is cyclic: no order exists. O(operations × sessions) for each of its rounds.
     ///
     /// # Errors
-    /// What is spent.
+    /// The limit that was reached.
     pub(super) fn new(kv: &Sessions, budget: &'a Budget) -> Result<Option<Order<'a>>, Spent> {
         let (n, width) = (kv.ops.len(), kv.sessions());
         let lease = budget.lease(n.saturating_mul(width).saturating_mul(4).saturating_add(n * 24))?;

@@ -73,7 +73,7 @@ impl<'a> Search<'a> {
     /// Whether there is an order, within so many steps.
     ///
     /// # Errors
-    /// What is spent.
+    /// The limit that was reached.
     pub(super) fn run(&mut self, cap: u64, budget: &Budget) -> Result<Found, Spent> {
         let state_bytes = 4 * (self.placed.len() + self.store.len()) + 64;
         let mut lease = budget.lease(self.kv.ops.len() * 16)?;

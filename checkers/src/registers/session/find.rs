@@ -44,7 +44,7 @@ impl Finder {
     /// and causally before it. So the version orders are made only for the keys of reads that have one.
     ///
     /// # Errors
-    /// What is spent.
+    /// The limit that was reached.
     pub(super) fn run(kv: &Sessions, budget: &Budget) -> Result<Finder, Spent> {
         let causality = cc::causality(kv, Keep::Nothing, budget)?;
         let suspects = Suspects::new(kv, &causality.patterns);

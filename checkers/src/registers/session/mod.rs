@@ -43,7 +43,7 @@ mod tests;
 use find::{Finder, How, Violation};
 
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::registers::{self, Kv, Teller};
+use crate::registers::{self, Describer, Kv};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, Edge, History, Verdict};
 
@@ -196,7 +196,7 @@ impl Checker for Session {
             let mut parts: Vec<Verdict> =
                 self.guarantees.iter().map(|&g| self.part(g, kv, &finder, budget)).collect();
             parts.extend(
-                Teller { kv, within: None }.unwritten_read().map(|read| Verdict::of("reads", vec![read])),
+                Describer { kv, within: None }.unwritten_read().map(|read| Verdict::of("reads", vec![read])),
             );
             Ok(Verdict::compose(self.name(), parts).stat("steps", finder.work))
         })
@@ -204,11 +204,11 @@ impl Checker for Session {
 }
 
 fn explain(kv: &Kv, violation: &Violation, budget: &Budget) -> Anomaly {
-    let teller = Teller { kv, within: Some(kv.ops[violation.read as usize].key) };
+    let describer = Describer { kv, within: Some(kv.ops[violation.read as usize].key) };
     let (mut anomaly, ops) = match violation.how {
-        How::Own { newer } => stale(&teller, violation, newer, None),
-        How::Other { newer, write, reader } => stale(&teller, violation, newer, Some((write, reader))),
-        How::Circle(ref circle) => circular(&teller, violation, circle),
+        How::Own { newer } => stale(&describer, violation, newer, None),
+        How::Other { newer, write, reader } => stale(&describer, violation, newer, Some((write, reader))),
+        How::Circle(ref circle) => circular(&describer, violation, circle),
     };
     let fails = |ops: &[u32]| {
         let cut = kv.cut(&kv.with_sources(ops));
@@ -219,13 +219,13 @@ fn explain(kv: &Kv, violation: &Violation, budget: &Budget) -> Anomaly {
     if ops.len() <= TRIED && fails(&ops) {
         ops = kv.with_sources(&minimal(&ops, fails));
     }
-    anomaly.witness = ops.iter().map(|&op| teller.event(op)).collect();
+    anomaly.witness = ops.iter().map(|&op| describer.event(op)).collect();
     anomaly.witness.sort_unstable();
     anomaly
 }
 
 fn stale(
-    teller: &Teller,
+    describer: &Describer,
     violation: &Violation,
     newer: u32,
     seen: Option<(u32, u32)>,
@@ -233,28 +233,28 @@ fn stale(
     let Violation { guarantee, read, .. } = *violation;
     let (how, version, value) = match guarantee {
         Guarantee::ReadYourWrites | Guarantee::MonotonicWrites => {
-            ("written", Some(newer), teller.wrote(newer))
+            ("written", Some(newer), describer.wrote(newer))
         }
         Guarantee::MonotonicReads | Guarantee::WritesFollowReads => {
-            ("read", teller.kv.source(newer), teller.read(newer))
+            ("read", describer.kv.source(newer), describer.read(newer))
         }
     };
     let sentence = match seen {
-        None => format!("{} after it had {how} {value}, which is newer", teller.did_read(read)),
+        None => format!("{} after it had {how} {value}, which is newer", describer.did_read(read)),
         Some((write, _)) => format!(
             "{} after it had seen the {}, which had {how} {value}, a newer one, before that",
-            teller.did_read(read),
-            teller.name(write)
+            describer.did_read(read),
+            describer.name(write)
         ),
     };
-    let old = teller.kv.source(read);
+    let old = describer.kv.source(read);
     let mut witness = vec![newer, read];
     witness.extend(seen.iter().flat_map(|&(write, reader)| [write, reader]));
     witness.extend(old.into_iter().chain(version));
-    let mut anomaly = teller.anomaly(guarantee.name(), read, sentence, &witness);
+    let mut anomaly = describer.anomaly(guarantee.name(), read, sentence, &witness);
     if let (Some(old), Some(version)) = (old, version) {
-        teller.causal(&mut anomaly, old, version);
-        witness.extend(teller.path(old, version).iter().map(|&(op, _)| op));
+        describer.causal(&mut anomaly, old, version);
+        witness.extend(describer.path(old, version).iter().map(|&(op, _)| op));
     }
     let mut way = vec![(newer, read, "session order")];
     if let Some((write, reader)) = seen {
@@ -265,30 +265,30 @@ fn stale(
         ];
     }
     way.extend(old.map(|old| (old, read, "reads from")));
-    add(teller, &mut anomaly, &way);
+    add(describer, &mut anomaly, &way);
     (anomaly, witness)
 }
 
-fn circular(teller: &Teller, violation: &Violation, circle: &[(u32, u32)]) -> (Anomaly, Vec<u32>) {
+fn circular(describer: &Describer, violation: &Violation, circle: &[(u32, u32)]) -> (Anomaly, Vec<u32>) {
     let mut edges = Vec::new();
     for (at, &(read, write)) in circle.iter().enumerate() {
         let (next, _) = circle[(at + 1) % circle.len()];
         edges.push((write, read, "reads from"));
         edges.extend((next != write).then_some((next, write, "session order")));
     }
-    let names: Vec<String> = edges.iter().map(|&(_, to, _)| teller.name(to)).collect();
+    let names: Vec<String> = edges.iter().map(|&(_, to, _)| describer.name(to)).collect();
     let sentence =
         format!("versions of one key were each written after the next in a circle: {}", names.join("; "));
     let witness: Vec<u32> = edges.iter().flat_map(|&(from, to, _)| [from, to]).collect();
-    let mut anomaly = teller.anomaly(violation.guarantee.name(), violation.read, sentence, &witness);
-    add(teller, &mut anomaly, &edges);
+    let mut anomaly = describer.anomaly(violation.guarantee.name(), violation.read, sentence, &witness);
+    add(describer, &mut anomaly, &edges);
     (anomaly, witness)
 }
 
-fn add(teller: &Teller, anomaly: &mut Anomaly, edges: &[(u32, u32, &str)]) {
+fn add(describer: &Describer, anomaly: &mut Anomaly, edges: &[(u32, u32, &str)]) {
     anomaly.edges.extend(edges.iter().map(|&(from, to, kind)| Edge {
-        from: teller.event(from),
-        to: teller.event(to),
+        from: describer.event(from),
+        to: describer.event(to),
         kind: kind.to_owned(),
     }));
 }

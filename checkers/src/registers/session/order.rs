@@ -1,4 +1,4 @@
-//! Which versions of one key are newer than which.
+//! The order of the versions of one key.
 
 use crate::registers::causal::clocks::{Circle, Clocks};
 use crate::registers::{KvOp, NONE, Sessions, Source};
@@ -38,7 +38,7 @@ impl<'a> KeyOrder<'a> {
     /// The order of the key with these operations. `local_of` is scratch space, one place for each operation of the history.
     ///
     /// # Errors
-    /// What is spent.
+    /// The limit that was reached.
     pub(super) fn new(
         kv: &Sessions,
         ops: Vec<u32>,

@@ -1,4 +1,4 @@
-//! The verdict of a model of registers in whose known order of versions nothing is wrong: some of the order is left open, and
+//! Fallback to the solver when the known version order shows no anomaly: some of the order is left open, and
 //! so a search over all orders decides ([`polygraph`](crate::transactions::polygraph)).
 
 use super::consistency::{Consistency, weakest};

@@ -4,10 +4,10 @@
 //! component every class is searched for in turn: a class is a set of labels, or (G-nonadjacent, prefix) a graph in which each
 //! transaction stands twice, or (G-single) a cycle with one edge of a kind.
 
+use super::component::{Effort, Part, Single};
 use super::consistency::{Phenomena, Phenomenon as P};
 use super::deps::{Dependencies, LINK, PROCESS, REALTIME, RW, RWI, WR, WW, WWI};
-use super::fault::SHOWN;
-use super::part::{Effort, Part, Single};
+use super::direct_anomalies::SHOWN;
 use crate::graph::{Arc, Mask};
 use crate::intern::FastBuild;
 use crate::transactions::txn::{NONE, Outcome, Txns};

@@ -2,7 +2,7 @@
 
 use super::cycles::Cycle;
 use super::deps::{PROCESS, REALTIME, RW, RWI, WR, WW};
-use super::fault::Fault;
+use super::direct_anomalies::Fault;
 use super::lists::{External, Orders};
 use super::registers::Registers;
 use crate::graph::Arc;
@@ -22,12 +22,12 @@ pub(super) enum Known<'a> {
 
 /// Puts transactions into words.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Teller<'a> {
+pub(super) struct Describer<'a> {
     pub(super) txns: &'a Txns<'a>,
     pub(super) known: Known<'a>,
 }
 
-impl Teller<'_> {
+impl Describer<'_> {
     /// The anomaly that a fault is.
     pub(super) fn fault(&self, fault: &Fault) -> Anomaly {
         match *fault {
@@ -400,7 +400,7 @@ impl Teller<'_> {
 
     /// `process 3's transaction of 1.204 s`.
     fn name(&self, txn: u32) -> String {
-        crate::transactions::txn::Teller { txns: self.txns }.name(txn)
+        crate::transactions::txn::Describer { txns: self.txns }.name(txn)
     }
 
     fn wrote(&self) -> &'static str {

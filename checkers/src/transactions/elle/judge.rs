@@ -2,8 +2,8 @@
 
 use super::consistency::{Consistency, Phenomena, Phenomenon, boundary};
 use super::cycles::Found;
-use super::explain::{Known, Teller};
-use super::fault::Faults;
+use super::direct_anomalies::Faults;
+use super::explain::{Describer, Known};
 use crate::transactions::txn::Txns;
 use crate::{Anomaly, Spent, Verdict};
 
@@ -26,10 +26,10 @@ pub(super) fn spent(name: &str, txns: &Txns, spent: Spent) -> Verdict {
 
 impl Judge<'_> {
     pub(super) fn verdict(&self, faults: &Faults, found: &Found, edges: usize) -> Verdict {
-        let teller = Teller { txns: self.txns, known: self.known };
+        let describer = Describer { txns: self.txns, known: self.known };
         let (mut against, mut beside) = (Vec::new(), Vec::new());
-        let faults_told = faults.shown.iter().map(|fault| (fault.phenomenon(), teller.fault(fault)));
-        let cycles_told = found.cycles.iter().map(|cycle| (cycle.phenomenon, teller.cycle(cycle)));
+        let faults_told = faults.shown.iter().map(|fault| (fault.phenomenon(), describer.fault(fault)));
+        let cycles_told = found.cycles.iter().map(|cycle| (cycle.phenomenon, describer.cycle(cycle)));
         for (phenomenon, anomaly) in faults_told.chain(cycles_told) {
             let mut only = Phenomena::default();
             only.insert(phenomenon);

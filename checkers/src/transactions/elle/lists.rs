@@ -4,7 +4,7 @@
 //! and every other read must be a prefix of it. An element that a committed transaction appended and nobody read comes after
 //! the longest read. Linear in the size of the history.
 
-use super::fault::{Fault, Faults};
+use super::direct_anomalies::{Fault, Faults};
 use crate::transactions::txn::{Element, Mop, NONE, Outcome, Txns};
 use crate::{Budget, Spent};
 

@@ -35,17 +35,17 @@
 //! A valid history takes time and memory linear in its size.
 
 mod complete;
+mod component;
 mod consistency;
 mod cycles;
 mod deps;
+mod direct_anomalies;
 mod entries;
 mod explain;
-mod fault;
 mod judge;
 mod levels;
 mod lists;
 mod monotonic_view;
-mod part;
 mod registers;
 mod witness;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::consistency::Consistency;
 use super::judge::spent;
-use crate::transactions::txn::{Mop, NONE, Teller, Txns};
+use crate::transactions::txn::{Describer, Mop, NONE, Txns};
 use crate::{Anomaly, Budget, Spent, Valid, Verdict};
 
 /// Turns a valid verdict of a monotonic view invalid if a read misses a write of a transaction that an earlier read saw.
@@ -49,15 +49,15 @@ fn missed_write(txns: &Txns, budget: &Budget) -> Result<Option<Anomaly>, Spent> 
                     matches!(read, Mop::Read { .. }) || version == [NONE] || txns.mops(writer).contains(&read)
                 };
                 if source != txn && !version.contains(&missed) && is_older() {
-                    let teller = Teller { txns };
-                    let (reader, other) = (teller.name(txn), teller.name(writer));
+                    let describer = Describer { txns };
+                    let (reader, other) = (describer.name(txn), describer.name(writer));
                     let sentence = format!(
                         "{reader} saw a write of {other}, and then missed its {}",
-                        teller.element(missed)
+                        describer.element(missed)
                     );
                     let shown: Vec<u32> =
                         version.iter().map(|&element| writer_of(element)).chain([txn, writer]).collect();
-                    return Ok(Some(teller.anomaly("non-monotonic-read", read.key(), sentence, &shown)));
+                    return Ok(Some(describer.anomaly("non-monotonic-read", read.key(), sentence, &shown)));
                 }
             }
             seen.extend((source != txn).then_some(source));

@@ -6,7 +6,7 @@
 //! in any case is kept apart: it counts only in the models that respect it.
 
 use super::deps::{Builder, Dependencies, LINK, RW, RWI, WR, WW, WWI};
-use super::fault::{Fault, Faults};
+use super::direct_anomalies::{Fault, Faults};
 use crate::graph::{Arc, Graph};
 use crate::transactions::txn::{Mop, NONE, Outcome, Txns};
 use crate::{Budget, Spent};

@@ -4,19 +4,19 @@ use super::order::{CO, Forced, SO};
 use super::plan::Plan;
 use super::proof::{Proof, path};
 use crate::graph::Arc;
-use crate::transactions::txn::{Mop, NONE, Teller, Txns, title};
+use crate::transactions::txn::{Describer, Mop, NONE, Txns, title};
 use crate::{Anomaly, Edge};
 
 /// Puts proofs into words.
 #[derive(Clone, Copy)]
 pub(super) struct Explainer<'a> {
     pub(super) txns: &'a Txns<'a>,
-    pub(super) teller: Teller<'a>,
+    pub(super) describer: Describer<'a>,
 }
 
 impl<'a> Explainer<'a> {
     pub(super) fn new(txns: &'a Txns) -> Explainer<'a> {
-        Explainer { txns, teller: Teller { txns } }
+        Explainer { txns, describer: Describer { txns } }
     }
 
     /// The anomaly of a small plan, all of which is the witness.
@@ -32,7 +32,7 @@ impl<'a> Explainer<'a> {
             let drawn = cycle.iter().find(|arc| arc.label == CO).map(|arc| forced[arc.via as usize].key);
             (drawn.unwrap_or(NONE), steps, sentence)
         };
-        let mut anomaly = self.teller.anomaly(kind, key, sentence, &plan.origin);
+        let mut anomaly = self.describer.anomaly(kind, key, sentence, &plan.origin);
         anomaly.steps = steps;
         anomaly.edges = cycle.iter().map(|arc| self.edge(plan, arc, forced)).collect();
         anomaly
@@ -43,14 +43,14 @@ impl<'a> Explainer<'a> {
             SO => "session order".to_owned(),
             CO => {
                 let Forced { by, key, .. } = forced[arc.via as usize];
-                let (by, key) = (self.teller.name(plan.origin[by as usize]), self.txns.object(key));
+                let (by, key) = (self.describer.name(plan.origin[by as usize]), self.txns.object(key));
                 format!("commit order because {by} read {key} from the later")
             }
             _ => format!("reads from, {}", self.txns.object(arc.via)),
         };
         Edge {
-            from: self.teller.event(plan.origin[arc.from as usize]),
-            to: self.teller.event(plan.origin[arc.to as usize]),
+            from: self.describer.event(plan.origin[arc.from as usize]),
+            to: self.describer.event(plan.origin[arc.to as usize]),
             kind,
         }
     }
@@ -60,22 +60,26 @@ impl<'a> Explainer<'a> {
         let [from, to] = [arc.from, arc.to].map(|node| plan.origin[node as usize]);
         match arc.label {
             SO => {
-                format!("{} came before {} in the same session", self.teller.name(from), self.teller.name(to))
+                format!(
+                    "{} came before {} in the same session",
+                    self.describer.name(from),
+                    self.describer.name(to)
+                )
             }
             CO => {
                 let edge = &forced[arc.via as usize];
                 format!(
                     "{}, so {} commits before {}",
                     self.reason(plan, edge),
-                    self.teller.name(from),
-                    self.teller.name(to)
+                    self.describer.name(from),
+                    self.describer.name(to)
                 )
             }
             _ => format!(
                 "{} read {} from {}",
-                self.teller.name(to),
+                self.describer.name(to),
                 self.seen(to, from, arc.via),
-                self.teller.name(from)
+                self.describer.name(from)
             ),
         }
     }
@@ -87,23 +91,25 @@ impl<'a> Explainer<'a> {
         let written = self.txns.written(from, edge.key).last().unwrap_or(NONE);
         let reads = plan.reads.row(edge.by).iter().any(|read| read.from == edge.from);
         let known = if reads {
-            format!("read from {}", self.teller.name(from))
+            format!("read from {}", self.describer.name(from))
         } else {
             let path = path(plan, edge.from, edge.by);
             let through: Vec<String> = path[1..path.len() - 1]
                 .iter()
-                .map(|&node| self.teller.name(plan.origin[node as usize]))
+                .map(|&node| self.describer.name(plan.origin[node as usize]))
                 .collect();
             match through.as_slice() {
-                [] => format!("came after {} in the same session", self.teller.name(from)),
-                _ => format!("came, by way of {}, after {}", through.join(" and "), self.teller.name(from)),
+                [] => format!("came after {} in the same session", self.describer.name(from)),
+                _ => {
+                    format!("came, by way of {}, after {}", through.join(" and "), self.describer.name(from))
+                }
             }
         };
         format!(
             "{} read {}, although it {known}, and the latter wrote {}",
-            self.teller.name(by),
+            self.describer.name(by),
             self.seen(by, to, edge.key),
-            self.teller.version(edge.key, written)
+            self.describer.version(edge.key, written)
         )
     }
 
@@ -115,6 +121,6 @@ impl<'a> Explainer<'a> {
             Mop::Get { key: of_key, element } if of_key == key && of(element) == writer => Some(element),
             _ => None,
         });
-        self.teller.version(key, read.unwrap_or(NONE))
+        self.describer.version(key, read.unwrap_or(NONE))
     }
 }

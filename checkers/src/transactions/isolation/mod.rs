@@ -58,7 +58,7 @@ use order::{Next, sort};
 use plan::{Drawn, Plan, draw};
 
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::transactions::txn::{Misread, NONE, Shape, Teller, Txns};
+use crate::transactions::txn::{Describer, Misread, NONE, Shape, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
 /// How many anomalies of a kind a verdict spells out; its numbers count all.
@@ -151,7 +151,7 @@ impl Isolation {
     fn decide(&self, txns: &Txns, budget: &Budget) -> Result<Verdict, Spent> {
         let drawn = draw(txns, self.level, false, budget)?;
         if !drawn.misreads.is_empty() {
-            return self.misread(&Teller { txns }, &drawn, budget);
+            return self.misread(&Describer { txns }, &drawn, budget);
         }
         let plan = &drawn.plan;
         let (saturated, finding) = self.level.judge(plan, budget)?;
@@ -171,12 +171,12 @@ impl Isolation {
     }
 
     /// The verdict where reads are wrong by themselves.
-    fn misread(&self, teller: &Teller, drawn: &Drawn, budget: &Budget) -> Result<Verdict, Spent> {
+    fn misread(&self, describer: &Describer, drawn: &Drawn, budget: &Budget) -> Result<Verdict, Spent> {
         let aborted = |misread: &Misread| matches!(misread, Misread::Aborted { .. });
         let mut anomalies: Vec<Anomaly> =
-            few_of_each(&drawn.misreads).map(|misread| teller.misread(misread)).collect();
+            few_of_each(&drawn.misreads).map(|misread| describer.misread(misread)).collect();
         if drawn.misreads.iter().all(aborted) {
-            let info = draw(teller.txns, self.level, true, budget)?;
+            let info = draw(describer.txns, self.level, true, budget)?;
             let (_, finding) = self.level.judge(&info.plan, budget)?;
             if info.misreads.is_empty() && info.ambiguous.is_none() && matches!(finding, Finding::Order) {
                 let advice = format!(
@@ -190,8 +190,8 @@ impl Isolation {
         Ok(self
             .invalid(anomalies)
             .stat("anomalies", drawn.misreads.len())
-            .stat("transactions", teller.txns.list.len())
-            .stat("keys", teller.txns.keys.len()))
+            .stat("transactions", describer.txns.list.len())
+            .stat("keys", describer.txns.keys.len()))
     }
 
     fn invalid(&self, anomalies: Vec<Anomaly>) -> Verdict {

@@ -1,4 +1,4 @@
-//! What the committed transactions read, wrote and came after, as numbers.
+//! The reads, writes and predecessors of the committed transactions, as numbers.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Which transactions a contradiction needs.
+//! Unsatisfiable core: the transactions behind a conflict.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap, VecDeque};

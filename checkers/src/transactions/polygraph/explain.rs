@@ -1,4 +1,4 @@
-//! What is wrong, in words.
+//! The anomaly of transactions that have no order, in words.
 
 use super::PolygraphModel;
 use super::core;
@@ -6,7 +6,7 @@ use super::known::{Known, Why};
 use super::problem::{INIT, Problem};
 use super::solver::{Cycle, Found, LITERAL, READ, Solver};
 use super::witness::Witness;
-use crate::transactions::txn::{NONE, Teller, title};
+use crate::transactions::txn::{Describer, NONE, title};
 use crate::{Anomaly, Budget, Edge};
 
 /// How many cases of a proof are spelt out, and how many reasons.
@@ -25,7 +25,7 @@ struct Arrow {
 
 /// The anomaly that transactions without an order are.
 pub(super) fn disorder(
-    teller: &Teller,
+    describer: &Describer,
     problem: &Problem,
     model: PolygraphModel,
     witness: &Witness,
@@ -33,9 +33,9 @@ pub(super) fn disorder(
 ) -> Anomaly {
     let Ok(part) = problem.only(&witness.txns, budget) else {
         let ids: Vec<u32> = witness.txns.iter().map(|&txn| problem.entries[txn as usize].id).collect();
-        return teller.anomaly("no-version-order", NONE, unexplained(ids.len()), &ids);
+        return describer.anomaly("no-version-order", NONE, unexplained(ids.len()), &ids);
     };
-    let proof = Proof { teller, problem: &part, model };
+    let proof = Proof { describer, problem: &part, model };
     let (kind, sentence, arrows, steps) =
         proof.lost_update().or_else(|| proof.find(budget)).unwrap_or_else(|| {
             ("no-version-order".to_owned(), unexplained(part.len() - 1), Vec::new(), Vec::new())
@@ -43,14 +43,14 @@ pub(super) fn disorder(
     let ids: Vec<u32> = part.entries.iter().map(|entry| entry.id).filter(|&id| id != NONE).collect();
     let key = arrows.iter().map(|arrow| arrow.key).find(|&key| key != NONE).unwrap_or(NONE);
     let name = if key == NONE { NONE } else { part.names[key as usize] };
-    let mut anomaly = teller.anomaly(&kind, name, sentence, &ids);
+    let mut anomaly = describer.anomaly(&kind, name, sentence, &ids);
     anomaly.steps = steps;
     if !witness.minimal {
         anomaly
             .steps
             .push("the budget did not suffice to take away every transaction that is not needed".to_owned());
     }
-    let event = |txn: u32| teller.event(part.entries[txn as usize].id);
+    let event = |txn: u32| describer.event(part.entries[txn as usize].id);
     let edge =
         |arrow: &Arrow| Edge { from: event(arrow.from), to: event(arrow.to), kind: arrow.kind.to_owned() };
     anomaly.edges = arrows.iter().map(edge).collect();
@@ -66,7 +66,7 @@ type Told = (String, String, Vec<Arrow>, Vec<String>);
 
 /// Why a few transactions have no order.
 struct Proof<'a> {
-    teller: &'a Teller<'a>,
+    describer: &'a Describer<'a>,
     problem: &'a Problem,
     model: PolygraphModel,
 }
@@ -301,13 +301,13 @@ impl Proof<'_> {
     fn name(&self, txn: u32) -> String {
         match self.problem.entries[txn as usize].id {
             NONE => "the initial state".to_owned(),
-            id => self.teller.name(id),
+            id => self.describer.name(id),
         }
     }
 
     fn object(&self, key: u32) -> String {
         let name = self.problem.names.get(key as usize);
-        name.map_or_else(|| "a key".to_owned(), |&name| self.teller.txns.object(name))
+        name.map_or_else(|| "a key".to_owned(), |&name| self.describer.txns.object(name))
     }
 
     /// `7 of key 2`, or `the initial value of key 2`.
@@ -316,10 +316,10 @@ impl Proof<'_> {
         let id = self.problem.entries[version.txn as usize].id;
         let last = match id {
             NONE => None,
-            id => self.teller.txns.written(id, self.problem.names[version.key as usize]).last(),
+            id => self.describer.txns.written(id, self.problem.names[version.key as usize]).last(),
         };
         match last {
-            Some(element) => self.teller.element(element),
+            Some(element) => self.describer.element(element),
             None => format!("the initial value of {}", self.object(version.key)),
         }
     }

@@ -69,7 +69,7 @@ use reads::collect;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::transactions::txn::{Misread, Shape, Teller, Txns};
+use crate::transactions::txn::{Describer, Misread, Shape, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
 /// How many anomalies a verdict spells out; its numbers count all.
@@ -276,7 +276,7 @@ impl Polygraph {
             ),
             Answer::Fails(core) => {
                 let witness = witness::reduce(&problem, self.model, core, budget);
-                let anomaly = explain::disorder(&Teller { txns }, &problem, self.model, &witness, budget);
+                let anomaly = explain::disorder(&Describer { txns }, &problem, self.model, &witness, budget);
                 self.invalid(vec![anomaly])
             }
         };
@@ -298,7 +298,7 @@ impl Polygraph {
     }
 
     fn misread(&self, txns: &Txns, misreads: &[Misread], budget: &Budget) -> Verdict {
-        let teller = Teller { txns };
+        let describer = Describer { txns };
         let mut worst: Vec<&Misread> = misreads.iter().collect();
         worst.sort_by_key(|misread| match misread {
             Misread::ThinAir { .. } => 0,
@@ -306,7 +306,7 @@ impl Polygraph {
             _ => 2,
         });
         let mut anomalies: Vec<Anomaly> =
-            worst.iter().take(SHOWN).map(|misread| teller.misread(misread)).collect();
+            worst.iter().take(SHOWN).map(|misread| describer.misread(misread)).collect();
         let aborted = |misread: &Misread| matches!(misread, Misread::Aborted { .. });
         let innocent = || {
             let outcome = self.examine(txns, true, budget);

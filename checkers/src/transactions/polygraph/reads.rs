@@ -1,4 +1,4 @@
-//! Which transactions committed and what each read from whom, and reads that no order can explain.
+//! The committed transactions, the source of each read, and reads that no order can explain.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! As few transactions as may be that have no order.
+//! A minimal set of transactions that have no order.
 
 use super::PolygraphModel;
 use super::engine::{Answer, decide};

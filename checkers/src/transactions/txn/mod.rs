@@ -6,16 +6,16 @@
 //!
 //! 10^6 transactions of 8 micro-operations take 96 MB for these, 20 bytes a transaction, and some 50 bytes for each version.
 
+mod describer;
 mod elements;
 mod parse;
 mod reads;
-mod teller;
 mod title;
 
 use std::collections::HashMap;
 
+pub(crate) use describer::Describer;
 pub(crate) use reads::{Misread, Replay, Told};
-pub(crate) use teller::Teller;
 pub(crate) use title::title;
 
 use crate::intern::Interner;
@@ -267,7 +267,7 @@ impl<'a> Txns<'a> {
         scratch.chunk_by(|a, b| a.key() == b.key())
     }
 
-    /// Which value was written to a key twice, if any was: whose it is that is read nobody knows.
+    /// A value written twice to one key, if any: reads of it are ambiguous.
     pub(crate) fn written_twice(&self) -> Option<String> {
         let (key, &(first, second, value)) = self.twice.iter().min()?;
         let invoke = |txn: u32| self.list[txn as usize].invoke as usize;

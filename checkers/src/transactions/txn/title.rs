@@ -1,4 +1,4 @@
-//! What anomalies of transactions are called.
+//! The titles of anomalies of transactions.
 
 /// The kind of a cycle in plain words, with its name in the field: `stale read across transactions (G-single-realtime)`.
 pub(crate) fn title(kind: &str) -> String {

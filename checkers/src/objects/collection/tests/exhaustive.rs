@@ -1,9 +1,9 @@
 //! All small histories: every interval order with every assignment of operations.
 
 use super::{LEAST_FIRST, QUEUE, STACK, brute};
+use crate::objects::collection::decision::Decision;
 use crate::objects::collection::object::{Act, NEVER, Object, Op};
-use crate::objects::collection::ruling::Ruling;
-use crate::objects::collection::{Kind, elements, judge_container};
+use crate::objects::collection::{Kind, judge_container, set};
 
 /// The interval orders of `count` elements: the first and the last block of each, where every block is the first
 /// of one and the last of one (Fishburn's matrices: 1, 2, 5, 15, 53, 217 of them).
@@ -78,7 +78,7 @@ impl Count {
         self.all += 1;
         self.legal += usize::from(expected);
         if kind == Kind::Set {
-            let judged = elements::judge(object);
+            let judged = set::judge(object);
             if judged.repeated.is_empty() {
                 assert_eq!(judged.illegal.is_empty(), expected, "{}", brute::show(&object.ops));
             } else {
@@ -86,15 +86,15 @@ impl Count {
             }
             return;
         }
-        let (facts, ruling) = judge_container(kind, object);
-        let illegal = !facts.flaws.is_empty() || matches!(ruling, Ruling::Illegal(_));
-        if !illegal && (!facts.distinct || ruling == Ruling::Unsure) {
+        let (facts, decision) = judge_container(kind, object);
+        let illegal = !facts.flaws.is_empty() || matches!(decision, Decision::Illegal(_));
+        if !illegal && (!facts.distinct || decision == Decision::Unsure) {
             self.unsure += 1;
         } else {
             assert_eq!(
                 !illegal,
                 expected,
-                "{kind:?} {ruling:?} {:?} {}",
+                "{kind:?} {decision:?} {:?} {}",
                 facts.flaws,
                 brute::show(&object.ops)
             );

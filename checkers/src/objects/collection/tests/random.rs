@@ -2,8 +2,8 @@
 
 use super::{LEAST_FIRST, QUEUE, STACK, brute};
 use crate::model::{Model, PriorityQueue, Queue, Stack};
+use crate::objects::collection::decision::Decision;
 use crate::objects::collection::object::{Act, NEVER, Object, Op};
-use crate::objects::collection::ruling::Ruling;
 use crate::objects::collection::{Collection, Kind, judge_container, witness};
 use crate::testing::{Random, cases};
 use crate::{Checker, History, Linearizable, Process, Type, Valid};
@@ -96,12 +96,12 @@ fn agree(kind: Kind, seed: u64) {
         let object = random_object(&mut random, kind, count);
         let expected = brute::linearizable(kind, &object.ops);
         legal += usize::from(expected);
-        let (facts, ruling) = judge_container(kind, &object);
-        let shown = || format!("{kind:?} {ruling:?} {:?} {}", facts.flaws, brute::show(&object.ops));
-        match &ruling {
-            Ruling::Unsure => unsure += 1,
-            Ruling::Legal => assert_eq!(facts.flaws.is_empty(), expected, "{}", shown()),
-            Ruling::Illegal(found) => {
+        let (facts, decision) = judge_container(kind, &object);
+        let shown = || format!("{kind:?} {decision:?} {:?} {}", facts.flaws, brute::show(&object.ops));
+        match &decision {
+            Decision::Unsure => unsure += 1,
+            Decision::Legal => assert_eq!(facts.flaws.is_empty(), expected, "{}", shown()),
+            Decision::Illegal(found) => {
                 assert!(!expected, "{}", shown());
                 let core = witness::core(kind, &object, found);
                 // Values were numbered anew.

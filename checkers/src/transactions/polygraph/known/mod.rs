@@ -1,4 +1,4 @@
-//! What must come before what in every order: the known graph, and its growth by whatever it implies.
+//! The known graph: edges that every order must keep, and its growth by whatever it implies.
 //!
 //! Each session is a chain, so reachability is one number for each node and session: how far into the session the past of
 //! the node reaches. That takes O(nodes × sessions) memory, and an edge is followed in O(sessions).

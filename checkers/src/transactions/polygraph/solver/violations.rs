@@ -1,4 +1,4 @@
-//! What is wrong with the order so far: a version that was overwritten before it was read.
+//! Violations in the order so far: a version that was overwritten before it was read.
 
 use super::{Cycle, LITERAL, READ, Solver};
 use crate::transactions::polygraph::PolygraphModel;

@@ -1,4 +1,4 @@
-//! What is said of what is wrong.
+//! The names and sentences of anomalies.
 
 use super::*;
 

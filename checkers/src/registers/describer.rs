@@ -6,13 +6,13 @@ use super::{Kv, NONE, Source};
 use crate::{Anomaly, Edge};
 
 /// Puts operations into words.
-pub(crate) struct Teller<'a> {
+pub(crate) struct Describer<'a> {
     pub(crate) kv: &'a Kv<'a>,
     /// If given, only reads of this key are steps of a causal path.
     pub(crate) within: Option<u32>,
 }
 
-impl Teller<'_> {
+impl Describer<'_> {
     /// The first read of a value that was never written, or only by a failed operation.
     pub(crate) fn unwritten_read(&self) -> Option<Anomaly> {
         for (id, op) in (0..).zip(&self.kv.ops) {

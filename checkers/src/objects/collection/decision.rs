@@ -1,8 +1,8 @@
-//! What an engine says of one collection.
+//! An engine's decision on one collection.
 
 /// Whether a collection is linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Ruling {
+pub(crate) enum Decision {
     Legal,
     Illegal(Found),
     /// The engine cannot tell: a search must.

@@ -1,4 +1,4 @@
-//! Binary search in what is mostly searched in order.
+//! Galloping search from a hint.
 
 /// The first of `items` for which `before` is false, where it is true for all before that one: looked for around the hint, and
 /// then farther and farther away.

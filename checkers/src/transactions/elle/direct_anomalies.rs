@@ -1,4 +1,4 @@
-//! What can be wrong before any dependency is drawn.
+//! Anomalies found without the dependency graph (G1a, G1b, internal …).
 
 use super::consistency::{Phenomena, Phenomenon};
 

@@ -1,4 +1,4 @@
-//! Which crashed operations a configuration has used.
+//! The crashed operations that a configuration has used.
 
 use std::collections::HashMap;
 

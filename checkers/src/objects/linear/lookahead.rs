@@ -1,4 +1,4 @@
-//! What a later observation says about the states on the way to it.
+//! Lookahead: a later observation prunes the states on the way to it.
 //!
 //! An object whose state only grows, such as a string to which pieces are appended, shows in each read the order of all
 //! that was done before. Stand before a return, and let `goal` be an observation that is called later. Between now and
@@ -19,7 +19,7 @@ const TRIED: usize = 3;
 const RESETS_MAX: usize = 64;
 
 /// The goal of each moment.
-pub(crate) struct Foresight {
+pub(crate) struct Lookahead {
     resets: Vec<bool>,
     /// For each step the kind of the goal after it; empty where nothing grows.
     goals: Vec<u32>,
@@ -33,13 +33,13 @@ struct Later {
     end: usize,
 }
 
-impl Foresight {
-    pub(crate) fn new(problem: &Problem<'_>) -> Foresight {
-        if !Foresight::applies(problem) {
-            return Foresight { resets: Vec::new(), goals: Vec::new() };
+impl Lookahead {
+    pub(crate) fn new(problem: &Problem<'_>) -> Lookahead {
+        if !Lookahead::applies(problem) {
+            return Lookahead { resets: Vec::new(), goals: Vec::new() };
         }
         let resets = problem.growth().iter().map(|&growth| growth == Growth::Resets).collect();
-        Foresight { resets, goals: goals(problem) }
+        Lookahead { resets, goals: goals(problem) }
     }
 
     /// Whether there may be goals: then a search may fail before the return that no order passes.

@@ -5,11 +5,11 @@ use crate::Anomaly;
 
 /// Puts transactions into words.
 #[derive(Clone, Copy)]
-pub(crate) struct Teller<'a> {
+pub(crate) struct Describer<'a> {
     pub(crate) txns: &'a Txns<'a>,
 }
 
-impl Teller<'_> {
+impl Describer<'_> {
     /// The anomaly that a misread is.
     pub(crate) fn misread(&self, misread: &Misread) -> Anomaly {
         let of = |element: u32| self.txns.elements[element as usize];

@@ -1,8 +1,8 @@
-//! Operations that found nothing, and the values that were there all the time.
+//! The check that "empty" results are possible.
 
+use super::decision::Found;
 use super::facts::{Facts, Span};
 use super::object::{NEVER, Object};
-use super::ruling::Found;
 
 /// The first operation that found nothing though in every gap of it a value is critical, or more values were left than
 /// removals of unknown result can have taken by then.
