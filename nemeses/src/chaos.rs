@@ -401,5 +401,4 @@ fn noting(receipt: Receipt, when: &str, down: Map<String, Value>) -> Receipt {
 }
 
 #[cfg(test)]
-#[path = "chaos_tests.rs"]
 mod tests;
