@@ -117,7 +117,9 @@ fn where_a_read_names_its_key_changes_no_verdict() {
         }
         let judge = |ops: Vec<Op>| {
             let history: History = ops.into_iter().collect();
-            Linearizable::new("registers", Register).independent().check(&history)
+            Linearizable::new("registers", Register)
+                .independent()
+                .check_within(&history, &crate::Budget::default())
         };
         let (early, late) = (judge(early), judge(late));
         assert_eq!((early.valid, &early.stats["ops"]), (late.valid, &late.stats["ops"]));

@@ -70,6 +70,8 @@ struct Evidence {
     /// The first read that asks for a pair; and whether one, or a delete, names anything else but null.
     asks_pairs: Option<usize>,
     asks_names: bool,
+    /// Reads ask for different pairs.
+    asks_several: bool,
     /// A read returned a pair, or something else.
     returns_pairs: bool,
     returns_others: bool,
@@ -109,7 +111,8 @@ impl Evidence {
         match (kind, event.kind()) {
             (Kind::Read, Type::Invoke) => {
                 if value.pair().is_some() {
-                    self.asks_pairs.get_or_insert(event.index());
+                    let first = *self.asks_pairs.get_or_insert(event.index());
+                    self.asks_several = self.asks_several || event.history().get(first).raw() != value;
                 }
                 self.asks_names |= is_name(value);
             }
@@ -147,29 +150,32 @@ impl Evidence {
     }
 
     fn keyed(&self, history: &History) -> bool {
+        if self.without.is_some() || self.is_one_bare_set() {
+            return false;
+        }
         let pairs = self.with.is_some() || self.other_pairs;
         let by_others = !self.other_plain && (self.other_keys || self.other_names && pairs);
         let by_names =
             self.asks_names && (self.with.is_some() || !self.other_plain && (pairs || self.map_names));
-        if self.without.is_some() || self.asks_pairs.is_some() || by_names || by_others {
-            return self.without.is_none() && !(self.adds && self.lists && reads_sets_of_pairs(history));
-        }
-        // Of a set that is read as a bare list, Jepsen takes what was added as it is, a pair or not.
-        if self.adds && self.returns_lists {
-            return false;
-        }
+        let named = self.asks_pairs.is_some() || by_names || by_others;
         let told = match (self.returns_pairs, self.returns_others) {
             (_, true) => false,
             (true, false) => self.adds || !self.scalars || !(self.lists || self.others),
             (false, false) => self.with.is_some(),
         };
-        told && !(self.adds && self.lists && reads_sets_of_pairs(history))
+        (named || told) && !(self.adds && self.lists && reads_sets_of_pairs(history))
     }
 
-    /// Whether pairs are written and read, and no read names a key.
+    /// Whether one set is read as a bare list. Jepsen then takes the elements as they were added, pairs or not.
+    fn is_one_bare_set(&self) -> bool {
+        self.adds && self.returns_lists && !self.asks_several && !self.asks_names
+    }
+
+    /// Whether pairs are written and read, and no read names a key; or the reads of one bare set name one.
     fn is_ambiguous(&self) -> bool {
         let all_pairs = self.with.is_some() && self.without.is_none() && self.returns_pairs;
         all_pairs && self.asks_pairs.is_none() && !self.asks_names && !self.adds
+            || self.is_one_bare_set() && self.asks_pairs.is_some()
     }
 
     /// An event with a key and one without. Where no read asks for a key, a register may hold pairs beside other values.

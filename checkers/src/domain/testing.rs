@@ -91,7 +91,7 @@ impl Tally {
     fn compare(&mut self, checker: &dyn Checker, naive: Naive, history: &History) {
         self.cases += 1;
         let expected = naive(&wholes(history));
-        let verdict = checker.check(history);
+        let verdict = checker.check_within(history, &crate::Budget::default());
         let found: BTreeSet<&str> = match verdict.valid {
             Valid::Unknown => BTreeSet::from(["unknown"]),
             _ => verdict.anomalies.iter().map(|anomaly| anomaly.kind.as_str()).collect(),

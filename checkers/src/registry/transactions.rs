@@ -160,7 +160,7 @@ fn no_key_is_named_where_operations_have_none() {
         let history: History = (0..5).flat_map(|_| op(&mut rng)).collect();
         let facts = Facts::of(&history);
         for entry in all().filter(|entry| entry.on == Object::Registers) {
-            let verdict = (entry.build)(&facts).check(&history);
+            let verdict = (entry.build)(&facts).check_within(&history, &crate::Budget::default());
             let said = format!("{verdict:?}");
             let named =
                 said.contains("key null") || verdict.anomalies.iter().any(|anomaly| anomaly.key.is_some());
@@ -311,7 +311,7 @@ fn every_name_of_a_model_agrees_with_its_definition() {
         let cases = [(named, model), (fitting(&facts).unwrap(), "strict-serializable")];
         cases.map(|(entry, model)| {
             let expected = holds(model, &txns).unwrap();
-            let verdict = (entry.build)(&facts).check(&history);
+            let verdict = (entry.build)(&facts).check_within(&history, &crate::Budget::default());
             let valid = if expected { Valid::True } else { Valid::False };
             assert_eq!(verdict.valid, valid, "{name} by {}\n{txns:#?}\n{verdict:#?}", entry.name);
             expected

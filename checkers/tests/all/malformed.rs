@@ -147,7 +147,7 @@ fn errors_say_where_and_what() {
         ),
         (
             "hello\n".into(),
-            "h:1:1: expected a history in one of the formats jsonl, json, jepsen-edn, porcupine-kv, jepsen-log-2014, jepsen-test, awdit-test, plume-text, dbcop, dbcop-json, dbcop-text, fastlin, csv, got `hello`",
+            "h:1:1: expected a history in one of the formats jsonl, json, jepsen-edn, porcupine-kv, jepsen-log-2014, awdit-test, plume-text, dbcop, dbcop-json, dbcop-text, fastlin, jepsen-test, csv, got `hello`",
         ),
     ];
     let got: Vec<String> = cases.iter().map(|(text, _)| message(text)).collect();

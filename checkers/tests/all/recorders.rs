@@ -233,7 +233,7 @@ fn keys_may_be_named_alone_and_left_out_of_answers() {
     is(True, "", &ops("enqueue|[:a 1];enqueue|[:b 2];dequeue|:b|2"));
     is(False, "", &ops("enqueue|[:a 1];dequeue|[:b nil]|[:a 1]"));
     is(True, "", &ops("put|[1 [1 2]];get|1|[1 2]"));
-    is(True, "", &ops("add|[1 1];read|[1 nil]|[1];add|[1 2];read|[1 nil]|[1 2]"));
+    is(True, "", &ops("add|[1 1];read|[2 nil]|[];add|[1 2];read|[1 nil]|[1 2]"));
     for model in ["causal", "sequential", "session", "register"] {
         is(True, model, &ops("put|[:x 1];delete|:x;get|:x|nil"));
     }

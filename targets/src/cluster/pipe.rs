@@ -46,7 +46,8 @@ type Waiting = BTreeMap<u64, Sent>;
 
 /// A request that has no reply yet, whether or not its caller still waits for one.
 struct Sent {
-    request: Message,
+    /// As errors show it.
+    request: String,
     at: Instant,
     caller: oneshot::Sender<Reply>,
 }
@@ -96,7 +97,7 @@ impl PipeLink {
                 let (_, first) = waiting.first_key_value()?;
                 let (since, what) = (first.at.elapsed(), &first.request);
                 let error =
-                    || anyhow!("{}: the agent has hung for {} s in {what:?}", self.node, since.as_secs());
+                    || anyhow!("{}: the agent has hung for {} s in {what}", self.node, since.as_secs());
                 (since > HANGS).then(error)
             });
             match busy {
@@ -148,6 +149,10 @@ impl AgentLink for PipeLink {
         let mut line = serde_json::to_vec(&Numbered { id, message: &request })?;
         line.push(b'\n');
         let (caller, receiver) = oneshot::channel();
+        let request = match request {
+            Message::Request(request) => format!("{request:?}"),
+            other => format!("{other:?}"),
+        };
         let sent = Sent { request, at: Instant::now(), caller };
         locked(&self.waiting).as_mut().ok_or_else(|| self.gone())?.insert(id, sent);
         let sent = locked(&self.lines).as_ref().map(|lines| lines.send(line));
@@ -156,8 +161,7 @@ impl AgentLink for PipeLink {
             Ok(reply) => reply.map_err(|_| self.gone()),
             Err(_) => {
                 let sent = locked(&self.waiting);
-                let request =
-                    sent.as_ref().and_then(|waiting| Some(format!("{:?}", waiting.get(&id)?.request)));
+                let request = sent.as_ref().and_then(|waiting| Some(waiting.get(&id)?.request.clone()));
                 let request = request.unwrap_or_default();
                 let seconds = CALL_TIMEOUT.as_secs();
                 bail!("{}: the agent did not answer within {seconds} s: {request}", self.node)

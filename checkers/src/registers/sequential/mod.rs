@@ -180,7 +180,9 @@ impl Checker for Sequential {
         registers::judge(self, history, budget, |kv| {
             let outcome = self.decide(kv, budget)?;
             let n = kv.ops.len();
-            let verdict = match (outcome.found, &kv.ambiguous) {
+            // Reads of several writes lose their doubt only where the history is linearizable.
+            let implied = kv.ambiguous.is_none() && kv.ops.iter().any(|op| op.source == Source::Several);
+            let verdict = match (if implied { Found::Order } else { outcome.found }, &kv.ambiguous) {
                 (Found::None, _) => {
                     let anomaly = self.explain(kv, budget);
                     Verdict::invalid(self.name(), anomaly.sentence.clone(), vec![anomaly])

@@ -199,7 +199,7 @@ fn txn(process: u32, kind: Type, mops: &[TinyMop]) -> TinyTxn {
 }
 
 fn kinds(level: IsolationLevel, txns: &[TinyTxn]) -> Vec<String> {
-    let verdict = Isolation::new(level).check(&record(txns));
+    let verdict = Isolation::new(level).check_within(&record(txns), &crate::Budget::default());
     verdict.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
 }
 
@@ -274,7 +274,9 @@ fn writes_that_nobody_saw_and_other_names_of_values_change_nothing() {
             .map(|t| txn(t.process, t.kind, &t.mops.iter().map(rename).collect::<Vec<_>>()))
             .collect();
         for level in LEVELS {
-            let valid = |txns: &[TinyTxn]| Isolation::new(level).check(&record(txns)).valid;
+            let valid = |txns: &[TinyTxn]| {
+                Isolation::new(level).check_within(&record(txns), &crate::Budget::default()).valid
+            };
             assert_eq!([valid(&more), valid(&renamed)], [valid(&txns); 2], "{level:?} {txns:#?}");
         }
     }

@@ -1,6 +1,6 @@
 //! Warnings where another reading of an external history may give another verdict.
 
-use squall_checkers::history::{FileFormat, Kind, OpRef, Raw};
+use squall_checkers::history::{FileFormat, Kind, OpRef, Raw, adds};
 use squall_checkers::{History, Type, Verdict};
 
 /// The warnings that go with this verdict.
@@ -12,6 +12,9 @@ pub(super) fn hints(history: &History, format: FileFormat, verdict: &Verdict) ->
 fn guessed_keys(history: &History) -> Option<&'static str> {
     history.keying().is_guess().then(|| match history.is_keyed() {
         true => "no read names a key, and pairs were taken for [key, value]; if one register holds pairs: --key no",
+        false if history.labels().any(|label| adds(label.f)) => {
+            "pairs were taken for elements of one set, as Jepsen does; if they are [key, element]: --key yes"
+        }
         false => "no read names a key, so pairs were taken for values of one register; if they are [key, value]: --key yes",
     })
 }

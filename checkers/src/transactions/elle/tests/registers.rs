@@ -198,7 +198,8 @@ fn strong_snapshot_isolation_is_exact() {
             continue;
         }
         let holds = oracle::holds(model, &txns, Store::Registers).unwrap();
-        let verdict = RwRegister::new(model).check(&oracle::record(&txns, Store::Registers));
+        let verdict = RwRegister::new(model)
+            .check_within(&oracle::record(&txns, Store::Registers), &crate::Budget::default());
         assert_eq!(verdict.valid == Valid::True, holds, "{txns:#?}\n{verdict:#?}");
         counts[usize::from(holds)] += 1;
     }

@@ -14,7 +14,7 @@ fn agrees(txns: &[TinyTxn]) -> [bool; 3] {
     let history = oracle::record(txns, Store::Lists);
     MODELS.map(|model| {
         let holds = oracle::has_serial_order(model, txns);
-        let verdict = Append::new(model).check(&history);
+        let verdict = Append::new(model).check_within(&history, &crate::Budget::default());
         let expected = if holds { Valid::True } else { Valid::False };
         assert_eq!(verdict.valid, expected, "{model:?} {txns:#?} {verdict:#?}");
         for anomaly in &verdict.anomalies {

@@ -25,7 +25,7 @@ fn agrees(txns: &[TinyTxn]) -> [bool; 5] {
     let history = oracle::record(txns);
     let holds = MODELS.map(|model| {
         let holds = oracle::holds(model, txns);
-        let verdict = Polygraph::new(model).check(&history);
+        let verdict = Polygraph::new(model).check_within(&history, &crate::Budget::default());
         let expected = if holds { Valid::True } else { Valid::False };
         assert_eq!(verdict.valid, expected, "{model:?} {txns:#?} {verdict:#?}");
         for anomaly in &verdict.anomalies {
