@@ -87,5 +87,6 @@ impl LineCounter {
 }
 
 fn count_newlines(text: &[u8]) -> usize {
-    memchr::memchr_iter(b'\n', text).count()
+    // On the length of a line, finding each is faster than memchr's `count`.
+    memchr::memchr_iter(b'\n', text).fold(0, |lines, _| lines + 1)
 }

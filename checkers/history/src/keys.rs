@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::intern::Interner;
 use super::keying::takes_no_argument;
-use super::{About, History, Op, Raw, Type};
+use super::{About, History, Op, OpenOps, Process, Raw, Type};
 
 /// The key and the argument in the value of an invocation.
 #[inline]
@@ -78,8 +78,20 @@ impl History {
 
 /// The number of ok operations on each key, in no order; empty where values carry no key.
 pub fn oks_by_key(history: &History) -> Vec<u64> {
-    let oks =
-        |events: &[usize]| events.iter().filter(|&&at| history.get(at).kind() == Type::Ok).count() as u64;
-    let keys = if history.is_keyed() { history.by_key() } else { Vec::new() };
-    keys.iter().map(|(_, events)| oks(events)).collect()
+    let (mut numbers, mut open, mut oks) = (Interner::default(), OpenOps::default(), Vec::new());
+    let keyed = history.is_keyed();
+    for event in history.iter().take_while(|_| keyed) {
+        let Process::Client(process) = event.process() else { continue };
+        let number = |key| numbers.intern_raw(key);
+        if event.kind() == Type::Invoke {
+            open.insert(process, split_input(true, event.f(), event.raw()).0.map(number));
+        } else if let Some(key) =
+            open.remove(process).flatten().or_else(|| split_output(true, None, event.raw()).0.map(number))
+        {
+            oks.resize(numbers.len(), 0);
+            oks[key as usize] += u64::from(event.kind() == Type::Ok);
+        }
+    }
+    oks.resize(numbers.len(), 0);
+    oks
 }

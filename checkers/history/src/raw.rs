@@ -119,7 +119,9 @@ impl<'a> Raw<'a> {
     /// The characters, if it is a string without an escape.
     pub fn plain_str(self) -> Option<&'a str> {
         match self {
-            Raw::Text([b'"', text @ .., b'"']) if !text.contains(&b'\\') => std::str::from_utf8(text).ok(),
+            Raw::Text([b'"', text @ .., b'"']) if memchr::memchr(b'\\', text).is_none() => {
+                std::str::from_utf8(text).ok()
+            }
             _ => None,
         }
     }
@@ -309,7 +311,21 @@ fn item_end(text: &[u8]) -> usize {
 /// Where the quote at `at` is closed.
 #[inline]
 pub(super) fn string_end(text: &[u8], mut at: usize) -> usize {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
     at += 1;
+    // Eight bytes at a time, up to the first quote or backslash: the lowest mark is exact.
+    while let Some(word) = text.get(at..).and_then(<[u8]>::first_chunk) {
+        let marks = |byte: u8| {
+            let rest = u64::from_le_bytes(*word) ^ (ONES * u64::from(byte));
+            rest.wrapping_sub(ONES) & !rest & (ONES << 7)
+        };
+        let found = marks(b'"') | marks(b'\\');
+        if found != 0 {
+            at += found.trailing_zeros() as usize / 8;
+            break;
+        }
+        at += 8;
+    }
     while let Some(&byte) = text.get(at) {
         match byte {
             b'"' => break,

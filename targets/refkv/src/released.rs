@@ -10,6 +10,7 @@ pub mod bug;
 pub mod raft;
 pub(crate) mod runtime;
 pub(crate) mod state;
+mod sys;
 #[cfg(test)]
 mod tests;
 

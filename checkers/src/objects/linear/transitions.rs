@@ -46,6 +46,9 @@ struct ModelStates<'a, M: Model> {
 impl<M: Model> States for ModelStates<'_, M> {
     fn step(&mut self, state: u32, kind: u32) -> Option<u32> {
         let next = self.model.step(self.states.at(state), self.kinds.at(kind))?;
+        if self.model.read_only(self.kinds.at(kind)) {
+            return Some(state);
+        }
         let (number, new) = self.states.intern(next);
         if new {
             self.owned_bytes += self.model.state_bytes(self.states.at(number));

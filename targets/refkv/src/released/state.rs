@@ -111,14 +111,14 @@ pub mod session {
 #[deprecated(note = "use `state::machine`")]
 pub mod machine {
     use super::session::{RequestId, Seen, seen};
-    use super::store::{Command, Query, Reply, Store};
+    use super::store::{Command, Query, Reply};
     use crate::catalog::Bugs;
     use crate::released::cast;
     use serde::{Deserialize, Serialize};
 
     #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
     #[repr(transparent)]
-    pub struct Machine(crate::state::machine::Machine);
+    pub struct Machine(pub(crate) crate::state::machine::Machine);
 
     impl Machine {
         pub fn apply(&mut self, index: u64, request: &RequestId, command: &Command, bugs: Bugs) -> Reply {
@@ -126,16 +126,11 @@ pub mod machine {
         }
 
         pub fn query(&self, query: &Query) -> Reply {
-            self.store().query(query)
+            Reply::of(self.0.query(&cast(query)))
         }
 
         pub fn seen(&self, request: &RequestId) -> Seen {
             seen(self.0.seen(request))
-        }
-
-        pub fn store(&self) -> &Store {
-            // SAFETY: `Store` is a transparent wrapper of today's store.
-            unsafe { &*std::ptr::from_ref::<crate::state::store::Store>(self.0.store()).cast() }
         }
     }
 }

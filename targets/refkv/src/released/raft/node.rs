@@ -118,8 +118,7 @@ impl Node {
     }
 
     pub fn machine(&self) -> &Machine {
-        // SAFETY: `Machine` is a transparent wrapper of today's machine.
-        unsafe { &*std::ptr::from_ref::<crate::state::machine::Machine>(self.node.machine()).cast() }
+        crate::released::sys::machine(self.node.machine())
     }
 
     #[inline]
