@@ -17,12 +17,14 @@ pub(super) type Rewritten = (History, Vec<&'static str>);
 enum Edit {
     Value(usize, Value),
     Mismatch(usize, Value),
+    /// Values are no longer `[key, value]`.
+    Unkeyed,
 }
 
 /// A habit's warning, and the edits that undo it.
 type Habit = (&'static str, fn(&History) -> Vec<Edit>);
 
-const HABITS: [Habit; 5] = [
+const HABITS: [Habit; 6] = [
     ("a write that names only its key takes the value of its ok", named_writes),
     ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
     (
@@ -30,6 +32,7 @@ const HABITS: [Habit; 5] = [
         bare_lists,
     ),
     ("a cas to null takes the new value of its ok", chosen_by_cas),
+    ("the empty string is read as a missing key, as in Porcupine's map", empty_strings),
     ("a cas that is ok with the result false is read as a mismatch", false_cas),
 ];
 
@@ -64,7 +67,7 @@ impl History {
             let label = self.labels.intern(Type::Fail, "cas", || "cas".into(), Some(CAS_MISMATCH));
             self.labels.replace(&mut self.records[at].label, label);
         }
-        let (Edit::Value(at, value) | Edit::Mismatch(at, value)) = edit;
+        let (Edit::Value(at, value) | Edit::Mismatch(at, value)) = edit else { return self.set_keyed(false) };
         self.records[at].value = self.arena.encode(&value);
         if self.about.keyed.is_none() {
             self.keying.take();
@@ -123,19 +126,22 @@ fn named_writes(history: &History) -> Vec<Edit> {
 
 /// `[key, [["r", x, null]]]`, as `jepsen.independent` records transactions.
 fn keyed_transactions(history: &History) -> Vec<Edit> {
+    let clients = || history.iter().filter(|event| event.is_client());
+    if !clients().next().and_then(|event| event.raw().pair()).is_some_and(|(_, mops)| mops.is_transaction()) {
+        return Vec::new();
+    }
+    let pairs = history.pairs();
     let edit = |event: OpRef<'_>| {
-        let (key, mops) = event.raw().pair().filter(|(_, mops)| mops.is_transaction())?;
-        let mut mops = mops.to_value();
+        let invocation =
+            if event.kind() == Type::Invoke { event } else { history.get(pairs.of(event.index())?) };
+        let (key, _) = invocation.raw().pair().filter(|(_, mops)| mops.is_transaction())?;
+        let mut mops = split_output(true, Some(key), event.raw()).1.to_value();
         for inner in mops.as_array_mut()?.iter_mut().filter_map(|mop| mop.get_mut(1)) {
             *inner = json!([key.to_value(), inner.take()]);
         }
         Some(Edit::Value(event.index(), mops))
     };
-    let clients = || history.iter().filter(|event| event.is_client());
-    if clients().next().and_then(edit).is_none() {
-        return Vec::new();
-    }
-    clients().filter_map(edit).collect()
+    clients().filter_map(edit).chain([Edit::Unkeyed]).collect()
 }
 
 /// A read of key 1 returns `[1, 2]`: that is the value 2, unless other reads or a write show that the list is meant.
@@ -146,17 +152,25 @@ fn bare_lists(history: &History) -> Vec<Edit> {
     let is_list = |write: &OpRef<'_>| matches!(write.raw(), Raw::Text([.., b']', b']']));
     let written = || history.events(Type::Invoke, writes);
     let lists: HashSet<Value> = written().filter(is_list).map(OpRef::value).collect();
-    if lists.is_empty() && !history.labels().any(|label| adds(label.f)) {
+    if lists.is_empty() && !history.labels().any(|label| adds(label.f) || label.f == "drain") {
         return Vec::new();
     }
     let answers = || {
-        let oks = history.events(Type::Ok, reads).filter(|ok| ok.raw().items().is_some());
+        let oks =
+            history.events(Type::Ok, |f| reads(f) || f == "drain").filter(|ok| ok.raw().items().is_some());
         history.paired(oks).filter_map(|(ok, read)| Some((split_input(true, read.f(), read.raw()).0?, ok)))
     };
     let is_bare = |(key, ok): (Raw<'_>, OpRef<'_>)| split_output(true, Some(key), ok.raw()).1 == ok.raw();
     let with_key = |(key, ok): (Raw<'_>, OpRef<'_>)| json!([key.to_value(), ok.value()]);
-    // One odd answer among those that repeat their key is an anomaly, and no habit.
-    let mostly_bare = 2 * answers().filter(|&answer| is_bare(answer)).count() >= answers().count();
+    // One odd answer among lists that repeat their key is no habit. A drain returns no single element.
+    let bare = answers().filter(|&answer| is_bare(answer) && answer.1.raw() != Raw::Text(b"[]")).count();
+    let is_list = |(_, ok): &(Raw<'_>, OpRef<'_>)| {
+        ok.raw().pair().is_some_and(|(_, list)| list == Raw::Null || list.items().is_some())
+    };
+    let mostly_bare = match answers().filter(|&answer| !is_bare(answer)).filter(is_list).count() {
+        0 => answers().any(|answer| is_bare(answer) || answer.1.f() == "drain"),
+        repeating => bare > repeating,
+    };
     if !mostly_bare && !answers().all(|answer| is_bare(answer) || lists.contains(&with_key(answer))) {
         return Vec::new();
     }
@@ -179,7 +193,8 @@ fn chosen_by_cas(history: &History) -> Vec<Edit> {
         let ((key, old, new), (same_key, same_old, chosen)) = (change(cas)?, change(end)?);
         let is_chosen =
             new == Raw::Null && !matches!(chosen, Raw::Null | Raw::Bool(_)) && end.kind() != Type::Fail;
-        (is_chosen && (key, old) == (same_key, same_old)).then(|| Edit::Value(cas.index(), end.value()))
+        (is_chosen && chosen != old && (key, old) == (same_key, same_old))
+            .then(|| Edit::Value(cas.index(), end.value()))
     };
     history.paired(history.events(Type::Invoke, |f| f == "cas").filter(to_null)).filter_map(edit).collect()
 }
@@ -197,6 +212,29 @@ fn false_cas(history: &History) -> Vec<Edit> {
         (is_result && ok.raw() != cas.raw()).then(|| Edit::Mismatch(ok.index(), cas.value()))
     };
     history.paired(history.events(Type::Ok, |f| f == "cas").filter(says_false)).filter_map(edit).collect()
+}
+
+/// A `get` returns `""` beside functions of registers. For `get` and `put` alone, the checkers know it without a copy.
+fn empty_strings(history: &History) -> Vec<Edit> {
+    fn without(value: Value, depth: usize) -> Value {
+        match value {
+            Value::Array(items) if depth > 0 => {
+                items.into_iter().map(|item| without(item, depth - 1)).collect()
+            }
+            value if value == "" => Value::Null,
+            value => value,
+        }
+    }
+    let has = |fs: &[&str]| history.labels().any(|label| fs.contains(&label.f));
+    if !has(&["get", "put"]) || !has(&["read", "write", "cas"]) || history.initial().is_some() {
+        return Vec::new();
+    }
+    let edit = |event: OpRef<'_>| {
+        let value = without(event.value(), usize::from(history.is_keyed()) + usize::from(event.f() == "cas"));
+        (value != event.value()).then(|| Edit::Value(event.index(), value))
+    };
+    let has_one = |event: &OpRef<'_>| matches!(event.raw(), Raw::Text(text) if text.windows(2).any(|two| two == b"\"\""));
+    history.iter().filter(has_one).filter_map(edit).collect()
 }
 
 /// The values with all lists flattened.

@@ -38,6 +38,7 @@ pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
 /// Whether the value of an invocation of this function may be a key alone.
 pub(super) fn takes_no_argument(f: &str) -> bool {
     matches!(f, "read" | "get" | "delete" | "dequeue" | "deq" | "pop" | "poll" | "take" | "receive" | "drain")
+        || matches!(f, "acquire" | "release" | "generate" | "inc")
         || PEEKS.contains(&f)
 }
 
@@ -86,8 +87,7 @@ struct Evidence {
     adds: bool,
     /// A `get` or a `delete` names a text, as those of maps do.
     map_names: bool,
-    /// Invocations of other functions than those of registers: one has a pair, `[key, null]`, a name alone, none of these.
-    other_pairs: bool,
+    /// Invocations of other functions than those of registers: one has `[key, null]`, a name alone, neither a pair nor a name.
     other_keys: bool,
     other_names: bool,
     other_plain: bool,
@@ -97,7 +97,7 @@ impl Evidence {
     fn note_other(&mut self, invocation: OpRef<'_>) {
         match invocation.raw().pair() {
             Some((_, Raw::Null)) => self.other_keys = true,
-            Some(_) => self.other_pairs = true,
+            Some(_) => {}
             None if is_name(invocation.raw()) && takes_no_argument(invocation.f()) => self.other_names = true,
             None => self.other_plain = true,
         }
@@ -150,14 +150,13 @@ impl Evidence {
     }
 
     fn keyed(&self, history: &History) -> bool {
-        if self.without.is_some() || self.is_one_bare_set() {
+        let by_names = || (self.asks_names || self.other_names) && names_begin_pairs(history);
+        if self.without.is_some() || self.is_one_bare_set() && !by_names() {
             return false;
         }
-        let pairs = self.with.is_some() || self.other_pairs;
-        let by_others = !self.other_plain && (self.other_keys || self.other_names && pairs);
-        let by_names =
-            self.asks_names && (self.with.is_some() || !self.other_plain && (pairs || self.map_names));
-        let named = self.asks_pairs.is_some() || by_names || by_others;
+        let named = self.asks_pairs.is_some()
+            || self.asks_names && self.with.is_some()
+            || !self.other_plain && (self.other_keys || self.map_names || by_names());
         let told = match (self.returns_pairs, self.returns_others) {
             (_, true) => false,
             (true, false) => self.adds || !self.scalars || !(self.lists || self.others),
@@ -168,7 +167,7 @@ impl Evidence {
 
     /// Whether one set is read as a bare list. Jepsen then takes the elements as they were added, pairs or not.
     fn is_one_bare_set(&self) -> bool {
-        self.adds && self.returns_lists && !self.asks_several && !self.asks_names
+        self.adds && self.returns_lists && !self.asks_several
     }
 
     /// Whether pairs are written and read, and no read names a key; or the reads of one bare set name one.
@@ -184,6 +183,21 @@ impl Evidence {
         let with = if reads && !self.asks_names { None } else { self.with };
         self.asks_pairs.or(with).zip(self.without)
     }
+}
+
+/// Whether a name that an operation takes alone comes first in the pair of another, as a key does and a time-out does not.
+fn names_begin_pairs(history: &History) -> bool {
+    let clients = || history.iter().filter(|event| event.is_client());
+    let firsts: HashSet<Raw<'_>> = clients()
+        .filter(|event| event.kind() == Type::Invoke)
+        .filter_map(|event| Some(event.raw().pair()?.0))
+        .collect();
+    clients().any(|event| {
+        event.kind() == Type::Invoke
+            && takes_no_argument(event.f())
+            && is_name(event.raw())
+            && firsts.contains(&event.raw())
+    })
 }
 
 /// Whether it can be the name of an object by itself.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::intern::Interner;
 use super::keying::takes_no_argument;
-use super::{About, History, Op, OpenOps, Process, Raw, Type};
+use super::{History, Op, OpenOps, Process, Raw, Type};
 
 /// The key and the argument in the value of an invocation.
 #[inline]
@@ -55,15 +55,8 @@ impl History {
     /// numbers; [`Verdict::renumbered`](super::Verdict::renumbered) maps witnesses back.
     #[doc(hidden)]
     pub fn object_of(&self, events: &[usize], keyed: bool) -> History {
-        let about = About {
-            keyed: Some(false),
-            origin: None,
-            synthetic: events.partition_point(|&event| event < self.about.synthetic),
-            numbers: events.iter().filter_map(|&event| self.number(event)).collect(),
-            timed: Some(self.is_timed()),
-            ..self.about.clone()
-        };
-        let (mut object, mut keys) = (History { about, ..History::default() }, HashMap::new());
+        let (mut object, mut keys) = (self.empty_part(events), HashMap::new());
+        (object.about.keyed, object.about.origin) = (Some(false), None);
         for event in events.iter().map(|&at| self.get(at)) {
             let (key, value) = match event.kind() {
                 Type::Invoke => split_input(keyed, event.f(), event.raw()),

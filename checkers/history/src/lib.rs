@@ -262,6 +262,12 @@ impl History {
         self.canonical.take();
     }
 
+    /// Whether the file or the user said that there are keys.
+    #[doc(hidden)]
+    pub fn keys_are_stated(&self) -> bool {
+        self.about.keyed == Some(true)
+    }
+
     /// Whether its operations carry keys, and what contradicts it.
     #[doc(hidden)]
     pub fn keying(&self) -> Keying {
@@ -338,17 +344,15 @@ impl History {
             events.iter().filter(|&&event| event < self.len()).flat_map(with).collect();
         events.sort_unstable();
         events.dedup();
-        self.only(&events)
+        let mut witness = self.only(&events);
+        witness.about.numbers = [].into();
+        witness
     }
 
-    /// These events alone, which ascend.
+    /// These events alone, which ascend. Sentences keep their numbers.
     #[doc(hidden)]
     pub fn only(&self, events: &[usize]) -> History {
-        // Alone, they may look otherwise.
-        let synthetic = events.partition_point(|&event| event < self.about.synthetic);
-        let about =
-            About { keyed: Some(self.is_keyed()), synthetic, numbers: [].into(), ..self.about.clone() };
-        let mut witness = History { about, ..History::default() };
+        let mut witness = self.empty_part(events);
         let mut last_ns = 0;
         for &event in events {
             let op = self.get(event).to_op();
@@ -356,6 +360,18 @@ impl History {
             witness.push(&op.at(last_ns));
         }
         witness
+    }
+
+    /// An empty history for these events, with the facts of the whole: alone, they may look otherwise.
+    fn empty_part(&self, events: &[usize]) -> History {
+        let about = About {
+            keyed: Some(self.is_keyed()),
+            synthetic: events.partition_point(|&event| event < self.about.synthetic),
+            numbers: events.iter().filter_map(|&event| self.number(event)).collect(),
+            timed: Some(self.is_timed()),
+            ..self.about.clone()
+        };
+        History { about, ..History::default() }
     }
 
     /// For each event the index of its counterpart: an invocation's completion, a completion's invocation.

@@ -128,6 +128,14 @@ impl Verdict {
     /// indices, separated by spaces.
     pub const ALSO_AT: &str = "also_at";
 
+    /// Names in `stats`, each with its spelling in the first release. [`Verdict::stat`] sets both.
+    #[doc(hidden)]
+    pub const RENAMED: [(&str, &str); 3] = [
+        ("also_found", "also found"),
+        ("also_not", "also-not"),
+        ("anomalies_at_least", "anomalies, at least"),
+    ];
+
     /// A valid verdict.
     pub fn valid(checker: impl Into<String>, summary: impl Into<String>) -> Verdict {
         Verdict {
@@ -167,7 +175,11 @@ impl Verdict {
 
     /// The same verdict with one more number.
     pub fn stat(mut self, name: impl Into<String>, value: impl Into<Value>) -> Verdict {
-        self.stats.insert(name.into(), value.into());
+        let (name, value) = (name.into(), value.into());
+        if let Some((_, old)) = Verdict::RENAMED.iter().find(|(new, _)| *new == name) {
+            self.stats.insert((*old).to_owned(), value.clone());
+        }
+        self.stats.insert(name, value);
         self
     }
 

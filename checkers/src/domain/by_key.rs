@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::split_input;
+use crate::history::{Raw, split_input};
 use crate::{Anomaly, Budget, Checker, History, Spent, Type, Valid, Verdict};
 
 /// Anomalies that a verdict spells out.
 const SHOWN: usize = 10;
 
-/// Judges each key alone where invocations name keys, and the whole history otherwise.
+/// Judges each key alone where keys are stated, or an invocation names a key and nothing else.
+/// Otherwise pairs are values of one object.
 pub(super) struct ByKey<C>(pub(super) C);
 
 impl<C: Checker> Checker for ByKey<C> {
@@ -26,15 +27,20 @@ impl<C: Checker> Checker for ByKey<C> {
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         let history = history.canonical();
-        let mut invocations =
-            history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
-        if !history.is_keyed()
-            || invocations.all(|event| split_input(true, event.f(), event.raw()).0.is_none())
-        {
+        let invocations = || history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
+        let inputs = || invocations().map(|event| (event, split_input(true, event.f(), event.raw())));
+        let names_key = || inputs().any(|(_, input)| matches!(input, (Some(_), Raw::Null)));
+        let is_told = || history.keys_are_stated() && inputs().all(|(_, input)| input.0.is_some());
+        if !history.is_keyed() || !(names_key() || is_told()) {
             return self.0.check_within(history, budget);
         }
-        if let Some(clash) = history.keying().clash(history) {
-            return Verdict::unknown(self.name(), clash);
+        if let Some((event, _)) = inputs().find(|(_, (key, _))| key.is_none()) {
+            let reason = format!(
+                "{}: {} names no key, as other operations do; for one object: --key no",
+                event.name(),
+                event.f()
+            );
+            return Verdict::unknown(self.name(), reason);
         }
         each_key(&self.0, history, budget)
             .unwrap_or_else(|spent| Verdict::unknown(self.name(), spent.to_string()))
@@ -53,7 +59,7 @@ fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result
             asked => asked?,
         }
         let key = key.to_value();
-        let of_key = |text: String| format!("key {key}: {text}");
+        let of_key = |text: String| format!("on key {key}, {text}");
         let verdict =
             checker.check_within(&history.object_of(events, true), budget).renumbered(|at| Some(events[at]));
         if verdict.valid > all.valid {

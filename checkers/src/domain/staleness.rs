@@ -154,7 +154,7 @@ struct Registers {
 impl<'a> Pass<'a> for Registers {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
         match call.f() {
-            "write" | "put" => {
+            "write" => {
                 let id = self.version(call)?;
                 let version = &mut self.versions[id as usize];
                 if call.kind() == Type::Fail {
@@ -169,7 +169,7 @@ impl<'a> Pass<'a> for Registers {
                     self.written.push(id);
                 }
             }
-            "read" | "get" => {}
+            "read" => {}
             _ => return Err(Stop::function(call.invoke(), "a register has read and write")),
         }
         Ok(())
@@ -177,7 +177,7 @@ impl<'a> Pass<'a> for Registers {
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
         let Some(event) = call.ok() else { return Ok(()) };
-        let reads = matches!(call.f(), "read" | "get");
+        let reads = call.f() == "read";
         let id = self.version(call)?;
         let version = &mut self.versions[id as usize];
         if version.known == NONE && (version.write != NONE) {

@@ -38,6 +38,11 @@ pub struct RawCall<'a> {
 }
 
 impl RawCall<'_> {
+    /// Whether it is the empty string of a `get` or a `put`: a missing key, as in Porcupine's map.
+    pub(crate) fn means_missing(&self, value: Raw<'_>) -> bool {
+        matches!(value, Raw::Text(b"\"\"")) && matches!(self.f, "get" | "put")
+    }
+
     /// A copy that stands alone.
     pub fn to_call(&self) -> Call {
         let outcome = match self.outcome {

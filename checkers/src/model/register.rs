@@ -116,15 +116,19 @@ impl Model for Register {
 
 impl Operation for RegisterOp {
     fn decode(call: &RawCall<'_>, values: &mut Values) -> Result<Option<RegisterOp>, String> {
+        let mut intern = |value| match call.means_missing(value) && values.value(Symbol::NIL).is_null() {
+            true => Symbol::NIL,
+            false => values.intern(value),
+        };
         Ok(match (call.f, call.outcome) {
-            ("read" | "get", Outcome::Ok(value)) => Some(RegisterOp::Read(values.intern(value))),
+            ("read" | "get", Outcome::Ok(value)) => Some(RegisterOp::Read(intern(value))),
             ("read" | "get" | "write" | "put" | "delete", Outcome::Fail(_))
             | ("read" | "get", Outcome::Unknown) => None,
-            ("write" | "put", _) => Some(RegisterOp::Write(values.intern(call.input))),
-            ("delete", _) => Some(RegisterOp::Write(values.intern(Raw::Null))),
+            ("write" | "put", _) => Some(RegisterOp::Write(intern(call.input))),
+            ("delete", _) => Some(RegisterOp::Write(intern(Raw::Null))),
             ("cas", outcome) => {
                 let (old, new) = pair(call.input)?;
-                let (old, new) = (values.intern(old), values.intern(new));
+                let (old, new) = (intern(old), intern(new));
                 match outcome {
                     Outcome::Fail(Some(error)) if error == CAS_MISMATCH => Some(RegisterOp::Mismatch(old)),
                     Outcome::Fail(_) => None,

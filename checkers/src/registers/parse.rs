@@ -168,7 +168,10 @@ impl Registers<'_> {
             model::Outcome::Ok(value) => Some(value),
             _ => None,
         };
-        let mut number = |value: Raw| self.values.intern_raw(value);
+        let mut number = |value: Raw| match call.means_missing(value) && history.initial().is_none() {
+            true => self.initial,
+            false => self.values.intern_raw(value),
+        };
         let (reads, writes) = match kind {
             Kind::Read => match returned {
                 Some(value) => (number(value), NONE),

@@ -64,6 +64,8 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
         "echo"
     } else if has("submit") {
         "exactly-once"
+    } else if has("inc") {
+        "monotonic"
     } else if has("generate") {
         "unique-ids"
     } else if has("add") && facts.reads_lists {

@@ -42,7 +42,7 @@ pub fn begin_with(
     }
     if !counter && !registers && !any(&["acquire", "inc", "transfer"]) {
         return Err(
-            "--initial is for registers, maps, counters, locks, permits, queues, stacks, sets and transactions".to_owned()
+            "--initial is for registers, maps, counters, banks, locks, permits, queues, stacks, sets and transactions".to_owned()
         );
     }
     history.set_initial(initial.clone());

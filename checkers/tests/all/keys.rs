@@ -57,7 +57,9 @@ const OBJECTS: [(Draw, &str); 10] = [
 /// The fields of an event, from its key, its value, and whether it is a completion.
 type Form = fn(&Value, &Value, bool) -> Value;
 
-const FORMS: [Form; 5] = [
+const FORMS: [Form; 7] = [
+    |key, value, ends| json!({"key": key, "value": if ends { json!([key, value]) } else { value.clone() }}),
+    |key, value, ends| json!({"key": key, "value": if ends { value.clone() } else { json!([key, value]) }}),
     |key, value, _| json!({"value": [key, value]}),
     |key, value, _| json!({"key": key, "value": value}),
     |key, value, _| json!({"key": key, "value": [key, value]}),

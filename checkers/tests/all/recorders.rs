@@ -311,3 +311,28 @@ fn the_anomaly_of_a_key_names_events_of_the_whole_history() {
     assert_eq!((&anomaly.key, &anomaly.witness[..]), (&Some(json!("b")), &[2, 3, 4, 5][..]));
     assert!(anomaly.sentence.contains("event 5"), "{}", anomaly.sentence);
 }
+
+#[test]
+fn an_argument_is_not_always_a_key() {
+    is(True, "queue", &ops("enqueue|[:p 1];poll|100|[:p 1]"));
+    is(True, "", &ops("add|[:p 1];read|:final|[[:p 1]]"));
+    is(False, "bank", &ops("read|[0 1]|{0 5 1 5};read|[1 0]|{0 5 1 6}"));
+    is(Unknown, "monotonic", &ops("inc|nil|5;read|[:a nil]|1"));
+    is(True, "", &ops("txn|[:a [[:w :x 1]]]|[[:w :x 1]];txn|[:b [[:r :x nil]]]|[[:r :x nil]]"));
+    is(True, "", &ops("read|[:a nil]|[];read|[:b nil]|[];add|[:a 1];read|[:a nil]|[:a [1]]"));
+}
+
+#[test]
+fn the_empty_string_of_a_map_is_a_missing_key() {
+    for model in ["", "register", "session", "causal"] {
+        is(True, model, &ops(r#"get|:x|"";put|[:x "a"];get|:x|"a""#));
+        is(True, model, &ops(r#"get|:x|"";cas|[:x ["" "a"]];get|:x|"a""#));
+        is(False, model, &ops(r#"put|[:x "a"];get|:x|"""#));
+    }
+}
+
+#[test]
+fn a_transaction_without_a_time_is_named_by_its_event() {
+    let verdict = check(&parsed(&ops("txn|[[:w :y 1]];txn|[[:r :x 1]]")).history);
+    assert!(verdict.summary.contains("transaction at event 3"), "{verdict}");
+}

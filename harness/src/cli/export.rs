@@ -53,7 +53,7 @@ pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
         Exported::Csv => to_output(args, |out| Ok(export::write_csv(history, out)?)),
         Exported::Perfetto => to_output(args, |out| Ok(export::write_perfetto(&data, out)?)),
         Exported::Elle => {
-            let elle = export::elle(history).map_err(refused)?;
+            let elle = export::elle(history.canonical()).map_err(refused)?;
             let file = args.output.as_ref().map_or("history.edn".into(), |path| path.display().to_string());
             // Elle's default is strict serializability, which needs real time.
             let is_untimed = !history.has_real_time() && ["list-append", "rw-register"].contains(&elle.model);
@@ -63,7 +63,7 @@ pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
             eprintln!("judge it with elle-cli --format edn --model {}{models} {file}", elle.model);
             to_output(args, |out| Ok(out.write_all(&elle.edn)?))
         }
-        Exported::Porcupine => match export::porcupine(history).map_err(refused)? {
+        Exported::Porcupine => match export::porcupine(history.canonical()).map_err(refused)? {
             Porcupine::Log(log) => to_output(args, |out| Ok(out.write_all(log.as_bytes())?)),
             Porcupine::Logs(logs) => keep_logs(args, &logs),
         },

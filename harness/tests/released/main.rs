@@ -30,6 +30,8 @@ mod ed465d2 {
 }
 
 use squall_checkers::history::{FileFormat, Format, read_as};
+use squall_checkers::registry::{Facts, all};
+use squall_checkers::{Valid, Verdict};
 use squall_nemeses::NodeSpec;
 use squall_results::{Run, RunSummary, Status};
 
@@ -55,4 +57,22 @@ fn a_run_without_a_verdict_is_incomplete() {
     let folder = tempfile::tempdir().unwrap();
     let status = RunSummary::read(&Run::at(folder.path())).status;
     assert_eq!((status, status.to_string().as_str()), (Status::Incomplete, "incomplete"));
+}
+
+fn judged(checker: &str, edn: &str) -> Verdict {
+    let build = all().find(|entry| entry.name == checker).unwrap().build;
+    build(&Facts::default()).check(&read_as(edn.as_bytes(), "h", None).unwrap().history)
+}
+
+#[test]
+fn stats_keep_their_names() {
+    let stats = judged("append", "[0 :invoke :txn [[:r 1 nil]]] [0 :ok :txn [[:r 1 [5]]]]").stats;
+    assert_eq!(stats["anomalies, at least"], 1);
+    assert_eq!(stats["also-not"], stats["also_not"]);
+}
+
+#[test]
+fn a_map_has_keys_without_facts() {
+    let edn = "[0 :invoke :put [:x 1]] [0 :ok :put [:x 1]] [0 :invoke :get [:y nil]] [0 :ok :get [:y nil]]";
+    assert_eq!(judged("linearizable-kv", edn).valid, Valid::True);
 }

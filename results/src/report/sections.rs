@@ -30,7 +30,10 @@ pub(crate) fn checkers(verdict: Option<&Verdict>) -> Markup {
 fn checker(verdict: &Verdict, depth: usize) -> Markup {
     let status = RunStatus::from(verdict.valid);
     let indent = 0.75 + 1.25 * depth.min(12) as f64;
-    let stats = || verdict.stats.iter().filter(|(name, _)| *name != Verdict::ALSO_AT);
+    let is_repeated = |name: &str| {
+        Verdict::RENAMED.iter().any(|(new, old)| *old == name && verdict.stats.contains_key(*new))
+    };
+    let stats = || verdict.stats.iter().filter(|(name, _)| *name != Verdict::ALSO_AT && !is_repeated(name));
     html! {
         tr {
             th scope="row" style=(format!("padding-left:{indent}em")) { (verdict.checker) }

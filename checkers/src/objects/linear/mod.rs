@@ -92,7 +92,11 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         about: "a map with get, put, append and delete is linearizable",
         order: Order::RealTime,
         on: Object::Single,
-        build: |facts| Box::new(Linearizable::new("linearizable-kv", Kv).keyed(facts)),
+        build: |facts| {
+            let checker = Linearizable::new("linearizable-kv", Kv);
+            // A map has keys unless its operations show otherwise.
+            Box::new(if facts.fs.is_empty() { checker.independent() } else { checker.keyed(facts) })
+        },
     },
     CheckerEntry {
         name: "linearizable-mutex",

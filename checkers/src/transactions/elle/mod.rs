@@ -9,7 +9,7 @@
 //! From the order of versions follows who must come before whom: ww, wr and rw edges (Adya 1999), and those of processes and of
 //! real time. Cycles are anomalies, named after their edges as in Elle: `G0`, `G1c`, `G-single`, `G-nonadjacent`, `G2-item`, each
 //! plain, `-process` or `-realtime`. A [model](Consistency) fails on what it rules out; what else is found is told beside it. The
-//! verdict's numbers say which models are broken: `not` are the weakest of them, and `also-not` all stronger ones.
+//! verdict's numbers say which models are broken: `not` are the weakest of them, and `also_not` all stronger ones.
 //!
 //! # How much a verdict says
 //!

@@ -43,7 +43,7 @@ pub(crate) struct CheckArgs {
     /// Whether values are `[key, value]`, with an independent object for each key. By default the operations decide.
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) key: Option<bool>,
-    /// Initial value of registers, keys, counters, queues, stacks, sets or locks, as JSON: 0, '"word"' or '[1, 2]'. By default null, for counters 0.
+    /// Initial value of registers, keys, counters, banks, queues, stacks, sets or locks, as JSON: 0, '"word"' or '[1, 2]'. By default null, for counters 0.
     #[arg(long, value_name = "VALUE", value_parser = parse_value, allow_negative_numbers = true)]
     pub(crate) initial: Option<Value>,
     /// Write an HTML report of the history to this file.

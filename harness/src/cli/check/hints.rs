@@ -1,11 +1,16 @@
 //! Warnings where another reading of an external history may give another verdict.
 
-use squall_checkers::history::{FileFormat, Kind, OpRef, Raw, adds};
+use squall_checkers::history::{FileFormat, Kind, OpRef, Raw, adds, split_input};
 use squall_checkers::{History, Type, Verdict};
 
 /// The warnings that go with this verdict.
 pub(super) fn hints(history: &History, format: FileFormat, verdict: &Verdict) -> Vec<String> {
-    let hints = [guessed_keys(history), nil_read(history, format, verdict), equal_times(history, verdict)];
+    let hints = [
+        guessed_keys(history),
+        names(history, verdict),
+        nil_read(history, format, verdict),
+        equal_times(history, verdict),
+    ];
     hints.into_iter().flatten().map(str::to_owned).collect()
 }
 
@@ -16,6 +21,22 @@ fn guessed_keys(history: &History) -> Option<&'static str> {
             "pairs were taken for elements of one set, as Jepsen does; if they are [key, element]: --key yes"
         }
         false => "no read names a key, so pairs were taken for values of one register; if they are [key, value]: --key yes",
+    })
+}
+
+/// The `"a"` of `acquire "a"` or `dequeue "a"` may name the object or the client.
+fn names(history: &History, verdict: &Verdict) -> Option<&'static str> {
+    let is_named = |event: OpRef<'_>| {
+        event.kind() == Type::Invoke
+            && Kind::of(event.f()).is_none()
+            && split_input(true, event.f(), event.raw()).0 == Some(event.raw())
+    };
+    let witness = &verdict.all_anomalies().first()?.witness;
+    witness.iter().any(|&at| is_named(history.get(at))).then(|| match history.is_keyed() {
+        true => "an argument that stands alone was taken for a key; if there is only one object: --key no",
+        false => {
+            "all operations were taken for those of one object; if their arguments name objects: --key yes"
+        }
     })
 }
 
