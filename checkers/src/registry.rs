@@ -10,6 +10,7 @@ pub use fitting::fitting;
 pub use initial::begin_with;
 pub use model_name::ModelName;
 pub use models::{MODELS, ModelEntry, find_model};
+#[doc(hidden)]
 #[expect(deprecated)]
 pub use released::{Begun, mind_initial, with_initial};
 

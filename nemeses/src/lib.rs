@@ -68,6 +68,7 @@ pub use pause::Pause;
 pub use power::Power;
 pub use recovery::{RECOVER, await_ready, ended, recovery};
 pub use regions::Regions;
+#[doc(hidden)]
 #[expect(deprecated)]
 pub use released::NodeSpec;
 pub use replace::Replace;

@@ -1,5 +1,5 @@
 //! Types of the first release that could not grow, because they are exhaustive. They forward to today's.
-#![expect(deprecated)]
+#![expect(deprecated, missing_docs)]
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,7 +9,6 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::NodeChoice;
 
-#[doc(hidden)]
 #[deprecated(note = "use `NodeChoice`")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeSpec {

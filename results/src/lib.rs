@@ -33,6 +33,7 @@ pub use comparison::{Comparison, Row};
 pub use config::{RunConfig, client_node, seed_hex, shell_quoted};
 pub use data::{RunData, RunFile};
 pub use figures::Figures;
+#[doc(hidden)]
 #[expect(deprecated)]
 pub use released::{RunSummary, Status};
 pub use remarks::Remarks;

@@ -1,5 +1,5 @@
 //! Types of the first release that could not grow, because they are exhaustive. They forward to today's.
-#![expect(deprecated)]
+#![expect(deprecated, missing_docs)]
 
 use std::fmt;
 
@@ -8,7 +8,6 @@ use squall_history::Valid;
 
 use crate::{ListedRun, Run, RunStatus, Store, Totals};
 
-#[doc(hidden)]
 #[deprecated(note = "use `RunStatus`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -40,7 +39,6 @@ impl fmt::Display for Status {
     }
 }
 
-#[doc(hidden)]
 #[deprecated(note = "use `ListedRun`")]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunSummary {

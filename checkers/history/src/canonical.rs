@@ -24,7 +24,8 @@ enum Edit {
 /// A habit's warning, and the edits that undo it.
 type Habit = (&'static str, fn(&History) -> Vec<Edit>);
 
-const HABITS: [Habit; 6] = [
+const HABITS: [Habit; 7] = [
+    ("a cas of three values is read as [key, old, new]", flat_cas),
     ("a write that names only its key takes the value of its ok", named_writes),
     ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
     (
@@ -105,6 +106,21 @@ fn writes(f: &str) -> bool {
 fn ends_with(value: Raw<'_>, scalar: &[u8]) -> bool {
     let Raw::Text(text) = value else { return false };
     text[..text.len() - text.iter().rev().take_while(|&&byte| byte == b']').count()].ends_with(scalar)
+}
+
+/// `cas [key, old, new]`, as wrappers of key-value stores record it.
+fn flat_cas(history: &History) -> Vec<Edit> {
+    let edit = |event: OpRef<'_>| {
+        let mut items = event.raw().items()?;
+        let three = [items.next()?, items.next()?, items.next()?];
+        let [key, old, new] = items.next().is_none().then(|| three.map(Raw::to_value))?;
+        Some(Edit::Value(event.index(), json!([key, [old, new]])))
+    };
+    let edits = |kind| history.events(kind, |f| f == "cas").filter_map(edit);
+    if edits(Type::Invoke).next().is_none() {
+        return Vec::new();
+    }
+    [Type::Invoke, Type::Ok, Type::Fail, Type::Info].into_iter().flat_map(edits).collect()
 }
 
 /// `put "x"` completes as `["x", 5]`, and reads name keys.

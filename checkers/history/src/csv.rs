@@ -71,7 +71,7 @@ pub(super) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
             }
         }
         fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-        fields.value = loader.value(key, value, fields.f.as_deref());
+        fields.value = loader.value(key, value);
         loader.push(&fields, lines.line(c.text, at))?;
     }
     Ok(())

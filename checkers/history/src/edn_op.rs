@@ -64,7 +64,7 @@ fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
         }
     }
     fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-    fields.value = loader.value(key, value, fields.f.as_deref());
+    fields.value = loader.value(key, value);
     Ok(fields)
 }
 
@@ -83,7 +83,7 @@ fn tuple<'a>(c: &mut Cursor<'a>, close: u8, loader: &mut Loader) -> Parse<Fields
         return Ok(fields);
     }
     let value = edn::value(c, DEPTH_MAX)?;
-    fields.value = loader.value(None, value, fields.f.as_deref());
+    fields.value = loader.value(None, value);
     edn::skip_trivia(c, DEPTH_MAX)?;
     if c.eat(close) { Ok(fields) } else { Err(c.misread("the end of [process type f value]")) }
 }

@@ -122,11 +122,10 @@ fn plain_op<'a>(c: &Cursor<'a>, (at, mark): (usize, &str), arena: &mut Arena) ->
         return None;
     }
     let (value, len) = arena.read_plain(text, Language::Edn)?;
-    let is_change = f != b"cas" || arena.raw(value).items().is_some_and(|items| items.count() == 2);
     (fields.process, fields.kind, fields.value) = (Some(process), Some(kind), value);
     fields.f = Some(Cow::Borrowed(plain::as_str(f)?));
     let end = line.len() - text.len() + len;
-    (line.get(end) == Some(&b'\n') && is_change).then_some((fields, end))
+    (line.get(end) == Some(&b'\n')).then_some((fields, end))
 }
 
 /// Reads the operation that begins `offset` bytes into the line.
@@ -157,7 +156,7 @@ fn op<'a>(c: &mut Cursor<'a>, offset: usize, of_2014: bool, loader: &mut Loader)
     if of_2014 {
         interpret(&mut fields, value, loader);
     } else {
-        fields.value = loader.value(None, value, fields.f.as_deref());
+        fields.value = loader.value(None, value);
     }
     Ok(fields)
 }
@@ -181,7 +180,7 @@ fn interpret(fields: &mut Fields<'_>, value: Value, loader: &mut Loader) {
         fields.kind = Some(Type::Info);
         fields.error = Some(TIMED_OUT.into());
     } else {
-        fields.value = loader.value(None, value, fields.f.as_deref());
+        fields.value = loader.value(None, value);
     }
     if fields.kind == Some(Type::Fail) && fields.f.as_deref() == Some("cas") && fields.error.is_none() {
         fields.error = Some(CAS_MISMATCH.into());

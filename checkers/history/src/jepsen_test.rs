@@ -194,7 +194,7 @@ fn fields(op: Value, at: usize, loader: &mut Loader) -> Parse<Fields<'static>> {
         }
     }
     fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-    fields.value = loader.value(key, value, fields.f.as_deref());
+    fields.value = loader.value(key, value);
     Ok(fields)
 }
 

@@ -38,12 +38,9 @@ pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
         c.skip_space();
         if !c.eat(b',') {
             c.expect(b'}', "\",\" or \"}\"")?;
-            if key.is_some() || fields.f.as_deref() == Some("cas") {
-                let value = loader.history.arena.raw(fields.value);
-                fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-                if key.is_some() || value.items().is_some_and(|items| items.count() == 3) {
-                    fields.value = loader.value(key, value.to_value(), fields.f.as_deref());
-                }
+            if key.as_ref().is_some_and(|key| !key.is_null()) {
+                let value = loader.history.arena.raw(fields.value).to_value();
+                (fields.keyed, fields.value) = (true, loader.value(key, value));
             }
             return Ok(fields);
         }

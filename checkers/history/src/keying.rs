@@ -265,7 +265,9 @@ pub(super) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool)
     let (mut with, mut without) = (None, None);
     for at in 0..history.len() {
         let event = history.get(at);
-        if !event.is_client() {
+        // A cas of `[key, old, new]` has its key already.
+        let is_flat = event.f() == "cas" && event.raw().items().is_some_and(|items| items.count() == 3);
+        if !event.is_client() || is_flat {
             continue;
         }
         let first = |at: usize| Some(history.get(at).raw().pair()?.0);

@@ -95,17 +95,11 @@ impl Loader {
         Misread::new(fields.at, format!("an operation with {}", self.key(name)), "one without")
     }
 
-    /// The value of an event with the key that stands in a field beside it: `[key, value]`. A cas of `[key, old, new]`, as
-    /// wrappers of key-value stores record it, is one of `[key, [old, new]]`.
-    pub(super) fn value(&mut self, key: Option<Value>, value: Value, f: Option<&str>) -> PackedValue {
-        let value = match (key.filter(|key| !key.is_null()), value) {
-            (Some(key), value) => Value::Array(vec![key, value]),
-            (None, Value::Array(mut items)) if f == Some("cas") && items.len() == 3 => {
-                let change = items.split_off(1);
-                items.push(change.into());
-                items.into()
-            }
-            (None, value) => value,
+    /// The value of an event with the key that stands in a field beside it: `[key, value]`.
+    pub(super) fn value(&mut self, key: Option<Value>, value: Value) -> PackedValue {
+        let value = match key.filter(|key| !key.is_null()) {
+            Some(key) => Value::Array(vec![key, value]),
+            None => value,
         };
         self.history.arena.encode(&value)
     }

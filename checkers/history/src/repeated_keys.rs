@@ -27,7 +27,8 @@ fn repeats(history: &History) -> (bool, bool) {
         let is_sure =
             events(Type::Invoke).any(|event| takes_no_argument(event.f()) && inner(event).is_some());
         let answers = events(Type::Ok).all(fits);
-        let invocations = is_sure || answers && events(Type::Invoke).all(fits);
+        let invocations = is_sure
+            || answers && events(Type::Invoke).all(|event| takes_no_argument(event.f()) || fits(event));
         return (invocations, invocations && answers);
     }
     let mut results = events(Type::Ok)

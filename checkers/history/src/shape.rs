@@ -193,11 +193,7 @@ impl Shape {
                 }
             };
         }
-        // A cas of `[key, old, new]` is read as `[key, [old, new]]`, which the parser does.
-        let is_odd = !self.keyed
-            && fields.f.as_deref() == Some("cas")
-            && arena.raw(fields.value).items().is_some_and(|items| items.count() == 3);
-        (!is_odd).then_some((fields, at))
+        Some((fields, at))
     }
 }
 
@@ -270,7 +266,6 @@ mod tests {
         let others = [
             r#"{"process":0,"type":"okay","f":"cas","value":[1,2]}"#,
             r#"{"process":"n1","type":"ok","f":"cas","value":[1,2]}"#,
-            r#"{"process":0,"type":"ok","f":"cas","value":[9,1,2]}"#,
             r#"{"process":0,"type":"ok","f":"cas","value":[1,2.5]}"#,
             r#"{"process":0,"type":"ok","f":"c\u0061s","value":[1,2]}"#,
             r#"{"process":0,"type":"ok","f":"cas","value":[1,2],"error":"x"}"#,

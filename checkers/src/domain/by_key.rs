@@ -29,7 +29,8 @@ impl<C: Checker> Checker for ByKey<C> {
         let history = history.canonical();
         let invocations = || history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
         let inputs = || invocations().map(|event| (event, split_input(true, event.f(), event.raw())));
-        let names_key = || inputs().any(|(_, input)| matches!(input, (Some(_), Raw::Null)));
+        let names_key =
+            || inputs().any(|(event, input)| event.f() != "delete" && matches!(input, (Some(_), Raw::Null)));
         let is_told = || history.keys_are_stated() && inputs().all(|(_, input)| input.0.is_some());
         if !history.is_keyed() || !(names_key() || is_told()) {
             return self.0.check_within(history, budget);

@@ -6,7 +6,6 @@ use crate::checker::check_all;
 use crate::{Budget, Checker, History, Value, Verdict};
 
 /// A history of which the initial value is known.
-#[doc(hidden)]
 #[deprecated(note = "use `begin_with`")]
 #[derive(Debug)]
 pub struct Begun {
@@ -31,7 +30,6 @@ impl Begun {
 ///
 /// # Errors
 /// As [`begin_with`].
-#[doc(hidden)]
 #[deprecated(note = "use `begin_with`")]
 pub fn with_initial(
     history: &History,
@@ -48,7 +46,6 @@ pub fn with_initial(
 ///
 /// # Errors
 /// None.
-#[doc(hidden)]
 #[deprecated(note = "every checker takes an initial value")]
 pub fn mind_initial(_checkers: &[Box<dyn Checker>], _facts: &Facts) -> Result<(), String> {
     Ok(())

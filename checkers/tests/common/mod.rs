@@ -68,11 +68,7 @@ pub(crate) fn random_history(seed: u64, events: usize) -> History {
             open[process] = Some(f);
         }
         let id = if process == 3 { 4_000_000_000 } else { process as u32 };
-        let mut value = if f == "txn" { random.micro_ops() } else { random.value(2) };
-        if let Some(items) = value.as_array_mut().filter(|_| f == "cas") {
-            // Three would be a key, an old and a new value, and are written as `[key, [old, new]]`.
-            items.truncate(2);
-        }
+        let value = if f == "txn" { random.micro_ops() } else { random.value(2) };
         let mut op = Op::new(f.to_owned()).process(Process::Client(id)).kind(kind).at(time_ns).value(value);
         if matches!(kind, Type::Fail | Type::Info) && random.below(2) == 0 {
             op.error =

@@ -330,11 +330,10 @@ fn values_that_do_not_fit_are_a_reason_and_no_panic() {
         ],
     ];
     for (case, events) in odd.iter().enumerate() {
-        let verdict = Causal::new(CausalModel::Cm).check_within(&history(events), &crate::Budget::default());
-        let expected = if case == 4 { Valid::True } else { Valid::Unknown };
+        let verdict = Causal::new(CausalModel::Cm).check(&history(events));
         assert_eq!(
             (verdict.valid, verdict.reason.is_some()),
-            (expected, case < 4),
+            (Valid::Unknown, true),
             "case {case}: {verdict:?}"
         );
     }
