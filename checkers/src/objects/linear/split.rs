@@ -81,7 +81,7 @@ pub(crate) fn split<'m, 'b, M: Model>(
     }
     let mut splitter = Splitter { model, values, drafts: Vec::new(), ops: 0, heap_bytes: 0 };
     let mut lease = budget.lease(history.len() * size_of::<u32>())?;
-    let pairs = history.pairs();
+    let (pairs, mut batch) = (history.pairs(), Vec::new());
     for event in history.iter().filter(|event| event.is_client()) {
         let completion = completion(history, &pairs, event).map_err(Refusal::Malformed)?;
         let Some(completion) = completion else { continue };
@@ -99,13 +99,15 @@ pub(crate) fn split<'m, 'b, M: Model>(
         if !wanted(object) {
             continue;
         }
-        splitter.take(object, &call, event, completion).map_err(Refusal::Malformed)?;
-        if splitter.ops.is_multiple_of(1024) {
-            let bytes = splitter.memory_bytes() + objects.memory_bytes();
-            lease.resize(history.len() * size_of::<u32>() + bytes)?;
-            budget.ask()?;
+        // A failed operation that still says something did so by the time of its completion.
+        let complete = completion.filter(|c| c.kind() != Type::Info).map_or(NEVER, |c| c.index() as u32);
+        batch.push(Pending { object, call, invoke: event.index() as u32, complete });
+        if batch.len() >= splitter.batch_len() {
+            splitter.take_all(&mut batch, history, objects, &mut lease, budget)?;
         }
     }
+    splitter.take_all(&mut batch, history, objects, &mut lease, budget)?;
+    drop(batch);
     drop(pairs);
     lease.resize(splitter.memory_bytes() + objects.memory_bytes())?;
     Ok(splitter.finish(objects, lease))
@@ -124,6 +126,14 @@ fn completion<'h>(
     }
 }
 
+/// An operation that is not decoded yet.
+struct Pending<'h> {
+    object: usize,
+    call: RawCall<'h>,
+    invoke: u32,
+    complete: u32,
+}
+
 struct Splitter<'m, M: Model> {
     model: &'m M,
     values: Values,
@@ -134,25 +144,48 @@ struct Splitter<'m, M: Model> {
 }
 
 impl<'m, M: Model> Splitter<'m, M> {
-    fn take(
+    /// Operations that are decoded together, object by object. Where they own texts, those of one object then lie side by side
+    /// in memory, which saves most cache misses of a map with many keys.
+    fn batch_len(&self) -> usize {
+        if self.heap_bytes == 0 { 1 } else { (self.drafts.len() * 32).min(self.ops / 4).min(1 << 15) }
+    }
+
+    #[inline]
+    fn take_all(
         &mut self,
-        object: usize,
-        call: &RawCall<'_>,
-        event: OpRef<'_>,
-        completion: Option<OpRef<'_>>,
-    ) -> Result<(), String> {
+        batch: &mut Vec<Pending<'_>>,
+        history: &History,
+        objects: &Objects,
+        lease: &mut Lease<'_>,
+        budget: &Budget,
+    ) -> Result<(), Refusal> {
+        batch.sort_by_cached_key(|op| op.object as u32);
+        for op in &*batch {
+            self.take(op).map_err(|why| {
+                Refusal::Malformed(format!("{}: {why}", history.event_name(op.invoke as usize)))
+            })?;
+            if self.ops.is_multiple_of(1024) {
+                let bytes = self.memory_bytes()
+                    + objects.memory_bytes()
+                    + 3 * self.batch_len() * size_of::<Pending<'_>>();
+                lease.resize(history.len() * size_of::<u32>() + bytes)?;
+                budget.ask()?;
+            }
+        }
+        batch.clear();
+        Ok(())
+    }
+
+    fn take(&mut self, &Pending { object, ref call, invoke, complete }: &Pending<'_>) -> Result<(), String> {
         if object >= self.drafts.len() {
             self.drafts.resize_with(object + 1, || None);
         }
         let draft = self.drafts[object].get_or_insert_default();
         self.ops += 1;
-        let op = M::Op::decode(call, &mut self.values);
-        let Some(op) = op.map_err(|why| format!("{}: {why}", event.name()))? else { return Ok(()) };
-        // A failed operation that still says something did so by the time of its completion.
-        let complete = completion.filter(|c| c.kind() != Type::Info).map_or(NEVER, |c| c.index() as u32);
+        let Some(op) = M::Op::decode(call, &mut self.values)? else { return Ok(()) };
         if complete != NEVER || !self.model.read_only(&op) {
             self.heap_bytes += op.heap_bytes();
-            draft.push(op, event.index() as u32, complete);
+            draft.push(op, invoke, complete);
         }
         Ok(())
     }
