@@ -9,16 +9,20 @@ use crate::history::{OpRef, Raw, adds, split_input, split_output};
 use crate::model::{Outcome, RawCall};
 use crate::{Anomaly, History, Type, Valid, Verdict};
 
-/// Functions that put in the value which they are given. An `add` may be one to a number, which returns the sum.
-const PUTS: [&str; 8] = ["write", "put", "enqueue", "enq", "push", "offer", "insert", "send"];
+/// Whether a function puts in the value which it is given. An `add` may be one to a number, which returns the sum.
+#[inline]
+fn puts(f: &str) -> bool {
+    matches!(f, "write" | "put" | "enqueue" | "enq" | "push" | "offer" | "insert" | "send")
+}
 
 /// The operation that an invocation and its completion record, and its key.
+#[inline(always)]
 pub(crate) fn operation<'h>(
     keyed: bool,
     invocation: OpRef<'h>,
     completion: Option<OpRef<'h>>,
 ) -> (Option<Raw<'h>>, RawCall<'h>) {
-    parse(keyed, invocation, completion, |f| PUTS.contains(&f))
+    parse(keyed, invocation, completion, puts)
 }
 
 /// The same on an object that is no counter, so that the server may choose the element of an `add` too.
@@ -31,10 +35,10 @@ pub(crate) fn operation_on_elements<'h>(
 }
 
 fn inserts(f: &str) -> bool {
-    PUTS.contains(&f) || adds(f)
+    puts(f) || adds(f)
 }
 
-#[inline]
+#[inline(always)]
 fn parse<'h>(
     keyed: bool,
     invocation: OpRef<'h>,
@@ -45,12 +49,13 @@ fn parse<'h>(
     let (mut key, mut input) = split_input(keyed, f, invocation.raw());
     let outcome = match completion.map(|c| (c.kind(), c)) {
         Some((Type::Fail, c)) => Outcome::Fail(c.error()),
-        Some((kind, c)) if kind == Type::Ok || input == Raw::Null && puts(f) => {
+        Some((kind, c)) if kind == Type::Ok || matches!(input, Raw::Null) && puts(f) => {
             // What was asked without a key has none.
-            let (late, output) = split_output(keyed && (key.is_some() || input == Raw::Null), key, c.raw());
+            let (late, output) =
+                split_output(keyed && (key.is_some() || matches!(input, Raw::Null)), key, c.raw());
             key = key.or(late);
             // The server chose the value.
-            if input == Raw::Null && !matches!(output, Raw::Null | Raw::Bool(_)) && puts(f) {
+            if matches!(input, Raw::Null) && !matches!(output, Raw::Null | Raw::Bool(_)) && puts(f) {
                 input = output;
             }
             if kind == Type::Ok { Outcome::Ok(output) } else { Outcome::Unknown }

@@ -7,7 +7,7 @@ use super::keying::takes_no_argument;
 use super::{History, Op, OpenOps, Process, Raw, Type};
 
 /// The key and the argument in the value of an invocation.
-#[inline]
+#[inline(always)]
 #[doc(hidden)]
 pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
     match value {
@@ -22,10 +22,10 @@ pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>
 }
 
 /// The result in the value of a completion, and the key if the invocation named none.
-#[inline]
+#[inline(always)]
 #[doc(hidden)]
 pub fn split_output<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
-    match value.pair().filter(|_| keyed) {
+    match if keyed { value.pair() } else { None } {
         Some((late, value)) if key.is_none() => (Some(late), value),
         Some((again, value)) if key == Some(again) => (None, value),
         _ => (None, value),

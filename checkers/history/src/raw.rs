@@ -245,6 +245,7 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 impl From<Option<i32>> for Raw<'_> {
+    #[inline]
     fn from(half: Option<i32>) -> Self {
         half.map_or(Raw::Null, |n| Raw::Int(n.into()))
     }

@@ -88,7 +88,7 @@ impl<'a> Call<'a> {
     }
 
     /// Its key, if there are keys, and what it did there.
-    #[inline]
+    #[inline(always)]
     pub(super) fn on(self, keyed: bool) -> Result<(Option<Raw<'a>>, RawCall<'a>), Stop> {
         let (key, call) = operation(keyed, self.invoke(), self.complete());
         if keyed && key.is_none() {

@@ -137,7 +137,7 @@ struct Bounds<'a> {
 
 impl<'a> Pass<'a> for Bounds<'a> {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        match (call.f(), call.output()) {
+        match (call.f(), call.ok()) {
             ("add", _) => {
                 self.adds += 1;
                 let (counter, n) = self.add(call)?;
@@ -193,6 +193,7 @@ impl<'a> Pass<'a> for Bounds<'a> {
 
 impl Bounds<'_> {
     /// The counter that an operation is on, its key, and what it did.
+    #[inline(always)]
     fn counter<'e>(&mut self, call: Call<'e>) -> Result<(&mut Adds, Option<Raw<'e>>, RawCall<'e>), Stop> {
         let (key, call) = call.on(self.independent)?;
         let at = key.map_or(0, |key| self.keys.intern_raw(key) as usize);

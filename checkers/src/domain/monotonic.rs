@@ -203,6 +203,7 @@ impl<'a> Pass<'a> for Values<'a> {
 
 impl<'a> Values<'a> {
     /// The number of the key, and what was returned.
+    #[inline(always)]
     fn split(&mut self, call: Call<'a>) -> Result<(u32, Raw<'a>), Stop> {
         let (key, call) = call.on(self.options.independent)?;
         Ok((key.map_or(0, |key| self.keys.intern_raw(key)), returned(&call)))

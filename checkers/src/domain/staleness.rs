@@ -142,7 +142,9 @@ struct Registers {
     independent: bool,
     values: Interner,
     keys: Interner,
-    /// The versions by key and value.
+    /// The first version of each value: most values are those of one key.
+    first: Vec<u32>,
+    /// The other versions, by key and value.
     ids: HashMap<(u32, u32), u32, FastBuild>,
     versions: Vec<Version>,
     /// Versions that were written, in the order in which their writes began.
@@ -194,7 +196,7 @@ impl<'a> Pass<'a> for Registers {
             + self.ids.capacity() * size_of::<((u32, u32), u32)>()
             + self.keys.memory_bytes()
             + self.versions.capacity() * size_of::<Version>()
-            + self.written.capacity() * size_of::<u32>()
+            + (self.written.capacity() + self.first.capacity()) * size_of::<u32>()
             + self.reads.capacity() * size_of::<Read>()
     }
 }
@@ -206,7 +208,15 @@ impl Registers {
         let key = key.map_or(0, |key| self.keys.intern_raw(key));
         let value = if did.f == "read" { returned(&did) } else { did.input };
         let next = self.versions.len() as u32;
-        let id = *self.ids.entry((key, self.values.intern_raw(value))).or_insert(next);
+        let number = self.values.intern_raw(value);
+        let id = match self.first.get(number as usize) {
+            Some(&first) if self.versions[first as usize].key == key => first,
+            Some(_) => *self.ids.entry((key, number)).or_insert(next),
+            None => {
+                self.first.push(next);
+                next
+            }
+        };
         if id == next {
             let initial = match call.invoke().history().initial() {
                 None => value == Raw::Null,

@@ -149,6 +149,11 @@ impl Open {
             return value;
         }
         let begin = end.history().get(self.called as usize - 1);
+        if let (Raw::Pair(key, _), Raw::Pair(again, value)) = (begin.raw(), value)
+            && key == again
+        {
+            return value.into();
+        }
         split_output(true, split_input(true, begin.f(), begin.raw()).0, value).1
     }
 }
