@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow};
 use serde::Serialize;
 use serde_json::Value;
-use squall_checkers::history::Recovery;
+use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Budget, Profile, Unknown};
 use squall_results::{Availability, Losses, Report, RunData, Store, seed_hex};
 use squall_targets::target::Entry;
@@ -120,9 +120,9 @@ fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Mea
         holds: profile.map(|profile| profile.strongest).unwrap_or_default(),
         elements: elements.map(|elements| Report::new(elements).losses()),
         runs: [registers].into_iter().chain(elements).map(|run| run.id.clone()).collect(),
-        recovered_s: Recovery::last(&registers.history)
-            .filter(Recovery::is_complete)
-            .map(|recovery| recovery.took_s),
+        recovered_s: FinalRecovery::last(&registers.history)
+            .filter(FinalRecovery::is_complete)
+            .map(|last| last.recovery.took_s),
     }
 }
 
@@ -194,6 +194,9 @@ fn milliseconds(ns: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+    use squall_checkers::{Op, Process, Type};
+
     use super::*;
 
     fn system(name: &str, state: &str, answered: u64) -> Measured {
@@ -214,6 +217,17 @@ mod tests {
             elements: Some(Losses { writes: 50, lost: 3, ..Losses::default() }),
             runs: Vec::new(),
             recovered_s: Some(0.25),
+        }
+    }
+
+    #[test]
+    fn a_system_that_answers_and_takes_no_writes_has_not_recovered() {
+        for (error, recovered_s) in [(None, Some(0.5)), (Some("no quorum"), None)] {
+            let expected = json!({"within_s": 30.0, "write_error": error});
+            let value = json!({"took_s": 0.5, "nodes": {"n1": 0.5}, "expected": expected});
+            let event = Op::new("recover").process(Process::Nemesis).kind(Type::Info).value(value);
+            let run = RunData { history: [event].into_iter().collect(), ..RunData::default() };
+            assert_eq!(measure("raft", &run, None).recovered_s, recovered_s);
         }
     }
 

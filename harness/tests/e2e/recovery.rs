@@ -5,15 +5,21 @@ use squall_checkers::history::FinalRecovery;
 
 use super::squall::{Folder, Said};
 
-/// A system of one shell a node, which says how a node starts, and a client that answers `ok` so many times, then `fail`.
-fn system(folder: &Folder, start: &str, answers: usize) {
-    let client = "n=0\nwhile read -r op; do\n  id=${op#*:}; id=${id%%,*}; n=$((n + 1))\n  \
-        if [ $n -gt \"$1\" ]; then echo \"{\\\"id\\\":$id,\\\"type\\\":\\\"fail\\\",\\\"error\\\":\\\"no quorum\\\"}\"\n  \
-        else echo \"{\\\"id\\\":$id,\\\"type\\\":\\\"ok\\\"}\"; fi\ndone\n";
-    folder.write("client.sh", client);
+/// A client that answers `ok` until element `$1` is added, then `fail`. The mark is a file, since clients get replaced.
+const CLIENT: &str = r#"while read -r op; do
+  id=${op#*:}; id=${id%%,*}
+  case $op in *\"value\":"$1"[,}]*) : > no-quorum ;; esac
+  if [ -e no-quorum ]; then echo "{\"id\":$id,\"type\":\"fail\",\"error\":\"no quorum\"}"
+  else echo "{\"id\":$id,\"type\":\"ok\"}"; fi
+done
+"#;
+
+/// A system of one shell a node, which says how a node starts, and that takes so many adds.
+fn system(folder: &Folder, start: &str, adds: usize) {
+    folder.write("client.sh", CLIENT);
     let target = format!(
         "[[process]]\nname = \"shell\"\nargv = [\"sh\", \"-c\", '{start}']\n\
-         [client]\nop-sets = [\"set\"]\nargv = [\"sh\", \"client.sh\", \"{answers}\"]\n"
+         [client]\nop-sets = [\"set\"]\nargv = [\"sh\", \"client.sh\", \"{adds}\"]\n"
     );
     folder.write("system.toml", target);
 }
@@ -57,11 +63,15 @@ fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed()
 #[test]
 fn a_cluster_in_which_nothing_can_be_written_has_not_recovered() {
     let folder = Folder::new();
-    system(&folder, "exec sleep 1000", 20);
+    system(&folder, "exec sleep 1000", 10);
     let said = run(&folder, "-n pause:n1").code(1);
     let told = "no operation that changes data has succeeded for 30 s since the last fault was healed; the last error was: \
                 no quorum";
     assert!(said.stdout.contains(told), "{said:#?}");
+    assert!(
+        said.stdout.contains("; not recovered\n"),
+        "the time until nodes answered would mislead: {said:#?}"
+    );
 }
 
 /// Nobody started a node that had ended by itself, if no fault had stopped it.

@@ -47,7 +47,7 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
         let took_ns = (last.recovery.took_s * 1e9) as u64;
         line += &match last.is_complete() {
             true => format!("; recovered in {}", units::span(took_ns)),
-            false => format!("; not recovered in {}", units::span(took_ns)),
+            false => "; not recovered".to_owned(),
         };
     }
     let few = if keyed { keys_with_few_ok(&data.history) } else { 0 };
