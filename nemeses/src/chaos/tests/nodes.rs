@@ -66,7 +66,7 @@ async fn what_another_fault_has_killed_since_is_left_down() {
     let summary = stage.chaos.summary().await.to_string();
     assert!(summary.ends_with("all confirmed"), "{summary}");
 
-    // What a restart itself left dead is its own to start.
+    // A restart starts the nodes that it left dead itself.
     stage.target.unstartable.lock().unwrap().insert("n1".to_owned());
     let error = stage.op("restart", "n1").await.error.unwrap();
     assert!(error.ends_with("starting n1 again: no such program"), "{error}");
@@ -115,7 +115,7 @@ async fn a_node_runs_when_no_fault_holds_it_down_and_as_all_of_them_want_it() {
     assert_eq!(take(&stage.calls), ["n1: start", "n2: start", "n3: start"]);
 }
 
-/// Whatever waited for a node to be a member again started it, too.
+/// A fault that waited for a node to be a member again started it, too.
 #[tokio::test]
 async fn what_another_fault_has_killed_joins_when_that_has_started_it() {
     let stage = stage(3, true, vec![Box::new(Replace::default()), Box::new(Kill::default())]);
@@ -177,7 +177,7 @@ async fn random_faults_spare_nodes_that_another_fault_holds_down() {
     let what = |value: String| serde_json::from_str::<Value>(&value).unwrap()["what"].to_string();
     assert_eq!(what(stage.ok("leave", "majority").await), r#""n4,n5""#);
     assert_eq!(what(stage.ok("kill", "live").await), r#""n4,n5""#);
-    // What is named is struck all the same, and where nothing is left anything is.
+    // A named node is struck all the same; where no node is live, any is.
     assert_eq!(what(stage.ok("pause", "n1").await), r#""n1""#);
     assert!(what(stage.ok("kill", "one").await).ends_with(r#" (no node is live, so any)""#));
     assert!(what(stage.ok("start-partition", "one").await).ends_with(r#" (no node is live, so any)""#));

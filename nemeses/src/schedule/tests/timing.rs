@@ -173,7 +173,7 @@ fn what_would_come_again_after_the_end_is_told_and_what_comes_and_goes() {
     assert_eq!(never(rounds, 25), [&[short.to_owned()], &cut[..]].concat());
     assert_eq!(never(&rounds.replace("repeat = 3", "repeat = true"), 25), [short], "without an end");
 
-    // What is told about a mixture is what its player does not do.
+    // The warnings about a mixture name the faults that its player leaves out.
     let mix = "interval = \"20s\"\nmix = [\"kill\", \"pause\"]";
     for text in [mix, &format!("repeat = true\n[[phase]]\nfor = \"12s\"\n{mix}")] {
         let mut told = [0; 3];
