@@ -93,7 +93,11 @@ const COUNTERS: &[Rung] = &[
     of("convergence", "convergence", &[]),
 ];
 
-const LOCKS: &[Rung] = &[of("linearizable", "linearizable-mutex", &[]), of("fencing", "fencing", &[])];
+const LOCKS: &[Rung] = &[
+    of("linearizable", "linearizable-mutex", &[]),
+    of("fencing", "fencing", &["fencing-leases"]),
+    of("fencing-leases", "fencing-leases", &[]),
+];
 
 /// All models of a history's object, each with its verdict.
 #[derive(Clone, Debug)]
@@ -145,7 +149,7 @@ impl Profile {
     pub fn beside(history: &History, budget: &Budget, known: &[Verdict]) -> Result<Profile, String> {
         let facts = Facts::of(history);
         let fitting = fitting(&facts)?;
-        let Some(ladder) = ladder(&facts) else {
+        let Some(ladder) = ladder(fitting, &facts) else {
             let verdict = by(fitting, history, &facts, budget);
             let strongest = if verdict.valid == Valid::True { vec![fitting.name] } else { Vec::new() };
             let level = Level { model: fitting.name, verdict, follows_from: None };
@@ -177,23 +181,27 @@ impl Profile {
 }
 
 /// The ladder for these operations; nothing for objects with a single model.
-fn ladder(facts: &Facts) -> Option<&'static [Rung]> {
+fn ladder(fitting: &CheckerEntry, facts: &Facts) -> Option<&'static [Rung]> {
     let any = |fs: &[&str]| fs.iter().any(|f| facts.has(f));
-    Some(if facts.logs || any(&["watch", "final-watch", "transfer", "generate"]) {
-        return None;
-    } else if facts.transactions() {
-        TRANSACTIONS
-    } else if any(&["enqueue", "dequeue"]) {
-        QUEUES
-    } else if any(&["acquire", "release"]) {
-        LOCKS
-    } else if any(&["add"]) && !any(&["poll", "peek"]) {
-        if facts.reads_lists { SETS } else { COUNTERS }
-    } else if facts.fs.iter().all(|f| Kind::of(f).is_some()) {
-        REGISTERS
-    } else {
-        return None;
-    })
+    Some(
+        if ["kafka", "watch", "bank", "election", "unique-ids", "linearizable-multi-register"]
+            .contains(&fitting.name)
+        {
+            return None;
+        } else if facts.transactions() {
+            TRANSACTIONS
+        } else if any(&["enqueue", "dequeue"]) {
+            QUEUES
+        } else if any(&["acquire", "release"]) {
+            LOCKS
+        } else if any(&["add"]) && !any(&["poll", "peek"]) {
+            if facts.reads_lists { SETS } else { COUNTERS }
+        } else if facts.fs.iter().all(|f| Kind::of(f).is_some()) {
+            REGISTERS
+        } else {
+            return None;
+        },
+    )
 }
 
 /// The checker that decides a model for these operations, if there is one.
@@ -253,6 +261,45 @@ mod tests {
         let profile = Profile::beside(&history, &Budget::default(), std::slice::from_ref(&known)).unwrap();
         assert_eq!(profile.levels[0].verdict, known);
         assert_eq!(profile.strongest[0], "sequential", "the others are judged as ever");
+    }
+
+    #[test]
+    fn reads_of_other_objects_are_not_judged_as_those_of_a_register() {
+        let read = |asked: Value, told: Value| {
+            [Op::new("read").value(asked), Op::new("read").kind(Type::Ok).value(told)]
+        };
+        let write =
+            [Type::Invoke, Type::Ok].map(|kind| Op::new("write").kind(kind).value(json!({"x": 1, "y": 2})));
+        for (ops, model) in [
+            (vec![read(Value::Null, json!({"term": 1, "leader": "n1"}))], "election"),
+            (vec![read(Value::Null, json!({"0": 60, "1": 40}))], "bank"),
+            (vec![write, read(json!({"x": null}), json!({"x": 1}))], "linearizable-multi-register"),
+        ] {
+            let history: History = ops.into_iter().flatten().collect();
+            let profile = Profile::of(&history, &Budget::default()).unwrap();
+            assert_eq!(profile.strongest, [model], "{profile:?}");
+        }
+    }
+
+    #[test]
+    fn a_lock_that_expires_is_sound_while_old_tokens_are_refused() {
+        for (late_write, strongest, valid) in
+            [(Type::Fail, &["fencing-leases"][..], Valid::True), (Type::Ok, &[], Valid::False)]
+        {
+            let mut history = History::new();
+            for (token, f, kind) in [
+                (1, "acquire", Type::Ok),
+                (2, "acquire", Type::Ok),
+                (2, "write", Type::Ok),
+                (1, "write", late_write),
+            ] {
+                let op = Op::new(f).process(Process::Client(token));
+                history.push(&op.clone().value((f == "write").then_some(token)));
+                history.push(&op.value(token).kind(kind));
+            }
+            assert_eq!(Profile::of(&history, &Budget::default()).unwrap().strongest, strongest);
+            assert_eq!(crate::check(&history).valid, valid);
+        }
     }
 
     /// Operations of three clients, which mostly see the object as it is and now and then as it was.
@@ -331,7 +378,7 @@ mod tests {
                 }
             };
             let facts = Facts::of(&history);
-            let Some(ladder) = ladder(&facts) else { continue };
+            let Some(ladder) = ladder(fitting(&facts).unwrap(), &facts) else { continue };
             let verdicts: Vec<(&str, Verdict)> = ladder
                 .iter()
                 .filter_map(|rung| {

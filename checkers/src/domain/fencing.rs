@@ -24,7 +24,6 @@ use crate::history::{OpRef, Raw};
 use crate::intern::FastBuild;
 use crate::{Budget, Checker, History, Process, Type, Verdict};
 
-const NAME: &str = "fencing";
 const KINDS: [&str; 4] = ["stale-write", "overlapping-holders", "duplicate-token", "token-regression"];
 
 /// Checks locks with fencing tokens: see the [module](super::fencing).
@@ -48,6 +47,7 @@ const KINDS: [&str; 4] = ["stale-write", "overlapping-holders", "duplicate-token
 /// ```
 #[derive(Clone, Debug)]
 pub struct Fencing {
+    name: &'static str,
     field: String,
     leases: bool,
 }
@@ -61,7 +61,7 @@ impl Default for Fencing {
 impl Fencing {
     /// A lock that one process holds at a time, with its tokens in `token`.
     pub fn new() -> Fencing {
-        Fencing { field: "token".into(), leases: false }
+        Fencing { name: "fencing", field: "token".into(), leases: false }
     }
 
     /// With tokens in this field.
@@ -75,6 +75,11 @@ impl Fencing {
         Fencing { leases: true, ..self }
     }
 
+    /// With this name in its verdicts.
+    pub(super) fn named(self, name: &'static str) -> Fencing {
+        Fencing { name, ..self }
+    }
+
     fn judge(&self, calls: &Calls<'_>) -> Result<Verdict, Stop> {
         let mut locks = Locks {
             options: self,
@@ -85,7 +90,7 @@ impl Fencing {
             held: HashMap::default(),
             acquires: 0,
             writes: 0,
-            found: Findings::new(NAME, &KINDS, calls),
+            found: Findings::new(self.name, &KINDS, calls),
         };
         let _held = calls.run(&mut locks)?;
         let nothing = locks.acquires + locks.writes == 0;
@@ -98,16 +103,16 @@ impl Fencing {
 
 impl Checker for Fencing {
     fn name(&self) -> &str {
-        NAME
+        self.name
     }
 
-    /// Stats: `acquires` and `writes` that were acknowledged, and how many show each kind of failure.
     fn judges_prefixes(&self) -> bool {
         true
     }
 
+    /// Stats: `acquires` and `writes` that were acknowledged, and how many show each kind of failure.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
-        judged(NAME, Order::RealTime, history, budget, |calls| self.judge(calls))
+        judged(self.name, Order::RealTime, history, budget, |calls| self.judge(calls))
     }
 }
 

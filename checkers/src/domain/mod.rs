@@ -160,6 +160,13 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         build: |_| Box::new(ByKey(Fencing::new())),
     },
     CheckerEntry {
+        name: "fencing-leases",
+        about: "a lock may expire, but its tokens grow and no write with an old one is accepted",
+        order: Order::RealTime,
+        on: Object::Single,
+        build: |_| Box::new(ByKey(Fencing::new().leases().named("fencing-leases"))),
+    },
+    CheckerEntry {
         name: "staleness",
         about: "how long ago the values that are read were overwritten",
         order: Order::RealTime,

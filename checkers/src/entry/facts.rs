@@ -32,7 +32,7 @@ pub struct Facts {
     pub maps: bool,
     /// A read asks for a map: for the values of the names in it.
     pub asks_maps: bool,
-    /// The kind of object that the file names.
+    /// The kind of object that the file names; `election` where nothing but leaders and their terms are read.
     pub object: Option<String>,
     /// Whether the order of events is known to be that of time.
     pub real_time: bool,
@@ -66,6 +66,8 @@ struct Singles {
     /// A value that is a map, and one that is not.
     maps: bool,
     others: bool,
+    /// A read returned a leader and its term.
+    leaders: bool,
 }
 
 /// What was seen in transactions.
@@ -118,6 +120,9 @@ impl Facts {
         facts.maps = singles.maps && !singles.others;
         facts.lists = seen.appends || seen.lists && !seen.writes;
         facts.registers = seen.writes || (seen.values || seen.unnamed && !seen.lists) && !seen.appends;
+        if singles.leaders && facts.fs.len() == 1 {
+            facts.object.get_or_insert_with(|| "election".to_owned());
+        }
         facts
     }
 
@@ -132,6 +137,7 @@ impl Facts {
         seen.others |= !is_map;
         if kind == Kind::Read {
             self.reads_maps |= is_map;
+            seen.leaders |= is_map && ["term", "leader"].iter().all(|name| op.raw().entry(name).is_some());
             seen.reads = true;
             seen.scalars |= op.raw() != Raw::Null && op.raw().items().is_none();
             seen.lists |= op.raw().items().is_some();

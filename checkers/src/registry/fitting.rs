@@ -28,6 +28,7 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
         // fastlin polls the largest.
         Some("priorityqueue") => return Some("linearizable-max-priority-queue"),
         Some("set") => return Some("linearizable-set"),
+        Some("election") => return Some("election"),
         _ => {}
     }
     Some(if facts.logs {
@@ -42,7 +43,7 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
     } else if facts.transactions() {
         if facts.real_time { "append" } else { "append-strong-session-serializable" }
     } else if any(&["acquire", "release"]) {
-        "linearizable-mutex"
+        if has("write") { "fencing-leases" } else { "linearizable-mutex" }
     } else if has("drain") {
         "total-queue"
     } else if any(&["enqueue", "dequeue", "enq", "deq"]) {
@@ -100,6 +101,7 @@ mod tests {
 
     #[test]
     fn operations_tell_which_checker_fits() {
+        assert_eq!(name(&[("acquire", json!(1)), ("write", json!(1))]).unwrap(), "fencing-leases");
         assert_eq!(name(&[("read", json!([1, 2]))]).unwrap(), "linearizable-registers");
         assert_eq!(name(&[("write", json!(2))]).unwrap(), "linearizable-register");
         assert_eq!(name(&[("cas", json!([1, 2]))]).unwrap(), "linearizable-register");
