@@ -466,7 +466,8 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
     in_namespaces("ssh::an_ordinary_user_can_do_less_and_leaves_as_little", || {
         let machines = Machines::with(2, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
         let login = format!("--ssh-option User={}", USER.0);
-        for fault in ["kill", "pause", "clock"] {
+        // A random skew may be a drift that is too small to measure on a busy machine.
+        for fault in ["kill", "pause", "clock:hour"] {
             let args = format!("test {login} --time-limit 2s --interval 500ms -n {fault}");
             let said = machines.squall(&args).code(0);
             assert!(said.stderr.contains("n1 (10.93.0.1): the agent is not root there"), "{said:#?}");
@@ -542,7 +543,7 @@ fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
         let said = machines.squall(&format!("doctor {login} -n partition,packets,kill")).code(0);
         let way = format!("--sudo --ssh-option User={} --ssh-config", USER.0);
         assert!(said.stdout.lines().last().is_some_and(|end| end.contains(&way)), "{said:#?}");
-        for fault in ["partition:halves", "packets:delay", "kill", "clock"] {
+        for fault in ["partition:halves", "packets:delay", "kill", "clock:hour"] {
             let args = format!("test {login} --time-limit 3s --interval 700ms -n {fault}");
             let said = machines.squall(&args).code(0);
             assert!(!said.stderr.contains("not root"), "{said:#?}");

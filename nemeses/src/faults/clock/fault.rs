@@ -69,6 +69,8 @@ struct Shared {
     bit: AtomicBool,
     /// Processes that were skewed.
     skewed: Mutex<BTreeSet<i32>>,
+    /// Held while a clock is read: a process has one tracer at a time.
+    reading: Mutex<()>,
 }
 
 impl Shared {
@@ -115,6 +117,7 @@ impl Shared {
     /// How far a process' clock is from the true one, by what it sees itself, and how far it should be.
     fn read_back(&self, pid: i32) -> Result<(i64, i64)> {
         let clock = usize::from(!self.skew.clocks.each()[0]);
+        let _turn = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let (error_ns, true_ns, took) = read::offset(pid, &self.vdso, clock)?;
         let asked_ns = self.skew.error_ns(true_ns - self.since[clock]);
         // A strobe may have changed sides meanwhile.
@@ -159,9 +162,9 @@ impl NodeFault for Clock {
         let skew = Skew::deserialize(args).context("the arguments of a clock fault")?;
         self.end()?;
         let vdso = Vdso::own().map_err(|error| unavailable(&error))?;
-        let (stop, bit, skewed) = Default::default();
+        let (stop, bit, skewed, reading) = Default::default();
         let since = now();
-        let shared = Arc::new(Shared { vdso, skew, since, stop, bit, skewed });
+        let shared = Arc::new(Shared { vdso, skew, since, stop, bit, skewed, reading });
         if let Some(calls) = &self.calls {
             calls.skew(Some((skew, since)));
         }
@@ -496,6 +499,21 @@ mod tests {
             thread::sleep(Duration::from_millis(800));
             let healed = clock.heal(&[late.pid()]).unwrap();
             assert!(healed.confirmed, "{healed:?}");
+        });
+    }
+
+    /// Regression: the keeper and a receipt traced one process at once, and the receipt lost its reading.
+    #[test]
+    fn two_threads_read_a_clock_in_turns() {
+        in_namespaces("faults::clock::fault::tests::two_threads_read_a_clock_in_turns", || {
+            let (mut clock, reader) = (Clock::default(), Reader::start());
+            clock.inject(&skew("offset=1h"), &[reader.pid()]).unwrap();
+            let (shared, pid) = (&clock.acting.as_ref().unwrap().shared, reader.pid());
+            let read = || (0..20).for_each(|_| assert!(shared.read_back(pid).unwrap().0 > 0));
+            thread::scope(|scope| {
+                scope.spawn(read);
+                read();
+            });
         });
     }
 
