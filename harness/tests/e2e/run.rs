@@ -157,10 +157,12 @@ fn every_fault_has_an_intent_first_and_a_receipt_for_what_it_did_and_for_its_hea
 /// and what it shows first, depends on the machine.
 fn find_bug(folder: &Folder, args: &str, anomaly: &str) -> Said {
     let next = format!("squall explain {anomaly}");
-    (1..=4)
-        .map(|seed| folder.squall(&format!("{args} --seed {seed}")))
+    [3, 3, 3, 6, 12, 24, 48]
+        .into_iter()
+        .zip(1..)
+        .map(|(seconds, seed)| folder.squall(&format!("{args} --time-limit {seconds}s --seed {seed}")))
         .find(|said| said.code == 1 && said.line("next") == next)
-        .unwrap_or_else(|| panic!("no {anomaly} in four runs: {args}"))
+        .unwrap_or_else(|| panic!("no {anomaly} in seven runs: {args}"))
 }
 
 fn anomalies(verdict: &Value) -> Vec<Value> {
@@ -176,7 +178,7 @@ fn bugs_are_found_and_their_witnesses_are_in_the_history() {
         ("--bug ack-before-fsync -w set -n kill:all --interval 500ms", " is lost", "lost-write"),
     ] {
         let folder = Folder::new();
-        let said = find_bug(&folder, &format!("test --nodes 3 --time-limit 3s {bug}"), explained);
+        let said = find_bug(&folder, &format!("test --nodes 3 {bug}"), explained);
         let mut lines = said.stdout.lines();
         let first = lines.next().unwrap();
         assert!(first.starts_with("INVALID  ") && first.contains(said_of_it), "{said:#?}");

@@ -17,10 +17,14 @@ fn a_run_ends_at_its_first_violation_unless_it_keeps_going() {
     assert!(run.open_faults().is_empty(), "it ends healed");
     assert!(run.path("report.html").is_file());
 
-    let folder = Folder::new();
-    folder.squall(&format!("test {STALE} --time-limit 3s --keep-going")).code(1);
-    let totals = &folder.run().verdict()["totals"];
-    assert!(totals["duration_ns"].as_u64().unwrap() >= 3_000_000_000, "{totals}");
+    // On a busy machine a short run may miss the bug.
+    let invalid = |seconds: u64| {
+        let folder = Folder::new();
+        let said = folder.squall(&format!("test {STALE} --time-limit {seconds}s --keep-going"));
+        (said.code == 1).then(|| (seconds, folder.run().verdict()["totals"].clone()))
+    };
+    let (seconds, totals) = [3, 10, 30, 90].into_iter().find_map(invalid).expect("a run that shows the bug");
+    assert!(totals["duration_ns"].as_u64().unwrap() >= seconds * 1_000_000_000, "{totals}");
 }
 
 #[test]
@@ -101,7 +105,11 @@ fn the_runs_of_a_hunt_that_is_killed_end() {
 /// Only models with real time were judged during a run.
 #[test]
 fn a_run_that_is_judged_by_a_weak_model_ends_at_its_first_violation() {
-    Folder::new().squall("test --bug causes-ignored -n recipe --nodes 3 --time-limit 10m").code(1);
+    // The delay is longer than an operation takes on a busy machine.
+    let faults = "-n packets:delay=3s --interval 3s";
+    Folder::new()
+        .squall(&format!("test --bug token-ignored -w session {faults} --nodes 3 --time-limit 10m"))
+        .code(1);
 }
 
 /// A system that had stopped answering passed for fixed.

@@ -118,8 +118,10 @@ pub(crate) fn said(child: Child) -> Said {
     while !reader.is_finished() {
         if Instant::now() > deadline {
             let _ = nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL);
-            // Whoever else holds its output may hold it for ever.
-            panic!("it hangs");
+            // Another process may hold its output for ever.
+            std::thread::sleep(Duration::from_secs(2));
+            let output = reader.is_finished().then(|| reader.join().unwrap().unwrap());
+            panic!("it hangs: {output:?}");
         }
         std::thread::sleep(Duration::from_millis(5));
     }

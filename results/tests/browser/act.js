@@ -12,6 +12,16 @@ window.requestAnimationFrame = draw => setTimeout(() => draw(performance.now()),
 window.cancelAnimationFrame = clearTimeout;
 Element.prototype.setPointerCapture = () => {};
 
+// It does not wait for the body of a response either, so requests block until that is there.
+window.fetch = async (path, { method = "GET", headers = {}, body } = {}) => {
+  const request = new XMLHttpRequest();
+  request.open(method, path, false);
+  for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
+  request.send(body);
+  const { status, statusText, responseText } = request;
+  return { ok: status >= 200 && status < 300, status, statusText, text: async () => responseText };
+};
+
 const $ = selector => document.querySelector(selector);
 const $$ = selector => [...document.querySelectorAll(selector)];
 const visible = element => element.getClientRects().length > 0;
