@@ -8,7 +8,8 @@ use std::sync::OnceLock;
 
 use serde_json::{Value, json};
 
-use super::{CAS_MISMATCH, History, Kind, OpRef, Raw, Type, adds, split_input, split_output};
+use super::detect::contains;
+use super::{CAS_MISMATCH, History, Kind, Op, OpRef, Raw, Type, adds, split_input, split_output};
 
 /// A history without its habits, and their warnings.
 pub(super) type Rewritten = (History, Vec<&'static str>);
@@ -16,15 +17,21 @@ pub(super) type Rewritten = (History, Vec<&'static str>);
 /// A change of the event with this index.
 enum Edit {
     Value(usize, Value),
-    Mismatch(usize, Value),
+    /// It becomes a failure with this error and value.
+    Refusal(usize, &'static str, Value),
+    /// It gets another function.
+    Rename(usize, &'static str),
     /// Values are no longer `[key, value]`.
     Unkeyed,
 }
 
+const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
+
 /// A habit's warning, and the edits that undo it.
 type Habit = (&'static str, fn(&History) -> Vec<Edit>);
 
-const HABITS: [Habit; 7] = [
+const HABITS: [Habit; 10] = [
+    ("a map with a key and a value is read as [key, value]", keys_in_maps),
     ("a cas of three values is read as [key, old, new]", flat_cas),
     ("a write that names only its key takes the value of its ok", named_writes),
     ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
@@ -35,6 +42,8 @@ const HABITS: [Habit; 7] = [
     ("a cas to null takes the new value of its ok", chosen_by_cas),
     ("the empty string is read as a missing key, as in Porcupine's map", empty_strings),
     ("a cas that is ok with the result false is read as a mismatch", false_cas),
+    ("an operation on a lock or a queue that is ok with the result false is read as refused", false_results),
+    ("an inc that returns nothing is read as an add of 1", silent_increments),
 ];
 
 impl History {
@@ -64,15 +73,28 @@ impl History {
     }
 
     fn edit(&mut self, edit: Edit) {
-        if let Edit::Mismatch(at, _) = edit {
-            let label = self.labels.intern(Type::Fail, "cas", || "cas".into(), Some(CAS_MISMATCH));
-            self.labels.replace(&mut self.records[at].label, label);
-        }
-        let (Edit::Value(at, value) | Edit::Mismatch(at, value)) = edit else { return self.set_keyed(false) };
+        let (at, value) = match edit {
+            Edit::Unkeyed => return self.set_keyed(false),
+            Edit::Value(at, value) => (at, value),
+            Edit::Refusal(at, error, value) => {
+                self.relabel(at, |op| Op { kind: Type::Fail, error: Some(error.to_owned()), ..op });
+                (at, value)
+            }
+            Edit::Rename(at, f) => {
+                self.relabel(at, |op| Op { f: f.into(), ..op });
+                (at, self.get(at).value())
+            }
+        };
         self.records[at].value = self.arena.encode(&value);
         if self.about.keyed.is_none() {
             self.keying.take();
         }
+    }
+
+    fn relabel(&mut self, at: usize, change: impl FnOnce(Op) -> Op) {
+        let op = change(self.get(at).to_op());
+        let label = self.labels.intern(op.kind, &op.f, || op.f.clone(), op.error.as_deref());
+        self.labels.replace(&mut self.records[at].label, label);
     }
 
     /// The clients' events of a type and of some functions. It costs no pass where there are none.
@@ -102,10 +124,40 @@ fn writes(f: &str) -> bool {
     Kind::of(f) == Some(Kind::Write)
 }
 
+fn says_false(ok: &OpRef<'_>) -> bool {
+    ok.raw() == Raw::Bool(false) || ends_with(ok.raw(), b",false")
+}
+
 /// Whether the last scalar in a list is this one.
 fn ends_with(value: Raw<'_>, scalar: &[u8]) -> bool {
     let Raw::Text(text) = value else { return false };
     text[..text.len() - text.iter().rev().take_while(|&&byte| byte == b']').count()].ends_with(scalar)
+}
+
+/// `{"key": "x", "value": 1}`, and for a cas `{"key": "x", "from": 1, "to": 2}`, where reads ask for such a map too.
+fn keys_in_maps(history: &History) -> Vec<Edit> {
+    const FIELDS: [&str; 6] = ["key", "value", "from", "to", "old", "new"];
+    let is_request = |event: &OpRef<'_>| {
+        let is_known =
+            |(name, _): (Raw<'_>, Raw<'_>)| name.plain_str().is_some_and(|name| FIELDS.contains(&name));
+        event.raw().entry("key").is_some() && event.raw().entries().is_some_and(|mut all| all.all(is_known))
+    };
+    let of_registers = |kind| history.events(kind, |f| Kind::of(f).is_some());
+    if !history.events(Type::Invoke, reads).next().is_some_and(|read| is_request(&read))
+        || !of_registers(Type::Invoke).all(|event| is_request(&event))
+    {
+        return Vec::new();
+    }
+    let edit = |event: OpRef<'_>| {
+        let map = event.value();
+        let one_of = |first: &str, second: &str| map.get(first).unwrap_or(&map[second]).clone();
+        let value = match event.f() {
+            "cas" => json!([one_of("from", "old"), one_of("to", "new")]),
+            _ => map["value"].clone(),
+        };
+        Edit::Value(event.index(), json!([map["key"], value]))
+    };
+    TYPES.into_iter().flat_map(of_registers).filter(is_request).map(edit).collect()
 }
 
 /// `cas [key, old, new]`, as wrappers of key-value stores record it.
@@ -120,7 +172,7 @@ fn flat_cas(history: &History) -> Vec<Edit> {
     if edits(Type::Invoke).next().is_none() {
         return Vec::new();
     }
-    [Type::Invoke, Type::Ok, Type::Fail, Type::Info].into_iter().flat_map(edits).collect()
+    TYPES.into_iter().flat_map(edits).collect()
 }
 
 /// `put "x"` completes as `["x", 5]`, and reads name keys.
@@ -218,19 +270,43 @@ fn chosen_by_cas(history: &History) -> Vec<Edit> {
 /// A cas is ok with `false`, alone or after its key or its arguments. Where its old or new value is `false`, a result
 /// without the arguments may be that value.
 fn false_cas(history: &History) -> Vec<Edit> {
-    let says_false = |ok: &OpRef<'_>| ok.raw() == Raw::Bool(false) || ends_with(ok.raw(), b",false");
     let edit = |(ok, cas): (OpRef<'_>, OpRef<'_>)| {
         let (key, old, new) = change(cas)?;
         let mut result = scalars([ok.raw()]);
         result.pop();
         let alone = (result.is_empty() || result == scalars(key)) && ![old, new].contains(&Raw::Bool(false));
         let is_result = alone || result == scalars([cas.raw()]) || result == scalars([old, new]);
-        (is_result && ok.raw() != cas.raw()).then(|| Edit::Mismatch(ok.index(), cas.value()))
+        (is_result && ok.raw() != cas.raw()).then(|| Edit::Refusal(ok.index(), CAS_MISMATCH, cas.value()))
     };
     history.paired(history.events(Type::Ok, |f| f == "cas").filter(says_false)).filter_map(edit).collect()
 }
 
-/// A `get` returns `""` beside functions of registers. For `get` and `put` alone, the checkers know it without a copy.
+/// A try-lock or an offer to a full queue is ok with `false`, alone or after its key.
+fn false_results(history: &History) -> Vec<Edit> {
+    let oks = history
+        .events(Type::Ok, |f| matches!(f, "acquire" | "release" | "enqueue" | "enq" | "push" | "offer"));
+    let edit = |(ok, asked): (OpRef<'_>, OpRef<'_>)| {
+        let (key, input) = split_input(history.is_keyed(), asked.f(), asked.raw());
+        let is_refused =
+            split_output(key.is_some(), key, ok.raw()).1 == Raw::Bool(false) && input != Raw::Bool(false);
+        is_refused.then(|| Edit::Refusal(ok.index(), "refused", asked.value()))
+    };
+    history.paired(oks.filter(says_false)).filter_map(edit).collect()
+}
+
+/// No `inc` returns the value that it saw, so only reads tell of a counter.
+fn silent_increments(history: &History) -> Vec<Edit> {
+    let events = || TYPES.into_iter().flat_map(|kind| history.events(kind, |f| f == "inc"));
+    let is_silent =
+        |event: OpRef<'_>| event.raw().pair().map_or(event.raw(), |(_, value)| value) == Raw::Null;
+    if !events().all(is_silent) || events().all(|event| event.kind() != Type::Ok) {
+        return Vec::new();
+    }
+    events().map(|event| Edit::Rename(event.index(), "add")).collect()
+}
+
+/// A `get` returns `""` in a transaction, or beside transactions or functions of registers. For `get` and `put` alone, the
+/// checkers know it without a copy.
 fn empty_strings(history: &History) -> Vec<Edit> {
     fn without(value: Value, depth: usize) -> Value {
         match value {
@@ -241,16 +317,28 @@ fn empty_strings(history: &History) -> Vec<Edit> {
             value => value,
         }
     }
+    let holds =
+        |event: &OpRef<'_>, part: &str| matches!(event.raw(), Raw::Text(text) if contains(text, part));
     let has = |fs: &[&str]| history.labels().any(|label| fs.contains(&label.f));
-    if !has(&["get", "put"]) || !has(&["read", "write", "cas"]) || history.initial().is_some() {
+    let is_of_map = |event: OpRef<'_>| {
+        event.raw().is_transaction() && (holds(&event, "[\"get\",") || holds(&event, "[\"put\","))
+    };
+    if history.initial().is_some()
+        || !has(&["read", "write", "cas", "txn"])
+        || !history.arena.contains(b"\"\"")
+        || !has(&["get", "put"]) && !history.iter().any(is_of_map)
+    {
         return Vec::new();
     }
     let edit = |event: OpRef<'_>| {
-        let value = without(event.value(), usize::from(history.is_keyed()) + usize::from(event.f() == "cas"));
+        let depth = match event.raw().is_transaction() {
+            true => 2,
+            false => usize::from(history.is_keyed()) + usize::from(event.f() == "cas"),
+        };
+        let value = without(event.value(), depth);
         (value != event.value()).then(|| Edit::Value(event.index(), value))
     };
-    let has_one = |event: &OpRef<'_>| matches!(event.raw(), Raw::Text(text) if text.windows(2).any(|two| two == b"\"\""));
-    history.iter().filter(has_one).filter_map(edit).collect()
+    history.iter().filter(|event| holds(event, "\"\"")).filter_map(edit).collect()
 }
 
 /// The values with all lists flattened.

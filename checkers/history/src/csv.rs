@@ -1,7 +1,7 @@
 //! A table with a row for each event under a header, as `squall export --to csv` and spreadsheets write it.
 //!
 //! Columns are known by their names, in any order: `process`, `type`, `f`, `value`, `key`, `time` or `time_ns`, `index`, `error`.
-//! Others are skipped. Values are JSON; text that is none stands for itself.
+//! Others are skipped. Values are JSON; text that is none stands for itself, except for `None`, `True` and the like.
 
 use std::borrow::Cow;
 
@@ -12,6 +12,7 @@ use super::error::{LineCounter, Parse};
 use super::fields::{Field, Fields};
 use super::json;
 use super::loader::Loader;
+use super::synonyms::Synonyms;
 
 /// What spreadsheets put between cells.
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
@@ -42,7 +43,9 @@ pub(super) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     let Some(separator) = separator(header) else {
         return Err(c.misread("a header with the columns type and f, such as process,type,f,value"));
     };
-    let columns: Vec<Option<Field>> = row(c, separator)?.iter().map(|name| column(name)).collect();
+    let names = row(c, separator)?;
+    let columns: Vec<Option<Field>> = names.iter().map(|name| column(name)).collect();
+    let named = columns.iter().flatten().fold(0, |bits, field| bits | field.bit());
     let mut lines = LineCounter::new();
     while !c.rest().is_empty() {
         let at = c.at;
@@ -54,10 +57,12 @@ pub(super) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
             return Err(c.misread_since(at, format!("a row of {} cells, as in the header", columns.len())));
         }
         let mut fields = Fields::new(at);
-        let (mut key, mut value) = (None, Value::Null);
-        for (column, cell) in columns.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
+        let (mut key, mut value, mut synonyms) = (None, Value::Null, Synonyms::default());
+        for ((column, name), cell) in
+            columns.iter().zip(&names).zip(cells).filter(|(_, cell)| !cell.is_empty())
+        {
             match column {
-                None => {}
+                None => synonyms.note(name.trim(), read_value(&cell)),
                 Some(Field::Key) => key = Some(read_value(&cell)),
                 Some(Field::Value) => value = read_value(&cell),
                 Some(field) => {
@@ -70,8 +75,7 @@ pub(super) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
                 }
             }
         }
-        fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-        fields.value = loader.value(key, value);
+        loader.set_value(&mut fields, (key, value), named, &synonyms);
         loader.push(&fields, lines.line(c.text, at))?;
     }
     Ok(())
@@ -123,6 +127,9 @@ fn read_value(cell: &str) -> Value {
     let c = &mut Cursor::new(cell.trim().as_bytes());
     match json::value(c, DEPTH_MAX) {
         Ok(value) if c.rest().is_empty() => value,
+        // As Python, SQL, Clojure and spreadsheets write them.
+        _ if matches!(cell, "None" | "NULL" | "nil") => Value::Null,
+        _ if matches!(cell, "True" | "TRUE" | "False" | "FALSE") => Value::Bool(cell.starts_with('T')),
         _ => Value::String(cell.to_owned()),
     }
 }

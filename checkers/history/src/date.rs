@@ -60,7 +60,10 @@ fn offset(zone: &str) -> Option<i128> {
         b'-' => -1,
         _ => return None,
     };
-    let [hours, minutes, _] = numbers(&format!("{}:00", &zone[1..]), ':', [2, 2, 2])?;
+    // `+01:00`, `+0100` or `+01`.
+    let (hours, minutes) = zone[1..].split_at_checked(2)?;
+    let minutes = if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
+    let [hours, minutes, _] = numbers(&format!("{hours}:{minutes}:00"), ':', [2, 2, 2])?;
     Some(sign * (hours * 3_600 + minutes * 60))
 }
 
@@ -81,6 +84,8 @@ mod tests {
             ("1970-01-01T00:00:00Z", Some(0)),
             ("2000-02-29T12:00:00.25Z", Some(951_825_600_250_000_000)),
             ("2026-01-31 01:00:00+01:00", Some(1_769_817_600_000_000_000)),
+            ("2026-01-31T01:30:00+0130", Some(1_769_817_600_000_000_000)),
+            ("2026-01-31 01:00:00+01", Some(1_769_817_600_000_000_000)),
             ("2026-01-31T00:00:00.123456789123", Some(1_769_817_600_123_456_789)),
             ("2026-13-31T00:00:00Z", None),
             ("2026-01-31", None),

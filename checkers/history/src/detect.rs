@@ -1,5 +1,7 @@
 //! Detection of a format from the first bytes of a file.
 
+use serde_json::Value;
+
 use super::cursor::{Cursor, DEPTH_MAX};
 use super::{FileFormat, Type, csv, dbcop, dbcop_json, fastlin, jepsen_blocks, json};
 
@@ -158,17 +160,37 @@ fn is_tagged(text: &[u8]) -> bool {
         || tag > 0 && matches!(form, [b'{' | b'[', ..] | [b'(', b'{' | b'[' | b'#' | b'\n', ..])
 }
 
+/// Whether a line is a title in brackets, such as `[run 3]`.
+fn is_title(line: &[u8]) -> bool {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b" -_.".contains(byte);
+    matches!(line.trim_ascii(), [b'[', first, rest @ .., b']'] if first.is_ascii_alphabetic() && rest.iter().all(is_plain))
+}
+
+/// Whether a line is a JSON object without any field of an operation, such as `{"type":"meta","seed":1}`.
+fn is_no_event(line: &[u8]) -> bool {
+    let Ok(Value::Object(object)) = serde_json::from_slice(line) else { return false };
+    let has_type = object.get("type").and_then(Value::as_str).and_then(Type::from_name).is_some();
+    !has_type
+        && !object.is_empty()
+        && ["process", "f", "value", "history"].iter().all(|name| !object.contains_key(*name))
+}
+
 /// Overwrites comments and titles before the data with spaces, so that lines keep their numbers.
 pub(super) fn blank_preamble(head: &mut [u8]) {
     let (format, first) = (FileFormat::detect(head), head.trim_ascii_start());
+    let first_line = first.split(|&byte| byte == b'\n').next().unwrap_or_default();
+    let has_events = contains(head, "\"invoke\"");
+    let is_metadata = |line: &[u8]| has_events && is_no_event(line);
     let may_have_one = match format {
         // The first lines of these formats look like comments and rules.
         None
         | Some(FileFormat::DbcopText | FileFormat::Fastlin | FileFormat::AwditTest | FileFormat::JepsenLog) => {
             true
         }
-        Some(FileFormat::Edn | FileFormat::KvEdn) => first.starts_with(b"#"),
-        Some(FileFormat::Jsonl | FileFormat::JsonArray) => first.starts_with(b";"),
+        Some(FileFormat::Edn | FileFormat::KvEdn) => {
+            first.starts_with(b"#") || first.starts_with(b";") || is_title(first_line)
+        }
+        Some(FileFormat::Jsonl | FileFormat::JsonArray) => first.starts_with(b";") || is_metadata(first_line),
         Some(_) => false,
     };
     let mut at = 0;
@@ -176,6 +198,7 @@ pub(super) fn blank_preamble(head: &mut [u8]) {
         let is_data = match line.trim_ascii_start() {
             line @ [b'#', ..] => is_tagged(line),
             [b';', ..] | [b'/', b'/', ..] => false,
+            line if is_title(line) || is_metadata(line) => false,
             line if csv::separator(line).is_some() => true,
             line if is_log(line) || is_dated_message(line) || contains(line, "\t:") => true,
             _ if format == Some(FileFormat::JepsenLog) => false,

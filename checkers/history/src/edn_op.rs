@@ -1,5 +1,7 @@
 //! One event in EDN, as Jepsen and Knossos write it.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 
 use super::cursor::{Cursor, DEPTH_MAX};
@@ -7,6 +9,7 @@ use super::edn;
 use super::error::Parse;
 use super::fields::{Field, Fields};
 use super::loader::Loader;
+use super::synonyms::Synonyms;
 
 /// Steps over white space, comments and tags.
 pub(super) fn skip_to_form(c: &mut Cursor<'_>) -> Parse<()> {
@@ -34,7 +37,7 @@ pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
 fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
     let mut fields = Fields::new(c.at);
     let (mut key, mut value) = (None, Value::Null);
-    let mut seen = 0u32;
+    let (mut seen, mut synonyms) = (0u32, Synonyms::default());
     c.at += 1;
     loop {
         edn::skip_trivia(c, DEPTH_MAX)?;
@@ -42,12 +45,12 @@ fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
             break;
         }
         let start = c.at;
-        let field = match c.peek() {
-            Some(b':') => Field::from_name(edn::keyword(c)?),
-            _ => edn::value(c, DEPTH_MAX)?.as_str().and_then(Field::from_name),
+        let name = match c.peek() {
+            Some(b':') => Cow::Borrowed(edn::keyword(c)?),
+            _ => Cow::Owned(edn::value(c, DEPTH_MAX)?.as_str().unwrap_or_default().to_owned()),
         };
-        if let Some(field) = field {
-            let bit = 1 << field as u32;
+        let field = Field::from_name(&name);
+        if let Some(bit) = field.map(Field::bit) {
             if seen & bit != 0 {
                 return Err(c.misread_since(start, "each key once"));
             }
@@ -57,14 +60,13 @@ fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
         let start = c.at;
         let found = edn::value(c, DEPTH_MAX)?;
         match field {
-            None => {}
+            None => synonyms.note(&name, found),
             Some(Field::Value) => value = found,
             Some(Field::Key) => key = Some(found),
             Some(field) => set(c, start, field, found, &mut fields, loader)?,
         }
     }
-    fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-    fields.value = loader.value(key, value);
+    loader.set_value(&mut fields, (key, value), seen, &synonyms);
     Ok(fields)
 }
 

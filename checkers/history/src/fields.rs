@@ -16,13 +16,15 @@ pub(super) struct Fields<'a> {
     pub(super) dated: bool,
     pub(super) process: Option<Process>,
     /// The process, where it has a name instead of a number.
-    pub(super) named: Option<String>,
+    pub(super) named: Option<Cow<'a, str>>,
     pub(super) kind: Option<Type>,
     pub(super) f: Option<Cow<'a, str>>,
     pub(super) value: PackedValue,
     /// Whether a key stood beside the value: it is in the value now.
     pub(super) keyed: bool,
     pub(super) error: Option<Cow<'a, str>>,
+    /// Whether its value or its key may stand under another name.
+    pub(super) has_synonyms: bool,
 }
 
 impl<'a> Fields<'a> {
@@ -39,6 +41,7 @@ impl<'a> Fields<'a> {
             value: PackedValue::NULL,
             keyed: false,
             error: None,
+            has_synonyms: false,
         }
     }
 
@@ -54,7 +57,7 @@ impl<'a> Fields<'a> {
             Field::Time => (self.time_ns, self.dated) = (nanoseconds(&value)?, value.is_string()),
             Field::Process => match (process(&value), value) {
                 (Some(process), _) => self.process = Some(process),
-                (None, Value::String(name)) if !name.is_empty() => self.named = Some(name),
+                (None, Value::String(name)) if !name.is_empty() => self.named = Some(name.into()),
                 _ => return Err("an integer from 0 to 4294967294, a name, or nemesis"),
             },
             Field::Type => {
@@ -90,7 +93,8 @@ fn nanoseconds(value: &Value) -> Result<Option<u64>, &'static str> {
                 n.as_f64().filter(|ns| *ns == 0.0 || (DOUBLE_MIN..1e18).contains(ns) && ns.fract() == 0.0);
             n.as_u64().or(double.map(|ns| ns as u64)).map(Some).ok_or(WANTED)
         }
-        Value::String(text) => date::nanoseconds(text).map(Some).ok_or(WANTED),
+        // JSON of JavaScript and of Protocol Buffers has large integers in quotes.
+        Value::String(text) => text.parse().ok().or_else(|| date::nanoseconds(text)).map(Some).ok_or(WANTED),
         _ => Err(WANTED),
     }
 }
@@ -118,6 +122,11 @@ pub(super) enum Field {
 }
 
 impl Field {
+    /// Its bit in a set of fields.
+    pub(super) fn bit(self) -> u32 {
+        1 << self as u32
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Field::Index => "index",

@@ -139,7 +139,15 @@ fn op<'a>(c: &mut Cursor<'a>, offset: usize, of_2014: bool, loader: &mut Loader)
         set(c, start, field, found, &mut fields, loader)?;
         separator(c)?;
     }
-    let value = edn::value(c, DEPTH_MAX)?;
+    // Some recorders print a string without quotes.
+    let column = c.rest().split(|&byte| byte == b'\t').next().unwrap_or_default().trim_ascii_end();
+    let is_text = column.first().is_some_and(u8::is_ascii_alphabetic) && !column.starts_with(b"nil ");
+    let value = if has_tabs && is_text && column.contains(&b' ') {
+        c.at += column.len();
+        String::from_utf8_lossy(column).into()
+    } else {
+        edn::value(c, DEPTH_MAX)?
+    };
     let end = c.at;
     c.skip_space();
     if !c.rest().is_empty() {

@@ -7,11 +7,12 @@ use super::json;
 use super::loader::Loader;
 use super::plain::Language;
 use super::shape::Shapes;
+use super::synonyms::Synonyms;
 
 /// Reads the object under the cursor.
 pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
     let mut fields = Fields::new(c.at);
-    let (mut seen, mut key) = (0u32, None);
+    let (mut seen, mut key, mut synonyms) = (0u32, None, Synonyms::default());
     c.expect(b'{', "an operation: a JSON object")?;
     c.skip_space();
     if c.eat(b'}') {
@@ -19,9 +20,9 @@ pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
     }
     loop {
         let start = c.at;
-        let field = Field::from_name(&json::string(c, "a key in quotes")?);
-        if let Some(field) = field {
-            let bit = 1 << field as u32;
+        let name = json::string(c, "a key in quotes")?;
+        let field = Field::from_name(&name);
+        if let Some(bit) = field.map(Field::bit) {
             if seen & bit != 0 {
                 return Err(c.misread_since(start, "each key once"));
             }
@@ -33,14 +34,15 @@ pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
         match field {
             Some(Field::Value) => fields.value = loader.history.arena.read_json(c)?,
             Some(Field::Key) => key = Some(json::value(c, DEPTH_MAX)?),
-            _ => other(c, field, &mut fields, loader)?,
+            Some(field) => other(c, field, &mut fields, loader)?,
+            None => synonyms.note(&name, json::value(c, DEPTH_MAX)?),
         }
         c.skip_space();
         if !c.eat(b',') {
             c.expect(b'}', "\",\" or \"}\"")?;
-            if key.as_ref().is_some_and(|key| !key.is_null()) {
+            if key.as_ref().is_some_and(|key| !key.is_null()) || synonyms.matter(seen) {
                 let value = loader.history.arena.raw(fields.value).to_value();
-                (fields.keyed, fields.value) = (true, loader.value(key, value));
+                loader.set_value(&mut fields, (key, value), seen, &synonyms);
             }
             return Ok(fields);
         }
@@ -49,15 +51,10 @@ pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
 }
 
 /// Reads any field but the value and its key.
-fn other(c: &mut Cursor<'_>, field: Option<Field>, fields: &mut Fields<'_>, loader: &Loader) -> Parse<()> {
+fn other(c: &mut Cursor<'_>, field: Field, fields: &mut Fields<'_>, loader: &Loader) -> Parse<()> {
     let start = c.at;
     let value = json::value(c, DEPTH_MAX)?;
-    match field {
-        None => Ok(()),
-        Some(field) => fields
-            .set(field, value)
-            .map_err(|holds| c.misread_since(start, loader.wrong(field.name(), holds))),
-    }
+    fields.set(field, value).map_err(|holds| c.misread_since(start, loader.wrong(field.name(), holds)))
 }
 
 /// Reads a JSON array of objects: the whole text, or what an object has under `history`.

@@ -91,6 +91,8 @@ struct Evidence {
     other_keys: bool,
     other_names: bool,
     other_plain: bool,
+    /// There are transactions, whose objects have names.
+    transactions: bool,
 }
 
 impl Evidence {
@@ -156,6 +158,8 @@ impl Evidence {
         }
         let named = self.asks_pairs.is_some()
             || self.asks_names && self.with.is_some()
+            || self.transactions
+                && (self.asks_names || self.with.is_some() || self.returns_pairs && !self.returns_others)
             || !self.other_plain && (self.other_keys || self.map_names || by_names());
         let told = match (self.returns_pairs, self.returns_others) {
             (_, true) => false,
@@ -173,7 +177,7 @@ impl Evidence {
     /// Whether pairs are written and read, and no read names a key; or the reads of one bare set name one.
     fn is_ambiguous(&self) -> bool {
         let all_pairs = self.with.is_some() && self.without.is_none() && self.returns_pairs;
-        all_pairs && self.asks_pairs.is_none() && !self.asks_names && !self.adds
+        all_pairs && self.asks_pairs.is_none() && !self.asks_names && !self.adds && !self.transactions
             || self.is_one_bare_set() && self.asks_pairs.is_some()
     }
 
@@ -215,9 +219,10 @@ impl Keying {
         evidence.adds = history.labels().any(|label| adds(label.f));
         for event in history.iter().filter(|event| event.is_client()) {
             match kinds[event.label()] {
-                None if event.kind() != Type::Invoke || evidence.other_plain => {}
-                None if event.f() == "txn" => evidence.other_plain = true,
-                _ if event.raw().is_transaction() => {}
+                None if event.kind() != Type::Invoke => {}
+                None if event.f() == "txn" => (evidence.other_plain, evidence.transactions) = (true, true),
+                None if evidence.other_plain => {}
+                _ if event.raw().is_transaction() => evidence.transactions = true,
                 Some(kind) => evidence.note(event, kind),
                 None => evidence.note_other(event),
             }

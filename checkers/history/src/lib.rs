@@ -84,6 +84,7 @@ mod scan;
 mod sessions;
 mod shape;
 mod spans;
+mod synonyms;
 pub mod unknown;
 mod utf16;
 mod validate;

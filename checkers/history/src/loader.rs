@@ -3,9 +3,10 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::error::{Misread, Parse, ReadError};
-use super::fields::Fields;
+use super::fields::{Field, Fields};
 use super::file_order::{FileOrder, by_time};
 use super::process_names::Names;
+use super::synonyms::Synonyms;
 use super::validate::{Problem, Rules};
 use super::value::PackedValue;
 use super::{EVENTS_MAX, FileFormat, History, Process, Type};
@@ -40,6 +41,8 @@ pub(super) struct Loader {
     keyless: bool,
     /// The events at which keys beside the value begin and end, in turns.
     key_changes: Vec<usize>,
+    /// The other names of fields that have a warning.
+    synonyms: Vec<String>,
 }
 
 /// Events without a process, as in hand-written examples of Elle: an invocation takes the next completion, and each pair is
@@ -75,6 +78,7 @@ impl Loader {
             dated: false,
             keyless: false,
             key_changes: Vec::new(),
+            synonyms: Vec::new(),
         }
     }
 
@@ -102,6 +106,38 @@ impl Loader {
             None => value,
         };
         self.history.arena.encode(&value)
+    }
+
+    /// Sets the value of an event from that and its key, which a field of another name may give. `named` has the bits of the
+    /// fields that it has under their own names.
+    pub(super) fn set_value(
+        &mut self,
+        fields: &mut Fields<'_>,
+        (mut key, mut value): (Option<Value>, Value),
+        named: u32,
+        synonyms: &Synonyms,
+    ) {
+        fields.has_synonyms = synonyms.matter(named | Field::Time.bit());
+        let lacking =
+            [Field::Value, Field::Key, Field::Time].into_iter().filter(|field| named & field.bit() == 0);
+        for field in lacking.filter(|_| fields.process != Some(Process::Nemesis)) {
+            let Some((name, found)) = synonyms.of(field) else { continue };
+            match field {
+                Field::Value => value = found.clone(),
+                Field::Key => key = Some(found.clone()),
+                _ => {}
+            }
+            if self.synonyms.iter().all(|known| known != name) {
+                self.synonyms.push(name.to_owned());
+                let (name, usual) = (self.key(name), self.key(field.name()));
+                self.warnings.push(match field {
+                    Field::Time => format!("{name} is skipped, so the order of the lines is that of time; nanoseconds go into {usual}"),
+                    _ => format!("{name} is read as {usual} where that is missing"),
+                });
+            }
+        }
+        fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
+        fields.value = self.value(key, value);
     }
 
     /// Appends the event that stands on `line`.

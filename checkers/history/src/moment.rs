@@ -27,11 +27,14 @@ impl History {
         self.at(index, DIGITS[0])
     }
 
-    /// The same, with more digits where its process did something else in the same millisecond: operations that are named by
-    /// it have names of their own.
+    /// The same, with more digits where its process did something else in the same millisecond, and with the number of the event
+    /// where no digits tell the two apart: operations that are named by it have names of their own.
     #[doc(hidden)]
     pub fn own_moment(&self, index: usize) -> String {
-        self.at(index, self.digits(index))
+        match self.digits(index) {
+            Some(digits) => self.at(index, digits),
+            None => format!("{} ({})", self.moment(index), self.event_name(index)),
+        }
     }
 
     /// `event 17 at 1.204 s`, or `event 17` alone where nothing has a time.
@@ -65,7 +68,7 @@ impl History {
     }
 
     /// The fewest digits that tell an event from those of other operations of its process.
-    fn digits(&self, index: usize) -> u32 {
+    fn digits(&self, index: usize) -> Option<u32> {
         let event = self.get(index);
         let close = |other: &OpRef<'_>| other.time_ns().abs_diff(event.time_ns()) < 1_000_000;
         let own = |other: &OpRef<'_>| other.process() == event.process();
@@ -74,10 +77,14 @@ impl History {
         // The nearest on one side is the other event of the same operation.
         let invocation = event.kind() == Type::Invoke;
         let others = before.skip(usize::from(!invocation)).chain(after.skip(usize::from(invocation)));
-        let others: Vec<u64> = others.map(OpRef::time_ns).filter(|&ns| ns != event.time_ns()).collect();
+        // The next operation may begin at the very time at which this one ends; both are named by their ends.
+        let differs = |other: &OpRef<'_>| {
+            other.time_ns() != event.time_ns() || (other.kind() == Type::Invoke) == invocation
+        };
+        let others: Vec<u64> = others.filter(differs).map(OpRef::time_ns).collect();
         let unique =
             |digits: &u32| others.iter().all(|&ns| rounded(ns, *digits) != rounded(event.time_ns(), *digits));
-        DIGITS.into_iter().find(unique).unwrap_or(9)
+        DIGITS.into_iter().find(unique)
     }
 }
 
@@ -114,6 +121,13 @@ mod tests {
         assert_eq!([quick.moment(0), quick.moment(7)], ["1.500 s", "1.700 s"]);
         assert_eq!(quick.moments(2, 5), ["1.500070 s", "1.500200 s"]);
         assert_eq!(quick.moments(2, 7), ["1.500 s", "1.700 s"]);
+    }
+
+    #[test]
+    fn operations_at_one_time_are_told_apart_by_their_events() {
+        let coarse =
+            history(&[Type::Invoke, Type::Ok, Type::Invoke, Type::Ok].map(|kind| (1, kind, 2_000_000)));
+        assert_eq!([1, 3].map(|at| coarse.own_moment(at)), ["0.002 s (event 1)", "0.002 s (event 3)"]);
     }
 
     #[test]

@@ -164,6 +164,27 @@ pub(super) fn client(text: &[u8]) -> Option<(Process, usize)> {
     Some((Process::Client(id), len))
 }
 
+/// The name of a client at the start of `text`, and how long it is there.
+pub(super) fn client_name(text: &[u8], language: Language) -> Option<(&str, usize)> {
+    let (name, marks) = match text {
+        [b':', rest @ ..] if language == Language::Edn => (name(rest)?, 1),
+        _ => (quoted(text)?, 2),
+    };
+    let name = str::from_utf8(name).ok().filter(|name| !["", "nemesis"].contains(name))?;
+    Some((name, name.len() + marks))
+}
+
+/// The integer from 0 at the start of `text`, and its length. Nanoseconds since 1970 have 19 digits.
+#[inline]
+pub(super) fn natural(text: &[u8]) -> Option<(u64, usize)> {
+    if let Some((n, len)) = small_integer(text) {
+        return Some((u64::try_from(n).ok()?, len));
+    }
+    let len = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let is_whole = (1..=19).contains(&len) && text[0] != b'0' && !b".eE".contains(text.get(len)?);
+    is_whole.then(|| (text[..len].iter().fold(0, |n, digit| n * 10 + u64::from(digit - b'0')), len))
+}
+
 /// The type of event whose name `text` begins with.
 #[inline]
 pub(super) fn kind(text: &[u8]) -> Option<Type> {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use super::intern::FastBuild;
 use super::{History, Process};
 
 /// The highest number of a client.
@@ -10,7 +11,7 @@ const LAST: u32 = u32::MAX - 1;
 /// The named processes of a file. While it is read they count down from [`LAST`], since its own numbers are not all known yet.
 #[derive(Default)]
 pub(super) struct Names {
-    numbers: HashMap<String, u32>,
+    numbers: HashMap<String, u32, FastBuild>,
     list: Vec<String>,
     /// Above all numbers that the file has itself.
     next: u32,

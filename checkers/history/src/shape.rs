@@ -8,13 +8,12 @@ use std::borrow::Cow;
 use super::cursor::Cursor;
 use super::error::Parse;
 use super::fields::{Field, Fields};
-use super::json::small_integer;
 use super::loader::Loader;
-use super::plain::{self, Language};
+use super::plain::{self, Language, natural};
 use super::value::Arena;
 
-/// A writer has few: events with an error have one of their own.
-const SHAPES_MAX: usize = 4;
+/// A writer has few: events with an error or another further field have one of their own.
+const SHAPES_MAX: usize = 6;
 
 /// Bytes that are compared at once.
 const PIECE_BYTES: usize = 16;
@@ -34,13 +33,24 @@ struct Shape {
     keyed: bool,
 }
 
-/// Some bytes between values, and the field of which the value follows.
+/// Some bytes between values, and what follows them.
 #[derive(PartialEq)]
 struct Piece {
     bytes: u128,
     mask: u128,
     len: usize,
-    next: Option<Field>,
+    next: Next,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Next {
+    /// More bytes, or the end of the event.
+    Nothing,
+    Field(Field),
+    /// The value of a field that is not read.
+    Skipped,
+    /// The value of the event, which is read once its key is known.
+    ValueBeforeKey,
 }
 
 impl Shapes {
@@ -68,6 +78,7 @@ impl Shapes {
         let begin = c.at;
         let fields = parse(c, loader)?;
         if self.known.len() < SHAPES_MAX
+            && !fields.has_synonyms
             && let Some(shape) = Shape::of(&c.text[begin..c.at], self.language)
             && !self.known.contains(&shape)
         {
@@ -79,7 +90,7 @@ impl Shapes {
 }
 
 impl Shape {
-    /// That of an event which was read; `None` if it has another field, or a value that is not plain.
+    /// That of an event which was read; `None` if it has a value that is not plain.
     fn of(event: &[u8], language: Language) -> Option<Shape> {
         let (quote, keyword) = match language {
             Language::Json => (b'"', false),
@@ -87,51 +98,59 @@ impl Shape {
         };
         let mut shape = Shape { pieces: Vec::new(), keyed: false };
         let (mut at, mut from) = (event.iter().position(|&b| b == b'{')? + 1, 0);
+        let mut has_value = false;
         loop {
             at += event[at..].iter().take_while(|b| b" ,".contains(b)).count();
             if event.get(at) == Some(&b'}') {
-                shape.push(&event[from..=at], None);
-                // A key is put together with the value that follows.
-                let has_value = shape.pieces.iter().any(|piece| piece.next == Some(Field::Value));
-                return (has_value || !shape.keyed).then_some(shape);
+                shape.push(&event[from..=at], Next::Nothing);
+                // A map in a tuple is a value and no event. A key is put together with a value.
+                return (at + 1 == event.len() && (has_value || !shape.keyed)).then_some(shape);
             }
             let title = event[at..].strip_prefix(&[quote]).and_then(plain::name)?;
-            let field = Field::from_name(str::from_utf8(title).ok()?)?;
+            let field = Field::from_name(str::from_utf8(title).ok()?);
             at += 1 + title.len();
-            if !keyword {
-                event[at..].strip_prefix(b"\"")?;
-                at += 1;
-            }
+            // The name is whole: `:value?` is another field than `:value`.
+            event[at..].strip_prefix(if keyword { b" " } else { b"\"" })?;
+            at += 1;
             at += event[at..].iter().take_while(|b| b": ".contains(b) && !(keyword && **b == b':')).count();
             let rest = &event[at..];
+            if let Some(len) = field.and_then(|field| absent(rest, field)) {
+                at += len;
+                continue;
+            }
+            let is_name = matches!(field, Some(Field::Type | Field::F | Field::Error));
             let len = match field {
-                Field::Index | Field::Time | Field::Process => small_integer(rest)?.1,
+                Some(Field::Index | Field::Time) => natural(rest)?.1,
                 // The quote or colon before them is the same in every event.
-                Field::Type | Field::F | Field::Error => {
-                    at += usize::from(rest.starts_with(&[quote]));
+                Some(field) if is_name => {
+                    rest.strip_prefix(&[quote])?;
+                    at += 1;
                     name(event, at, field, language)?.len()
                 }
-                Field::Value | Field::Key => plain::copy(rest, language, &mut Vec::new())?,
+                _ => plain::copy(rest, language, &mut Vec::new())?,
             };
-            shape.keyed |= field == Field::Key;
-            if field == Field::Key && shape.pieces.iter().any(|piece| piece.next == Some(Field::Value)) {
-                return None;
+            has_value |= field == Some(Field::Value);
+            if field == Some(Field::Key) {
+                shape.keyed = true;
+                let values = shape.pieces.iter_mut().filter(|piece| piece.next == Next::Field(Field::Value));
+                values.for_each(|piece| piece.next = Next::ValueBeforeKey);
             }
-            shape.push(&event[from..at], Some(field));
+            shape.push(&event[from..at], field.map_or(Next::Skipped, Next::Field));
             from = at + len;
             // The quote behind a name belongs to what follows.
-            let is_quoted = matches!(field, Field::Type | Field::F | Field::Error) && !keyword;
-            at = from + usize::from(is_quoted);
+            at = from + usize::from(is_name && !keyword);
+            // So does a separator, which shows that the next event's value ends where it seems to.
+            event.get(at).filter(|b| b" ,}".contains(b))?;
         }
     }
 
-    fn push(&mut self, text: &[u8], next: Option<Field>) {
+    fn push(&mut self, text: &[u8], next: Next) {
         let last = text.len().div_ceil(PIECE_BYTES).max(1) - 1;
         for (nth, part) in text.chunks(PIECE_BYTES).enumerate() {
             let mut bytes = [0; PIECE_BYTES];
             bytes[..part.len()].copy_from_slice(part);
             let mask = u128::MAX >> (8 * (PIECE_BYTES - part.len()));
-            let next = next.filter(|_| nth == last);
+            let next = if nth == last { next } else { Next::Nothing };
             self.pieces.push(Piece { bytes: u128::from_le_bytes(bytes), mask, len: part.len(), next });
         }
     }
@@ -142,25 +161,40 @@ impl Shape {
     fn read<'a>(&self, c: &Cursor<'a>, language: Language, arena: &mut Arena) -> Option<(Fields<'a>, usize)> {
         let mut at = c.at;
         let mut fields = Fields { keyed: self.keyed, ..Fields::new(at) };
-        let mut pair = None;
+        let (mut pair, mut early_value) = (None, None);
         for piece in &self.pieces {
             let found = u128::from_le_bytes(*c.text.get(at..)?.first_chunk()?);
             if (found ^ piece.bytes) & piece.mask != 0 {
                 return None;
             }
             at += piece.len;
-            let Some(field) = piece.next else { continue };
             let rest = &c.text[at..];
-            at += match field {
-                Field::Process => {
-                    let (process, len) = plain::client(rest)?;
-                    fields.process = Some(process);
-                    len
+            let field = match piece.next {
+                Next::Field(field) => field,
+                Next::Nothing => continue,
+                Next::Skipped | Next::ValueBeforeKey => {
+                    early_value = early_value.or(Some(rest).filter(|_| piece.next == Next::ValueBeforeKey));
+                    let before = arena.len();
+                    at += arena.item(rest, language)?;
+                    arena.truncate(before);
+                    continue;
                 }
+            };
+            at += match field {
+                Field::Process => match plain::client(rest) {
+                    Some((process, len)) => {
+                        fields.process = Some(process);
+                        len
+                    }
+                    None => {
+                        let (name, len) = plain::client_name(rest, language)?;
+                        fields.named = Some(Cow::Borrowed(name));
+                        len
+                    }
+                },
                 Field::Index | Field::Time => {
-                    let (n, len) = small_integer(rest)?;
-                    let n = Some(u64::try_from(n).ok()?);
-                    *(if field == Field::Time { &mut fields.time_ns } else { &mut fields.index }) = n;
+                    let (n, len) = natural(rest)?;
+                    *(if field == Field::Time { &mut fields.time_ns } else { &mut fields.index }) = Some(n);
                     len
                 }
                 Field::Type => {
@@ -178,7 +212,12 @@ impl Shape {
                     let begun = arena.begin_pair();
                     pair = Some(begun);
                     // A key of null is none.
-                    arena.item(rest, language).filter(|_| rest[0] != b'n')?
+                    let len = arena.item(rest, language).filter(|_| rest[0] != b'n')?;
+                    if let Some(value) = early_value {
+                        arena.item(value, language)?;
+                        fields.value = arena.end_pair(begun);
+                    }
+                    len
                 }
                 Field::Value => {
                     if let Some(pair) = pair {
@@ -195,6 +234,17 @@ impl Shape {
         }
         Some((fields, at))
     }
+}
+
+/// The length of a value that stands for none, such as that of `"error":null` or `:time -1`. It is a part of the shape.
+fn absent(text: &[u8], field: Field) -> Option<usize> {
+    let value = text.split(|byte| b" ,}".contains(byte)).next()?;
+    let is_none = match field {
+        Field::Value => false,
+        Field::Index | Field::Time if value == b"-1" => true,
+        _ => matches!(value, b"null" | b"nil"),
+    };
+    is_none.then_some(value.len())
 }
 
 /// The name that begins at `at`; of an error in JSON all that stands between the quotes.
@@ -221,12 +271,17 @@ mod tests {
             r#"{"process":0,"type":"fail","f":"cas","value":[1,[2,3]],"error":"no answer: timeout"}"#,
             r#"{"process":0,"type":"info","f":"txn","value":[["append",1,2],["r",1,[2]]]}"#,
             r#"{"type":"ok","f":"write","process":1,"key":"a","value":7}"#,
+            r#"{"type":"ok","f":"write","value":[7,8],"node":"n2","process":"c 1","key":"a","try":[1]}"#,
+            r#"{"time":1767225600123456789,"type":"ok","f":"write","process":1,"key":1,"node":3,"value":7}"#,
+            r#"{"type":"ok","f":"write","process":1,"key":null,"value":7,"error":null}"#,
         ];
         let edn = [
             "{:index 7, :time 1000, :type :invoke, :process 2, :f :write, :value [18 147]}",
             "{:process 9, :type :invoke, :f :get, :key \"53\", :value nil}",
             "{:type :fail, :f :txn, :value [[:append 3 7] [:r 3 nil]], :process 4, :error :timed-out}",
             "#jepsen.history.Op{:index 0, :time 1, :type :info, :process 3, :f :read, :value nil}",
+            "{:process :final, :type :ok, :f :read, :value 1, :key :x, :node \"n1\", :debug [:a nil]}",
+            "{:index -1, :time -1, :type :ok, :process 3, :f :read, :value 1, :error nil}",
         ];
         let never = |c: &mut Cursor<'_>, _: &mut Loader| Err(c.misread("an event of a known shape"));
         let cases =
@@ -250,13 +305,8 @@ mod tests {
 
     /// The key was lost, so that a delete was one of another key.
     #[test]
-    fn a_key_needs_a_value_after_it() {
-        for event in [
-            r#"{"process":0,"type":"ok","f":"delete","key":"b"}"#,
-            r#"{"f":"write","value":1,"key":"b","type":"ok"}"#,
-        ] {
-            assert!(Shape::of(event.as_bytes(), Language::Json).is_none(), "{event}");
-        }
+    fn a_key_needs_a_value_beside_it() {
+        assert!(Shape::of(br#"{"process":0,"type":"ok","f":"delete","key":"b"}"#, Language::Json).is_none());
         assert!(Shape::of(b"{:process 0, :type :ok, :f :delete, :key \"b\"}", Language::Edn).is_none());
     }
 
@@ -265,7 +315,8 @@ mod tests {
         let known = r#"{"process":0,"type":"ok","f":"cas","value":[1,2]}"#;
         let others = [
             r#"{"process":0,"type":"okay","f":"cas","value":[1,2]}"#,
-            r#"{"process":"n1","type":"ok","f":"cas","value":[1,2]}"#,
+            r#"{"process":"nemesis","type":"ok","f":"cas","value":[1,2]}"#,
+            r#"{"process":"","type":"ok","f":"cas","value":[1,2]}"#,
             r#"{"process":0,"type":"ok","f":"cas","value":[1,2.5]}"#,
             r#"{"process":0,"type":"ok","f":"c\u0061s","value":[1,2]}"#,
             r#"{"process":0,"type":"ok","f":"cas","value":[1,2],"error":"x"}"#,

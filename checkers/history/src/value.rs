@@ -163,6 +163,11 @@ impl Arena {
         self.bytes.truncate(len);
     }
 
+    /// Whether these bytes may be in the text of some value.
+    pub(super) fn contains(&self, bytes: &[u8]) -> bool {
+        memchr::memmem::find(&self.bytes, bytes).is_some()
+    }
+
     /// Whether the value is an array.
     pub(super) fn is_array(&self, word: PackedValue) -> bool {
         word.0 & 3 == TAG_PAIR || word.0 & 3 == TAG_ARENA && self.stored(word).first() == Some(&b'[')
