@@ -45,6 +45,7 @@ mod entry;
 mod errors;
 mod gallop;
 mod graph;
+mod implied;
 #[cfg(test)]
 mod intake;
 pub mod model;

@@ -16,6 +16,9 @@ pub struct Stats;
 /// Functions that a store need not have.
 const OPTIONAL: [&str; 2] = ["cas", "delete"];
 
+/// The function by which Kafka's workload ends a client. It is never ok.
+const CRASH: &str = "crash";
+
 #[derive(Clone, Copy, Default)]
 struct Counts {
     ok: usize,
@@ -56,8 +59,10 @@ impl Checker for Stats {
         // A few are unknown even there: the node was killed before it could refuse.
         let is_lacking =
             |f: &str, counts: &Counts| writes && counts.info < counts.fail && OPTIONAL.contains(&f);
-        let (lacking, never): (Vec<_>, Vec<_>) =
-            by_f.iter().filter(|(_, counts)| counts.ok == 0).partition(|(f, counts)| is_lacking(f, counts));
+        let (lacking, never): (Vec<_>, Vec<_>) = by_f
+            .iter()
+            .filter(|&(&f, counts)| counts.ok == 0 && f != CRASH)
+            .partition(|(f, counts)| is_lacking(f, counts));
         let [lacking, never] = [lacking, never].map(|of| of.into_iter().map(|(&f, _)| f).collect::<Vec<_>>());
         let mut summary = format!("{} ok, {} failed, {} unknown", all.ok, all.fail, all.info);
         lacking.iter().for_each(|f| summary += &format!("; no {f} was ok"));

@@ -1,13 +1,14 @@
 //! Checkers for recorded histories of Maelstrom's workloads `echo`, `g-counter` and `pn-counter`.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::Counter;
 use super::by_key::ByKey;
 use super::calls::{Calls, brief, judged};
 use super::findings::Findings;
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::{Budget, Checker, History, Type, Verdict};
+use crate::history::Raw;
+use crate::{Budget, Checker, History, Type, Valid, Value, Verdict};
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[ECHO, PN_COUNTER];
 
@@ -90,7 +91,49 @@ impl Checker for FinalSum {
             });
             let mut rest: History = events.collect();
             rest.set_initial(history.initial().cloned());
-            Ok(Verdict { checker: name.to_owned(), ..Counter::new().check_within(&rest, budget) })
+            let bounds = Verdict { checker: name.to_owned(), ..Counter::new().check_within(&rest, budget) };
+            let mut reads: Vec<usize> = finals.into_values().flatten().collect();
+            reads.sort_unstable();
+            Ok(if bounds.valid == Valid::True {
+                impossible_sums(calls, &reads).unwrap_or(bounds)
+            } else {
+                bounds
+            })
         })
     }
+}
+
+/// The verdict if one of these events reads a number that no choice among the adds of unknown outcome gives.
+fn impossible_sums(calls: &Calls<'_>, reads: &[usize]) -> Option<Verdict> {
+    /// Sums that are kept; with more of them only the bounds are checked.
+    const SUMS_MAX: usize = 1 << 14;
+    let number = |value: Raw<'_>| if let Raw::Int(n) = value { Some(i128::from(n)) } else { None };
+    let adds = || calls.iter().filter(|call| call.f() == "add" && call.kind() != Type::Fail);
+    let mut sure = calls.history.initial().and_then(Value::as_i64).map_or(0, i128::from);
+    let mut sums = HashSet::from([0]);
+    for add in adds() {
+        let n = if add.invoke().raw() == Raw::Null { 1 } else { number(add.input())? };
+        if add.is_ok() {
+            sure += n;
+        } else if sums.len() < SUMS_MAX && calls.budget.ask().is_ok() {
+            sums = sums.iter().flat_map(|&sum| [sum, sum + n]).collect();
+        } else {
+            return None;
+        }
+    }
+    let mut found = Findings::new(PN_COUNTER.name, &["impossible-sum"], calls);
+    for read in calls.iter().filter(|call| reads.binary_search(&(call.acknowledged() as usize)).is_ok()) {
+        let value = number(read.output()?.0)?;
+        if !sums.contains(&(value - sure)) {
+            found.add("impossible-sum", None, |calls| {
+                let did = calls.did(read.at());
+                let why = "and no choice among the adds of unknown outcome makes up the difference";
+                let sentence =
+                    format!("{did} returned {value}, but the acknowledged adds give {sure}, {why}");
+                (sentence, adds().map(|add| add.at()).chain([read.at()]).collect())
+            });
+        }
+    }
+    let wrong = found.count("impossible-sum");
+    (wrong > 0).then(|| found.verdict(format!("{wrong} of {} final reads impossible", reads.len()), None))
 }

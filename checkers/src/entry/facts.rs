@@ -119,7 +119,9 @@ impl Facts {
         facts.reads_lists |= facts.has("add") && singles.reads && !singles.scalars && !singles.scalars_keyed;
         facts.maps = singles.maps && !singles.others;
         facts.lists = seen.appends || seen.lists && !seen.writes;
-        facts.registers = seen.writes || (seen.values || seen.unnamed && !seen.lists) && !seen.appends;
+        let beside_singles = facts.has("txn") && facts.fs.iter().any(|f| Kind::of(f).is_some());
+        let only_nulls = (seen.unnamed || beside_singles && !facts.reads_lists) && !seen.lists;
+        facts.registers = seen.writes || (seen.values || only_nulls) && !seen.appends;
         if singles.leaders && facts.fs.len() == 1 {
             facts.object.get_or_insert_with(|| "election".to_owned());
         }

@@ -3,14 +3,15 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{Model, Operation, Outcome, RawCall, Symbol, Values};
-use crate::history::{Does, Raw};
+use crate::history::{Does, Kind, Raw, split_input, split_output};
 
 /// Several registers that one operation reads and writes at once. Any JSON values; `null` at first, unless something
 /// else is said.
 ///
 /// `read` and `write` carry a map from register to value, as in Knossos; `txn` carries micro-operations
 /// `[["r", register, value], ["w", register, value]]`, as in Jepsen, which take effect one after the other with
-/// nothing in between. A read of `null` in a map or a micro-operation that did not return is of no value.
+/// nothing in between. Beside them may stand `read`, `write`, `cas` and `delete` of one register, as `[register, value]`.
+/// A read of `null` in a map or a micro-operation that did not return is of no value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MultiRegister;
 
@@ -82,12 +83,13 @@ impl Operation for MultiRegisterOp {
             _ => None,
         };
         let txn = returned.unwrap_or(call.input);
+        let is_single =
+            Kind::of(call.f).is_some() && txn.entries().is_none() && call.input.entries().is_none();
         let micros = match call.f {
             _ if txn.is_transaction() => micros(txn, returned.is_some(), values)?,
-            "read" => match returned {
-                Some(value) => map(value, false, values)?,
-                None => Vec::new(),
-            },
+            "read" | "get" if returned.is_none() => Vec::new(),
+            _ if is_single => of_one(call, values)?,
+            "read" => map(txn, false, values)?,
             "write" => map(call.input, true, values)?,
             "txn" => micros(txn, returned.is_some(), values)?,
             f => return Err(format!("a multi-register has no `{f}`: it has read, write and txn")),
@@ -98,6 +100,35 @@ impl Operation for MultiRegisterOp {
     fn heap_bytes(&self) -> usize {
         size_of_val(&*self.0) + 2 * size_of::<usize>()
     }
+}
+
+/// The micro-operations of an operation on one register. A cas of unknown outcome keeps its read, which is its condition.
+fn of_one(call: &RawCall<'_>, values: &mut Values) -> Result<Vec<Micro>, String> {
+    let wrong =
+        || format!("a multi-register takes a map or [register, value], not {}", call.input.to_value());
+    let (key, input) = split_input(true, call.f, call.input);
+    let (late, output) = match call.outcome {
+        Outcome::Ok(value) => split_output(true, key, value),
+        _ => (None, Raw::Null),
+    };
+    let accesses = match (Kind::of(call.f), input) {
+        (Some(Kind::Read), _) => vec![(false, output)],
+        (Some(Kind::Cas), _) => {
+            input.pair().map(|(old, new)| vec![(false, old), (true, new)]).ok_or_else(wrong)?
+        }
+        (Some(Kind::Delete), _) => vec![(true, Raw::Null)],
+        (_, Raw::Null) if !matches!(call.outcome, Outcome::Ok(_)) => {
+            return Err("the value of a write of unknown outcome is not in its invocation".to_owned());
+        }
+        // The server chose the value.
+        (_, Raw::Null) if !matches!(output, Raw::Bool(_)) => vec![(true, output)],
+        _ => vec![(true, input)],
+    };
+    let register = values.intern(key.or(late).ok_or_else(wrong)?);
+    Ok(accesses
+        .into_iter()
+        .map(|(writes, value)| Micro { writes, register, value: values.intern(value) })
+        .collect())
 }
 
 /// The micro-operations of a map from register to value.

@@ -12,9 +12,8 @@
 //! unknown outcome and failed operations drop out. A read of what only a failed operation wrote is an anomaly.
 //!
 //! **Which write a read saw** follows from its value where each value is written to a key once. Where several writes
-//! could be the one, the read is left aside; a checker that must know is then `unknown`, unless the rest fails already.
-//! After a delete a null may be the initial value or that of the delete. So a history with deletes is valid for these
-//! checkers where it is linearizable, which implies all that they check.
+//! could be the one, or a null that of a delete, the read is left aside. A checker that must know is then `unknown`, unless
+//! the rest fails already, or the history is linearizable, which implies all that these checkers check.
 
 pub mod atomicity;
 pub mod causal;
@@ -31,9 +30,9 @@ pub(crate) mod tiny;
 pub(crate) use describer::Describer;
 pub(crate) use resolve::{Kv, KvOp, Sessions, Source, resolve};
 
-use crate::model::Register;
+use crate::implied::linearizability;
 use crate::operations::excuse_phantoms;
-use crate::{Budget, Checker, History, Linearizable, Spent, Valid, Verdict};
+use crate::{Budget, Checker, History, Spent, Valid, Verdict};
 
 /// No operation, no value.
 pub(crate) const NONE: u32 = u32::MAX;
@@ -62,19 +61,6 @@ impl std::fmt::Display for Stop {
     }
 }
 
-/// Configurations that a key may cost where linearizability decides.
-const STEPS_MAX: u64 = 1_000_000;
-
-/// Whether deletes are all that may make reads ambiguous, and the history is linearizable.
-fn linearizable_with_deletes(history: &History, keyed: bool, budget: &Budget) -> bool {
-    if !history.labels().any(|label| label.f == "delete") {
-        return false;
-    }
-    let checker = Linearizable::new("registers", Register).steps_max(STEPS_MAX).unexplained();
-    let checker = if keyed { checker.independent() } else { checker };
-    checker.check_within(history, budget).valid == Valid::True
-}
-
 /// Resolves a history and judges it; `unknown` where that cannot be done. Where a failed operation was seen and all
 /// would be well had it been recorded as `info`, the anomaly says so.
 pub(crate) fn judge(
@@ -90,7 +76,7 @@ pub(crate) fn judge(
         let mut verdict = judge(&kv)?;
         if verdict.valid == Valid::Unknown
             && kv.ambiguous.is_some()
-            && linearizable_with_deletes(history, kv.registers.keyed, budget)
+            && linearizability(history, false, budget).valid == Valid::True
         {
             kv.ambiguous = None;
             verdict = judge(&kv)?;

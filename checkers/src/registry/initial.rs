@@ -132,7 +132,8 @@ mod tests {
             // Null is a value like any other, and so is a text that says so.
             (vec![json!([["w", 1, null]]), json!([["r", 1, null]])], Valid::True),
             (vec![json!([["w", 1, "null"]]), json!([["r", 1, null]])], Valid::False),
-            (vec![json!([["r", 1, 7]]), json!([["w", 1, 7]])], Valid::Unknown),
+            (vec![json!([["r", 1, 7]]), json!([["w", 1, 7]])], Valid::True),
+            (vec![json!([["w", 1, 8]]), json!([["r", 1, 7]]), json!([["w", 1, 7]])], Valid::False),
             // Of another key, or by the transaction that wrote it, there is no doubt.
             (vec![json!([["r", 1, 7]]), json!([["w", 2, 7]])], Valid::True),
             (vec![json!([["r", 1, 7]]), json!([["w", 2, 7], ["r", 2, 7]])], Valid::True),
@@ -141,11 +142,11 @@ mod tests {
             let ops: Vec<_> = txns.iter().map(|txn| ("txn", txn.clone())).collect();
             let verdict = judge(&history(&ops), json!(7), None).unwrap();
             assert_eq!(verdict.valid, expected, "{txns:?}");
-            if expected == Valid::Unknown {
-                let reason = verdict.reason.unwrap();
-                assert!(reason.contains("event 1 read 7 of key 1, which event 2 wrote to it"), "{reason}");
-            }
         }
+        let mut untimed = history(&[("txn", json!([["r", 1, 7]])), ("txn", json!([["w", 1, 7]]))]);
+        untimed.set_real_time(false);
+        let reason = judge(&untimed, json!(7), None).unwrap().reason.unwrap();
+        assert!(reason.contains("event 1 read 7 of key 1, which event 2 wrote to it"), "{reason}");
     }
 
     /// Single operations beside transactions kept the initial value, which nobody had written, and a null stayed one that was
@@ -157,8 +158,8 @@ mod tests {
             (json!([["w", "x", 3]]), ("read", json!(["z", null])), Valid::False),
             (json!([["r", "y", 1]]), ("cas", json!(["y", [0, 1]])), Valid::True),
             (json!([["r", "x", 0]]), ("cas", json!(["y", [null, 1]])), Valid::False),
-            (json!([["r", "x", 0]]), ("write", json!(["x", 0])), Valid::Unknown),
-            (json!([["w", "x", 0]]), ("cas", json!(["x", [0, 1]])), Valid::Unknown),
+            (json!([["r", "x", 0]]), ("write", json!(["x", 0])), Valid::True),
+            (json!([["w", "x", 0]]), ("cas", json!(["x", [0, 1]])), Valid::True),
             (json!([["w", "x", 1]]), ("read", json!(0)), Valid::True),
             (json!([["r", "x", 0]]), ("cas", json!([0, 1])), Valid::True),
         ];

@@ -42,7 +42,7 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "kv",
         &["kv-append", "map", "key-value"],
-        "a map with get, put, append and delete, linearizable",
+        "a map with get, put, append and delete, linearizable; the empty string is a missing key, as in Porcupine",
         &["linearizable-kv"],
     ),
     model("mutex", &["lock"], "a lock with acquire and release, linearizable", &["linearizable-mutex"]),
@@ -74,7 +74,7 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "set",
         &["set-full"],
-        "a set: with contains or remove linearizable, else each added element is read from then on",
+        "a set: with contains or remove linearizable, else no added element is lost, and reads may be stale (else: linearizable)",
         &["linearizable-set", "set-full"],
     ),
     model("counter", &[], "a counter with add and read, linearizable", &["linearizable-counter"]),
@@ -132,7 +132,7 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "causal",
         &["cc", "tcc", "causal-consistency"],
-        "what is causally related is seen in that order, by reads and by sessions",
+        "what is causally related is seen in that order, by reads and by sessions; transactions also converge, as in causal+",
         &["causal", "append-causal", "txn-causal"],
     ),
     model(
@@ -145,7 +145,7 @@ pub const MODELS: &[ModelEntry] = &[
         "causal-convergence",
         &["ccv", "causal+"],
         "causal, and all agree on concurrent writes, as in COPS",
-        &["causal-convergence"],
+        &["causal-convergence", "append-causal", "txn-causal"],
     ),
     model(
         "causal-memory",
@@ -156,7 +156,7 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "update-atomic",
         &["rola"],
-        "read atomic, and no update is lost",
+        "read atomic, and no two transactions overwrite the version that both read: Elle's lost update",
         &["append-ROLA", "rw-register-ROLA"],
     ),
     model(
@@ -168,13 +168,13 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "read-committed",
         &["rc"],
-        "only committed values are read, and none that its transaction overwrote; of registers, no older after newer ones",
+        "only committed values are read, and none that its transaction overwrote; of registers, own writes too, and no older after newer ones",
         &["append-read-committed", "txn-read-committed"],
     ),
     model(
         "pl-2",
         &[],
-        "Adya's read committed: as read-committed, but a transaction may read older values after newer ones",
+        "Adya's read committed: as read-committed, but a transaction may read older values after newer ones, and miss its own writes",
         &["append-read-committed", "rw-register-read-committed"],
     ),
     model(
@@ -221,7 +221,7 @@ pub const MODELS: &[ModelEntry] = &[
         &["kafka"],
     ),
     model("watch", &[], "all who watch a value see the same changes in the same order", &["watch"]),
-    model("total-queue", &[], "what was enqueued is dequeued, once", &["total-queue"]),
+    model("total-queue", &[], "what was enqueued is dequeued, at least once", &["total-queue"]),
 ];
 
 /// The model of that name.

@@ -63,15 +63,16 @@ fn sessions_count_alike_for_lists_and_registers() {
     let registers = history(&[(0, json!([["w", "x", 1]])), (0, json!([["r", "x", null]]))]);
     let lists = history(&[(0, json!([["append", "x", 1]])), (0, json!([["r", "x", []]]))]);
     for model in MODELS.iter().filter(|model| model.checkers.iter().any(|name| name.starts_with("append"))) {
-        // Their lines in the list of models say that they do so for registers alone.
-        if ["causal", "read-atomic"].contains(&model.name) {
+        // Its line in the list of models says that it does so for registers alone.
+        if model.name == "read-atomic" {
             continue;
         }
         let [registers, lists] = [&registers, &lists].map(|history| {
             let facts = Facts::of(history);
             model.checker(&facts).map(|entry| (entry.build)(&facts).check(history).valid).ok()
         });
-        let strong = model.name.starts_with("strong") || model.name.starts_with("strict");
+        let strong = ["strong", "strict"].iter().any(|name| model.name.starts_with(name))
+            || model.checkers.contains(&"append-causal");
         let expected = if strong || model.name == "list-append" { Valid::False } else { Valid::True };
         assert_eq!(lists, Some(expected), "{}", model.name);
         assert!(registers == lists || model.name == "list-append", "{}", model.name);

@@ -227,11 +227,13 @@ fn forms(calls: &[Call]) -> Vec<(&'static str, Vec<u8>)> {
     texts.into_iter().map(|(name, text)| (name, text.into_bytes())).chain(packed).collect()
 }
 
-fn judge(text: &[u8]) -> Verdict {
+/// The verdicts of the model that fits and of a weak one.
+fn judge(text: &[u8]) -> [Verdict; 2] {
     let history =
         read(text, "h").unwrap_or_else(|error| panic!("{error}\n{}", String::from_utf8_lossy(text))).history;
     let facts = Facts::of(&history);
-    (fitting(&facts).unwrap().build)(&facts).check(&history)
+    let weak = find_model("serializable").unwrap().checker(&facts);
+    [fitting(&facts), weak].map(|entry| (entry.unwrap().build)(&facts).check(&history))
 }
 
 #[test]
@@ -247,9 +249,11 @@ fn the_form_of_a_history_changes_no_verdict() {
         for (form, text) in &forms[1..] {
             let verdict = judge(text);
             let text = String::from_utf8_lossy(text);
-            assert_eq!(verdict.valid, expected.valid, "{form}:\n{text}\n{verdict:#?}\n{expected:#?}");
+            for (verdict, expected) in verdict.iter().zip(&expected) {
+                assert_eq!(verdict.valid, expected.valid, "{form}:\n{text}\n{verdict:#?}\n{expected:#?}");
+            }
         }
-        valid += usize::from(expected.valid == Valid::True);
+        valid += usize::from(expected[0].valid == Valid::True);
     }
     println!("{ROUNDS} histories, of which {valid} are valid");
     assert!(valid > ROUNDS / 10 && valid < ROUNDS * 9 / 10);

@@ -54,3 +54,29 @@ fn removals_out_of_order_are_found() {
         assert!(witness.len() <= 16 && check(order, &part).valid == Valid::False, "{order:?} {verdict:?}");
     }
 }
+
+/// One value that was inserted twice sent the whole history to the search, which gave up.
+#[test]
+fn a_few_repeated_values_need_no_search() {
+    for (order, crash_every) in
+        [Order::Fifo, Order::Lifo, Order::Least].into_iter().flat_map(|order| [(order, 0), (order, 20)])
+    {
+        let history = collection(Use { order, crash_every, ops: 20_000, ..QUEUE }, 3);
+        // Neighbours become one value, which keeps the order of priorities.
+        let mut values: Vec<i64> = history.iter().filter_map(|op| op.value().as_i64()).collect();
+        values.sort_unstable();
+        values.dedup();
+        let merged = |value: i64| match values.binary_search(&value) {
+            Ok(at) if at % 1_000 == 1 => values[at - 1],
+            _ => value,
+        };
+        let repeated: History =
+            history.iter().map(|op| op.to_op().value(op.value().as_i64().map(merged))).collect();
+        let verdict = check(order, &repeated);
+        assert_eq!(
+            (verdict.valid, &verdict.stats["keys_searched"]),
+            (Valid::True, &0.into()),
+            "{order:?} {crash_every}"
+        );
+    }
+}

@@ -443,3 +443,15 @@ fn thousands_of_operations_pending_at_once_are_decided() {
     let verdict = Linearizable::new("register", Register).independent().check_within(&history, &budget);
     assert_eq!((verdict.valid, verdict.anomalies[0].kind.as_str()), (Valid::False, "stale-read"));
 }
+
+/// A later write of the same value hid the stale read from the rule that is asked before the search.
+#[test]
+fn a_stale_read_needs_no_search_where_its_value_is_written_again() {
+    let open: String = (1..=40)
+        .map(|n| format!("[{n} :invoke :cas [{} {}]] [{} :invoke :write {}]\n", n % 7, n % 5, 50 + n, n % 7))
+        .collect();
+    let text = open + &crate::small::ops("read|nil|3;write|901;write|902;read|nil|901;write|901");
+    let checker = Linearizable::new("register", Register).steps_max(1);
+    let verdict = checker.check(&crate::small::parsed(&text).history);
+    assert_eq!(verdict.anomalies.first().map(|anomaly| &*anomaly.kind), Some("stale-read"), "{verdict}");
+}

@@ -8,6 +8,7 @@ mod collections;
 mod common;
 mod conformance;
 mod deletes;
+mod fields;
 #[path = "../common/foreign.rs"]
 mod foreign;
 mod foreign_histories;
@@ -20,6 +21,8 @@ mod keys;
 mod large_collections;
 mod linear;
 mod malformed;
+mod meanings;
+mod mixed;
 mod planted;
 mod planted_domain;
 mod polygraph;
@@ -32,5 +35,6 @@ mod registers;
 mod round_trip;
 #[path = "../common/simulated.rs"]
 mod simulated;
+mod small;
 #[path = "../common/stores.rs"]
 mod stores;

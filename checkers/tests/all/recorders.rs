@@ -1,42 +1,11 @@
 //! Small histories as other recorders write them, each of which was refused or misjudged.
 
 use serde_json::json;
-use squall_checkers::Valid::{self, False, True, Unknown};
-use squall_checkers::history::{Parsed, read};
+use squall_checkers::Valid::{False, True, Unknown};
 use squall_checkers::registry::{Facts, begin_with, fitting};
 use squall_checkers::{check, check_model};
 
-fn parsed(text: &str) -> Parsed {
-    read(text.as_bytes(), "h").unwrap_or_else(|error| panic!("{error} in {text}"))
-}
-
-/// An empty model is the one that fits.
-#[track_caller]
-fn is(valid: Valid, model: &str, text: &str) {
-    let history = parsed(text).history;
-    let verdict = if model.is_empty() { check(&history) } else { check_model(&history, model).unwrap() };
-    assert_eq!(verdict.valid, valid, "{model}: {verdict} of {text}");
-}
-
-/// Acknowledged operations of process 0: `f|input|output;…`.
-fn ops(text: &str) -> String {
-    let op = |op: &str| {
-        let parts: Vec<&str> = op.split('|').collect();
-        format!("[0 :invoke :{f} {}] [0 :ok :{f} {}]\n", parts[1], parts[parts.len() - 1], f = parts[0])
-    };
-    text.split(';').map(op).collect()
-}
-
-/// JSON lines: `process type f value time;…`.
-fn timed(text: &str) -> String {
-    let event = |event: &str| {
-        let [process, kind, f, value, time] = event.split(' ').collect::<Vec<_>>()[..] else {
-            panic!("{event}")
-        };
-        format!(r#"{{"process":{process},"type":"{kind}","f":"{f}","value":{value},"time":{time}}}"#) + "\n"
-    };
-    text.split(';').map(event).collect()
-}
+use crate::small::{is, ops, parsed, timed};
 
 /// The read of a named process was dropped, so that the log was valid; other layouts and unquoted errors were refused.
 #[test]

@@ -154,6 +154,12 @@ pub(super) const TOPICS: &[Topic] = &[
         "Usual cause: answers that are matched to the wrong request.",
         "Maelstrom, workload echo",
     ),
+    anomaly(
+        "impossible-sum",
+        "a counter holds a number that no choice among its adds of unknown outcome gives",
+        "Usual cause: an add that was applied in part, or twice.",
+        "Maelstrom, workload pn-counter",
+    ),
     // Logs.
     anomaly(
         "nonmonotonic-poll",

@@ -8,7 +8,7 @@
 //! **The end.** When the cluster is healed, nothing happens for ten seconds, as in Maelstrom: nodes that are written for it tell each
 //! other what is new every few seconds. Then every node is read.
 //!
-//! **Judged by** `set-full` (`broadcast`, `g-set`), `counter` and `convergence` (counters), `echo`, and a checker of the
+//! **Judged by** `convergence` with `set-full` (`broadcast`, `g-set`) or `pn-counter` (counters), `echo`, and a checker of the
 //! committed offsets of `kafka`.
 
 use std::time::Duration;
@@ -78,7 +78,7 @@ fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
     let read = forever(Op::new("read")).stagger(READ_INTERVAL);
     Workload::new(name, any([counting(f).boxed(), read.boxed()]))
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
-        .judged_by(&["set-full", "stats"])
+        .judged_by(&["set-full", "convergence", "stats"])
 }
 
 fn g_counter(options: &Options) -> Workload {
@@ -93,7 +93,7 @@ fn pn_counter(options: &Options) -> Workload {
 fn sum(name: &str, least: i64, options: &Options) -> Workload {
     let add = from_fn(move |ctx| Op::new("add").value(ctx.rng.random_range(least..=5)));
     Workload::new(name, add).finally(sleep(QUIET).then(last(options, Op::new("read")))).judged_by(&[
-        "counter",
+        "pn-counter",
         "convergence",
         "stats",
     ])

@@ -85,8 +85,8 @@ impl Explainer<'_> {
         let values = list(inserts.iter().map(|op| self.value(object, op)));
         let of = |op: &&Op| self.says(object, op);
         let (kind, sentence) = if let Some(empty) = object.ops.iter().find(|op| op.act == Act::Empty) {
-            let was = if inserts.len() == 1 { "was" } else { "one of them was" };
-            let sentence = format!("{}, but of {values} {was} in it at every moment of that", of(&empty));
+            let one = if inserts.len() == 1 { "" } else { "one of " };
+            let sentence = format!("{}, but {one}{values} was in it all that time", of(&empty));
             ("false-empty".to_owned(), sentence)
         } else if let (Kind::PriorityQueue { .. }, Some(peek)) =
             (self.kind, object.ops.iter().find(|op| op.act == Act::Peek))

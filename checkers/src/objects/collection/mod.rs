@@ -7,12 +7,13 @@
 //! and of those whose outcome is unknown.
 //!
 //! What the engines cannot tell goes to the general search of [`Linearizable`](crate::Linearizable): values
-//! that were inserted more than once, unless those that were not show a violation already; peeks of queues and stacks;
+//! that were inserted more than once, unless the others show a violation or a guess tells the [`copies`] apart; peeks of queues and stacks;
 //! reads of whole sets; and removals of unknown result of stacks and priority queues where neither of the
 //! bounds in [`priority`] decides.
 //!
 //! A witness holds all operations on the fewest values that fail by themselves: no value can be left out.
 
+mod copies;
 mod decision;
 mod empty_results;
 mod explain;
@@ -264,10 +265,28 @@ impl Judge<'_> {
         if let Decision::Illegal(found) = &decision {
             outcome.anomalies.push(self.explainer.core(&witness::core(kind, &object, found)));
         }
-        if outcome.anomalies.is_empty() && (!distinct || decision == Decision::Unsure) {
+        let is_legal =
+            || if distinct { decision == Decision::Legal } else { self.copies_are_legal(kind, &object) };
+        if outcome.anomalies.is_empty() && !is_legal() {
             self.search(&object, |_| true, &mut outcome);
         }
         outcome
+    }
+
+    /// Whether one of a few guesses tells repeated values apart so that the history is legal.
+    fn copies_are_legal(&self, kind: Kind, object: &Object) -> bool {
+        const GUESSES: usize = 32;
+        let Ok(_copy) = self.budget.lease(object.ops.len() * 2 * BYTES_PER_EVENT) else { return false };
+        let mut guess = copies::Guess::new(kind, object);
+        for _ in (0..GUESSES).take_while(|_| self.budget.ask().is_ok()) {
+            let Some(copied) = guess.apply(object) else { break };
+            match judge_container(kind, &copied) {
+                (facts, Decision::Legal) if facts.flaws.is_empty() => return true,
+                (_, Decision::Illegal(found)) if guess.flip(&found.values) => {}
+                _ => break,
+            }
+        }
+        false
     }
 
     fn set(&self, object: Object) -> Outcome {

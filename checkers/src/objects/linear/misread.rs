@@ -66,13 +66,13 @@ pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
         return None;
     }
     let registers = problem.registers()?;
-    // By value: when the first operation that set it began, and when the last was over.
-    let mut set: HashMap<Symbol, (u32, u32)> = HashMap::new();
+    // By value, for each operation that set it: when it began, and when the last was over that had begun by then.
+    let mut set: HashMap<Symbol, Vec<(u32, u32)>> = HashMap::new();
     let mut ended: Vec<(u32, u32, Symbol)> = Vec::new();
     for (entry, op) in problem.entries.iter().zip(&registers) {
         if let Some(value) = op.sets() {
-            let (began, over) = set.entry(value).or_insert((entry.invoke, 0));
-            (*began, *over) = ((*began).min(entry.invoke), (*over).max(entry.complete));
+            let setters = set.entry(value).or_default();
+            setters.push((entry.invoke, setters.last().map_or(0, |last| last.1).max(entry.complete)));
         }
         if let Some(left) = op.sets().or_else(|| op.observes()).filter(|_| entry.complete != NEVER) {
             ended.push((entry.complete, entry.invoke, left));
@@ -95,16 +95,15 @@ pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
         let entry = problem.entries[at as usize];
         let Some(value) = registers[at as usize].observes() else { return false };
         // A cas that sets what it finds is no source of it.
-        let own = registers[at as usize].sets() == Some(value);
-        let (began, over) = match set.get(&value) {
-            _ if own => return false,
-            Some(&times) => times,
-            None if value != Symbol::NIL => return true,
-            None => (0, 0),
-        };
-        if value != Symbol::NIL && began > entry.complete {
-            return true;
+        if registers[at as usize].sets() == Some(value) {
+            return false;
         }
+        let setters = set.get(&value).map_or(&[][..], Vec::as_slice);
+        let over = match setters[..setters.partition_point(|&(began, _)| began < entry.complete)].last() {
+            Some(&(_, over)) => over,
+            None if value != Symbol::NIL => return true,
+            None => 0,
+        };
         let before = ended.partition_point(|&(complete, ..)| complete < entry.invoke);
         let other = latest[before].into_iter().flatten().find(|&(_, left)| left != value);
         over != NEVER && other.is_some_and(|(began, _)| began > over || over == 0)

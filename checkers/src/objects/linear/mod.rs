@@ -168,7 +168,7 @@ impl<M: Model> Linearizable<M> {
     }
 
     /// The same checker for independent objects where the history has keys.
-    fn keyed(self, facts: &Facts) -> Linearizable<M> {
+    pub(crate) fn keyed(self, facts: &Facts) -> Linearizable<M> {
         if facts.keyed { self.independent() } else { self }
     }
 

@@ -271,7 +271,7 @@ impl<'h> Pass<'h> {
             _ if self.undecided[object] => open.role = Role::Other,
             Role::Read => {}
             // The end may say what it wrote: that is left to the search.
-            Role::Write if value == Raw::Null => self.undecided[object] = true,
+            Role::Write if value == Raw::Null => (self.undecided[object], open.role) = (true, Role::Other),
             Role::Write => open.cluster = self.set(open.object, value, NONE, called),
             Role::Cas => self.cas(&mut open, value),
             Role::Other => self.undecided[object] = true,

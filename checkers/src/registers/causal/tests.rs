@@ -299,7 +299,13 @@ fn two_writes_of_a_value_are_unknown_only_where_they_matter() {
     };
     assert_eq!(then(&[]).valid, Valid::True);
     let read = [(2, Invoke, "read", json!([0, null])), (2, Ok, "read", json!([0, 1]))];
-    let verdict = then(&read);
+    assert_eq!(then(&read).valid, Valid::True, "it is linearizable");
+    let untimed = |events: &[(u32, Type, &'static str, serde_json::Value)]| {
+        let mut history = history(events);
+        history.set_real_time(false);
+        Causal::new(CausalModel::Cc).check(&history)
+    };
+    let verdict = untimed(&[&twice[..], &read].concat());
     assert_eq!(verdict.valid, Valid::Unknown);
     assert_eq!(
         verdict.reason.as_deref(),
@@ -312,7 +318,7 @@ fn two_writes_of_a_value_are_unknown_only_where_they_matter() {
     assert_eq!(judge(CausalModel::Cc, &history(&early)), Valid::True);
     // A write of the initial value makes reads of it ambiguous.
     let null = [(0, Invoke, "write", json!([0, null])), (0, Ok, "write", json!([0, null]))];
-    let verdict = Causal::new(CausalModel::Cc).check(&history(&[&null[..], &stale[..]].concat()));
+    let verdict = untimed(&[&null[..], &stale[..]].concat());
     assert!(verdict.reason.unwrap().contains("initial value"));
 }
 

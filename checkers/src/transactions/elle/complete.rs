@@ -1,36 +1,42 @@
-//! Fallback to the solver when the known version order shows no anomaly: some of the order is left open, and
-//! so a search over all orders decides ([`polygraph`](crate::transactions::polygraph)).
+//! Fallback when the known version order shows no anomaly: some of the order is left open, and so an engine decides that holds
+//! for all orders ([`polygraph`](crate::transactions::polygraph), [`isolation`](crate::transactions::isolation)).
 
 use super::consistency::{Consistency, weakest};
 use crate::transactions::txn::Txns;
-use crate::{Budget, Polygraph, PolygraphModel, Valid, Verdict};
+use crate::{Budget, Isolation, IsolationLevel, Polygraph, PolygraphModel, Valid, Verdict};
 
-/// What decides a model whatever the order of versions; nothing for those that are not decided.
-fn search(model: Consistency) -> Option<Polygraph> {
-    use PolygraphModel as P;
-    if model == Consistency::StrongSnapshotIsolation {
-        return Some(Polygraph::new(P::SnapshotIsolation).in_real_time());
-    }
-    let (searched, sessions) = match model {
-        Consistency::StrictSerializable => (P::StrictSerializable, true),
-        Consistency::StrongSessionSerializable => (P::Serializable, true),
+/// The verdict on a model whatever the order of versions; none for models that no engine decides.
+fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
+    use {Consistency as C, IsolationLevel as L, PolygraphModel as P};
+    let in_sessions = |model| Polygraph::new(model).judge(txns, budget);
+    let free = |model| Polygraph::new(model).without_sessions().judge(txns, budget);
+    let weak = |level| Isolation::new(level).judge_without_sessions(txns, budget);
+    Some(match model {
+        C::StrictSerializable => in_sessions(P::StrictSerializable),
+        C::StrongSessionSerializable => in_sessions(P::Serializable),
         // Registers have no predicates, so that the two are one.
-        Consistency::Serializable | Consistency::RepeatableRead => (P::Serializable, false),
-        Consistency::StrongSessionSnapshotIsolation => (P::SnapshotIsolation, true),
-        Consistency::SnapshotIsolation => (P::SnapshotIsolation, false),
-        Consistency::ParallelSnapshotIsolation => (P::ParallelSnapshotIsolation, false),
-        Consistency::Prefix => (P::PrefixConsistency, false),
+        C::Serializable | C::RepeatableRead => free(P::Serializable),
+        C::StrongSnapshotIsolation => Polygraph::new(P::SnapshotIsolation).in_real_time().judge(txns, budget),
+        C::StrongSessionSnapshotIsolation => in_sessions(P::SnapshotIsolation),
+        C::SnapshotIsolation => free(P::SnapshotIsolation),
+        // Both forbid the cycles with at most one anti-dependency.
+        _ if model == C::ParallelSnapshotIsolation || model.implies(C::ConsistentView) => {
+            free(P::ParallelSnapshotIsolation)
+        }
+        C::Prefix => free(P::PrefixConsistency),
+        C::CausalCerone => weak(L::Causal),
+        C::ReadAtomic | C::Rola => weak(L::ReadAtomic),
+        C::MonotonicAtomicView | C::MonotonicView => weak(L::ReadCommitted),
         _ => return None,
-    };
-    let polygraph = Polygraph::new(searched);
-    Some(if sessions { polygraph } else { polygraph.without_sessions() })
+    })
 }
 
 /// The verdict of the search in place of one that found nothing wrong. What that found beside is kept.
 pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: &Budget) -> Verdict {
-    let Some(search) = search(model).filter(|_| verdict.valid != Valid::False) else { return verdict };
-    let decided = search.judge(txns, budget);
-    if (verdict.valid, decided.valid) == (Valid::True, Valid::True) {
+    let searched = (verdict.valid != Valid::False).then(|| search(model, txns, budget));
+    let Some(decided) = searched.flatten() else { return verdict };
+    // The search knows nothing of lost updates, which the first verdict may have left open.
+    if decided.valid == Valid::True && (verdict.valid == Valid::True || model == Consistency::Rola) {
         return verdict;
     }
     let Verdict { valid, mut summary, reason, anomalies, .. } = decided;

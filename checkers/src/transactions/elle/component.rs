@@ -102,10 +102,10 @@ impl<'a> Part<'a> {
     /// The rw edges lead to a chain of all later versions of their key, and these to their writers: so one rw edge stands for
     /// one rw edge and all ww edges of its key after it. Besides these there are only wr edges and those of processes. A writer
     /// that is reached in this way is a twin of the transaction, which only they leave: a transaction may well overwrite what it
-    /// had read.
-    pub(super) fn with_chains(&self, budget: &'a Budget) -> Result<Part<'a>, Spent> {
-        // An edge becomes two at most, and a chain has a node and an edge more.
-        let _lease = budget.lease(4 * self.graph.edges() * size_of::<Arc>())?;
+    /// had read. The reader of a list sees all its appenders: see [`Part::see_prefixes`].
+    pub(super) fn with_chains(&self, of_lists: bool, budget: &'a Budget) -> Result<Part<'a>, Spent> {
+        // An edge becomes two at most, and a chain has a node and an edge more; prefixes take as much again.
+        let _lease = budget.lease(8 * self.graph.edges() * size_of::<Arc>())?;
         let twin = |node: u32| if self.auxiliary[node as usize] { node } else { node + self.whole };
         let mut chain: HashMap<(u32, u32), u32, FastBuild> = HashMap::default();
         let mut nodes = 2 * self.whole;
@@ -136,8 +136,28 @@ impl<'a> Part<'a> {
                 _ => {}
             }
         }
+        if of_lists {
+            self.see_prefixes(&mut nodes, &mut arcs);
+        }
         let graph = Graph::new(nodes as usize, &arcs, budget)?;
         Ok(Part { graph, auxiliary: self.auxiliary.clone(), twins: true, ..*self })
+    }
+
+    /// Adds a node for the elements before each version of a list. Their appenders reach it by a wr edge, and links lead on to
+    /// the readers of this version and of later ones. A ww edge, which no search for cycles follows here, leads back along each link.
+    fn see_prefixes(&self, nodes: &mut u32, arcs: &mut Vec<Arc>) {
+        let mut prefixes: HashMap<(u32, u32), u32, FastBuild> = HashMap::default();
+        let mut prefix = |txn: u32, key: u32| {
+            *prefixes.entry((txn, key)).or_insert_with(|| std::mem::replace(nodes, *nodes + 1))
+        };
+        for arc in self.arcs().filter(|arc| arc.label & (WW | WR) != 0 && !self.auxiliary[arc.to as usize]) {
+            let from = prefix(arc.from, arc.via);
+            let to = if arc.label == WW { prefix(arc.to, arc.via) } else { arc.to };
+            if arc.label == WW {
+                arcs.extend([arc.from, arc.from + self.whole].map(|from| Arc { from, to, label: WR, ..arc }));
+            }
+            arcs.extend([Arc { from, to, label: LINK, ..arc }, Arc { from: to, to: from, label: WW, ..arc }]);
+        }
     }
 
     /// The component of each node over the edges in `mask` between nodes that `keep` admits, from 1 up; 0 if it is on no cycle.
@@ -263,11 +283,19 @@ impl<'a> Part<'a> {
     /// A transaction with a rw edge to one that it reads from, in a part [with chains](Part::with_chains).
     pub(super) fn fractured(&self, effort: &mut Effort) -> Result<Single, Spent> {
         let mut seen = vec![u32::MAX; self.graph.nodes()];
+        let mut reader = seen.clone();
         let mut stack: Vec<Arc> = Vec::new();
         let stop = effort.work.saturating_add(effort.cap);
         for txn in 0..self.whole {
             if effort.work > stop {
                 return Ok(Single::Open);
+            }
+            // The transaction, and the prefixes of the lists that it read.
+            let mut sees = vec![txn];
+            while let Some(node) = sees.pop() {
+                if std::mem::replace(&mut reader[node as usize], txn) != txn {
+                    sees.extend(self.graph.out(node).filter(|arc| arc.label == WW).map(|arc| arc.to));
+                }
             }
             stack.extend(self.graph.out(txn).filter(|arc| arc.label == RW));
             while let Some(rw) = stack.pop() {
@@ -276,8 +304,8 @@ impl<'a> Part<'a> {
                 }
                 for arc in self.graph.out(rw.to) {
                     effort.spend(1)?;
-                    if arc.label == WR && arc.to == txn {
-                        return Ok(Single::Found(self.whole_edges(rw, vec![arc])));
+                    if arc.label == WR && reader[arc.to as usize] == txn {
+                        return Ok(Single::Found(self.whole_edges(rw, vec![Arc { to: txn, ..arc }])));
                     }
                     if arc.label == LINK {
                         stack.push(Arc { to: arc.to, ..rw });

@@ -10,7 +10,7 @@ use super::deps::{Dependencies, LINK, PROCESS, REALTIME, RW, RWI, WR, WW, WWI};
 use super::direct_anomalies::SHOWN;
 use crate::graph::{Arc, Mask};
 use crate::intern::FastBuild;
-use crate::transactions::txn::{NONE, Outcome, Txns};
+use crate::transactions::txn::{NONE, Outcome, Shape, Txns};
 use crate::{Budget, Spent};
 use std::collections::{BTreeMap, HashMap};
 
@@ -68,7 +68,9 @@ pub(super) fn search(
             component.sort_unstable();
             let part = part(deps, txns, &component, &mut local, budget)?;
             let told = |node: u32| told.binary_search(&component[node as usize]).is_ok();
-            let mut hunt = Hunt { part, phenomena: Phenomena::default(), cycles: Vec::new(), open: false };
+            let of_lists = txns.shape == Shape::Lists;
+            let mut hunt =
+                Hunt { part, of_lists, phenomena: Phenomena::default(), cycles: Vec::new(), open: false };
             hunt.hunt(told, &mut effort)?;
             found.open |= hunt.open;
             found.phenomena = found.phenomena.with(hunt.phenomena);
@@ -118,6 +120,7 @@ fn part<'a>(
 /// The search of one component.
 struct Hunt<'a> {
     part: Part<'a>,
+    of_lists: bool,
     phenomena: Phenomena,
     cycles: Vec<Cycle>,
     open: bool,
@@ -165,7 +168,7 @@ impl<'a> Hunt<'a> {
 
     /// The kinds of G-single that read atomic and causal consistency rule out.
     fn hunt_causal(&mut self, effort: &mut Effort<'a>) -> Result<(), Spent> {
-        let part = self.part.with_chains(effort.budget)?;
+        let part = self.part.with_chains(self.of_lists, effort.budget)?;
         let fractured = part.fractured(effort)?;
         self.take_single(P::Fractured, fractured);
         if self.wants(P::Acausal) {

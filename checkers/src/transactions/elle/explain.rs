@@ -325,9 +325,8 @@ impl Describer<'_> {
         let key = arc.via;
         let position = |element: &u32| orders.position[*element as usize];
         if arc.label == WR {
-            let last = |len: u32| orders.elements(key)[len as usize - 1];
-            let mut seen =
-                orders.reads_of(arc.to, key).filter(|read| read.len > 0).map(|read| last(read.len));
+            let list = |len: u32| orders.elements(key)[..len as usize].iter().rev().copied();
+            let mut seen = orders.reads_of(arc.to, key).flat_map(|read| list(read.len));
             let element = seen.find(|&element| self.writer(element) == arc.from);
             let element = element.map_or_else(|| self.txns.object(key), |e| self.element(e));
             return format!("{to} saw {element}, which {from} appended");

@@ -94,11 +94,9 @@ impl Judge<'_> {
         let txns = self.txns;
         let names: Vec<&str> = not.iter().map(|model| model.name()).collect();
         if let Some(first) = against.first() {
-            let weaker = if names == [self.model.name()] {
-                String::new()
-            } else {
-                format!(" (nor {})", names.join(", "))
-            };
+            let others: Vec<&str> = names.into_iter().filter(|&name| name != self.model.name()).collect();
+            let weaker =
+                if others.is_empty() { String::new() } else { format!(" (nor {})", others.join(", ")) };
             let summary = format!("not {model}{weaker}: {}", first.sentence);
             return Verdict::invalid(self.name, summary, against);
         }

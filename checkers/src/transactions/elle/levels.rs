@@ -48,7 +48,7 @@ macro_rules! levels {
                 "Cerone: all writes of a transaction are seen together"
                 implies [MonotonicAtomicView] forbids [Internal FutureRead Fractured];
             Rola ["ROLA"]
-                "read atomic without lost updates"
+                "read atomic without lost updates: no two transactions overwrite the version that both read"
                 implies [ReadAtomic] forbids [LostUpdate];
             CausalCerone ["causal-cerone"]
                 "Cerone: a transaction sees all that the transactions it reads from had seen"

@@ -6,6 +6,8 @@
 //! empty list, or the initial value). Each value is written to a key at most once. Failed transactions must leave no trace. One of
 //! unknown outcome committed if a write of it was read; if not, it is left out.
 //!
+//! The reader of a list sees every transaction that has an element in it.
+//!
 //! From the order of versions follows who must come before whom: ww, wr and rw edges (Adya 1999), and those of processes and of
 //! real time. Cycles are anomalies, named after their edges as in Elle: `G0`, `G1c`, `G-single`, `G-nonadjacent`, `G2-item`, each
 //! plain, `-process` or `-realtime`. A [model](Consistency) fails on what it rules out; what else is found is told beside it. The
@@ -19,10 +21,10 @@
 //! |---|---|---|
 //! | serializable, strong-session-, strict-; repeatable-read as Adya defines it on items | exact | exact |
 //! | snapshot-isolation, strong-session-, strong-; parallel-snapshot-isolation, prefix | exact if each key has at most one transaction with unread appends | exact |
-//! | causal, causal-cerone, read-atomic, consistent-view, cursor-stability | the same | sound |
-//! | read-committed, read-uncommitted, strong-session-, strong- | the same | sound |
-//! | monotonic-atomic-view, monotonic-view | sound: read-committed, and no read misses a write of a transaction seen before | the same |
-//! | the others | sound: as the strongest weaker model above | sound |
+//! | causal, causal-cerone, read-atomic, consistent-view | the same | exact |
+//! | cursor-stability, read-committed, read-uncommitted, strong-session-, strong- | the same | sound |
+//! | monotonic-atomic-view, monotonic-view | sound: read-committed, and no read misses a write of a transaction seen before | exact |
+//! | the others | sound: as the strongest weaker model above | the same |
 //!
 //! *Sound* means that `true` only says that nothing was found. Where that is for want of reads of lists, the verdict's
 //! number `not complete` says so, and of which key. Registers forget: their version order is known in part. Where
@@ -57,6 +59,7 @@ pub(crate) use entries::{CHECKERS, name as checker_name};
 
 use crate::checker::without_real_time;
 use crate::prefilled::prefilled_lists;
+use crate::transactions::frame;
 use crate::transactions::txn::{Shape, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Valid, Verdict};
 use judge::Judge;
@@ -290,20 +293,17 @@ impl Checker for RwRegister {
         {
             return unknown;
         }
-        let txns = match Txns::parse(history, Shape::Registers, budget) {
-            Ok(txns) => txns,
-            Err(reason) => return Verdict::unknown(&self.name, reason),
-        };
-        let mut verdict = match self.judge(&txns, budget) {
-            Ok(verdict) => verdict,
-            Err(spent) => return judge::spent(&self.name, &txns, spent),
-        };
-        witness::stand_alone(&mut verdict, &txns, budget, |anomaly, history| {
-            self.anomalies(anomaly, history, budget).unwrap_or_default()
-        });
-        if !self.assumptions.open {
-            verdict = complete::decide(verdict, self.model, &txns, budget);
-        }
-        txns.of_all(monotonic_view::decide(verdict, self.model, &txns, budget))
+        let is_strict = self.model == Consistency::StrictSerializable && !self.assumptions.open;
+        frame::registers(&self.name, is_strict, history, budget, |txns| {
+            let mut verdict = match self.judge(txns, budget) {
+                Ok(verdict) => verdict,
+                Err(spent) => return judge::spent(&self.name, txns, spent),
+            };
+            witness::stand_alone(&mut verdict, txns, budget, |anomaly, history| {
+                self.anomalies(anomaly, history, budget).unwrap_or_default()
+            });
+            verdict = monotonic_view::decide(verdict, self.model, txns, budget);
+            if self.assumptions.open { verdict } else { complete::decide(verdict, self.model, txns, budget) }
+        })
     }
 }

@@ -61,7 +61,7 @@ fn missed_write(txns: &Txns, budget: &Budget) -> Result<Option<Anomaly>, Spent> 
                     return Ok(Some(describer.anomaly("non-monotonic-read", read.key(), sentence, &shown)));
                 }
             }
-            seen.extend((source != txn).then_some(source));
+            seen.extend(version.iter().map(|&element| writer_of(element)).filter(|&writer| writer != txn));
         }
     }
     Ok(None)

@@ -58,8 +58,9 @@ use order::{Next, sort};
 use plan::{Drawn, Plan, draw};
 
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::transactions::txn::{Describer, Misread, NONE, Shape, Txns};
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::transactions::frame;
+use crate::transactions::txn::{Describer, Misread, NONE, Txns};
+use crate::{Anomaly, Budget, Checker, History, Spent, Valid, Verdict};
 
 /// How many anomalies of a kind a verdict spells out; its numbers count all.
 const SHOWN: usize = 5;
@@ -148,8 +149,26 @@ impl Isolation {
         Isolation { level }
     }
 
-    fn decide(&self, txns: &Txns, budget: &Budget) -> Result<Verdict, Spent> {
-        let drawn = draw(txns, self.level, false, budget)?;
+    /// The verdict where the order of a session counts for nothing. A commit order with sessions is one without, and cheaper to find.
+    pub(crate) fn judge_without_sessions(&self, txns: &Txns, budget: &Budget) -> Verdict {
+        Some(self.judge(txns, true, budget))
+            .filter(|verdict| verdict.valid != Valid::False)
+            .unwrap_or_else(|| self.judge(txns, false, budget))
+    }
+
+    fn judge(&self, txns: &Txns, sessions: bool, budget: &Budget) -> Verdict {
+        self.decide(txns, sessions, budget).unwrap_or_else(|spent| {
+            let read = txns.list.len();
+            let reason = format!("{read} transactions were read, and no commit order is known yet: {spent}");
+            Verdict::unknown(self.name(), reason)
+        })
+    }
+
+    fn decide(&self, txns: &Txns, sessions: bool, budget: &Budget) -> Result<Verdict, Spent> {
+        let mut drawn = draw(txns, self.level, false, budget)?;
+        if !sessions {
+            drawn.plan.before.fill(NONE);
+        }
         if !drawn.misreads.is_empty() {
             return self.misread(&Describer { txns }, &drawn, budget);
         }
@@ -240,17 +259,6 @@ impl Checker for Isolation {
     }
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
-        let txns = match Txns::parse(history, Shape::Registers, budget) {
-            Ok(txns) => txns,
-            Err(reason) => return Verdict::unknown(self.name(), reason),
-        };
-        let verdict = self.decide(&txns, budget).unwrap_or_else(|spent| {
-            let reason = format!(
-                "{} transactions were read, and no commit order is known yet: {spent}",
-                txns.list.len()
-            );
-            Verdict::unknown(self.name(), reason)
-        });
-        txns.of_all(verdict)
+        frame::registers(self.name(), false, history, budget, |txns| self.judge(txns, true, budget))
     }
 }

@@ -3,6 +3,7 @@ use serde_json::json;
 use super::oracle::{TinyMop, TinyTxn, by_session, holds, record};
 use super::*;
 use crate::testing::{Random, cases};
+use crate::transactions::txn::Shape;
 use crate::{Op, Process, Type, Valid};
 use TinyMop::{Read as R, Write as W};
 
@@ -26,7 +27,7 @@ fn agrees(txns: &[TinyTxn]) -> [bool; 3] {
     let parsed = Txns::parse(&history, Shape::Registers, &budget).unwrap();
     LEVELS.map(|level| {
         let expected = holds(level, txns);
-        let verdict = Isolation::new(level).decide(&parsed, &budget).unwrap();
+        let verdict = Isolation::new(level).decide(&parsed, true, &budget).unwrap();
         let valid = if expected { Valid::True } else { Valid::False };
         assert_eq!(verdict.valid, valid, "{level:?} {txns:#?} {verdict:#?}");
         for anomaly in &verdict.anomalies {
@@ -248,7 +249,10 @@ fn values_that_are_written_twice_leave_it_open_unless_something_is_certain() {
     let twice = [txn(0, Type::Ok, &[W(0, 1)]), txn(1, Type::Ok, &[W(0, 1)])];
     let verdict = |more: TinyTxn| {
         let txns = [&twice[..], &[more]].concat();
-        Isolation::new(IsolationLevel::ReadAtomic).check(&record(&txns))
+        // With real time, linearizability would decide.
+        let mut history = record(&txns);
+        history.set_real_time(false);
+        Isolation::new(IsolationLevel::ReadAtomic).check(&history)
     };
     let unknown = verdict(txn(2, Type::Ok, &[R(0, Some(1))]));
     assert_eq!(unknown.valid, Valid::Unknown);

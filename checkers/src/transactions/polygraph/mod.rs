@@ -69,7 +69,8 @@ use reads::collect;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::transactions::txn::{Describer, Misread, Shape, Txns};
+use crate::transactions::frame;
+use crate::transactions::txn::{Describer, Misread, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
 /// How many anomalies a verdict spells out; its numbers count all.
@@ -357,10 +358,7 @@ impl Checker for Polygraph {
         {
             return verdict;
         }
-        let txns = match Txns::parse(history, Shape::Registers, budget) {
-            Ok(txns) => txns,
-            Err(reason) => return Verdict::unknown(self.name(), reason),
-        };
-        txns.of_all(self.judge(&txns, budget))
+        let is_strict = self.model == PolygraphModel::StrictSerializable;
+        frame::registers(self.name(), is_strict, history, budget, |txns| self.judge(txns, budget))
     }
 }

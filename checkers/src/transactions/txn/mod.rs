@@ -19,7 +19,7 @@ pub(crate) use reads::{Misread, Replay, Told};
 pub(crate) use title::title;
 
 use crate::intern::Interner;
-use crate::{Budget, History, Lease, Valid, Value, Verdict};
+use crate::{Anomaly, Budget, History, Lease, Valid, Value, Verdict};
 
 /// No transaction, no element, no position.
 pub(crate) const NONE: u32 = u32::MAX;
@@ -133,6 +133,8 @@ pub(crate) struct Txns<'a> {
     pub(crate) twice: HashMap<u32, (u32, u32, u32)>,
     /// How many operations are no transactions and say something all the same, and the event of the first.
     left_out: (usize, usize),
+    /// Whether one of those may have written.
+    left_out_writes: bool,
     mops: Vec<Mop>,
     /// The elements of all lists that were read, and where each list starts and the last ends.
     reads: Vec<u32>,
@@ -148,10 +150,13 @@ impl<'a> Txns<'a> {
         parse::parse(history.canonical(), shape, budget)
     }
 
-    /// A verdict as it is, unless it is valid and operations were left out that say something: then unknown.
+    /// The verdict, or unknown where operations were left out: they may be wrong, or have written a value that was read.
     pub(crate) fn of_all(&self, verdict: Verdict) -> Verdict {
         let (count, first) = self.left_out;
-        if verdict.valid != Valid::True || count == 0 || self.list.is_empty() {
+        let is_phantom = |anomaly: &Anomaly| anomaly.kind == "thin-air-read";
+        let is_excused =
+            verdict.valid == Valid::False && self.left_out_writes && verdict.anomalies.iter().all(is_phantom);
+        if verdict.valid != Valid::True && !is_excused || count == 0 || self.list.is_empty() {
             return verdict;
         }
         let first = self.history.get(first);
@@ -159,7 +164,7 @@ impl<'a> Txns<'a> {
         let (were, of) =
             if count == 1 { ("operation was", "") } else { ("operations were", " the first of them") };
         let reason = format!(
-            "{count} {were} left out,{of} {} ({} {}), which is no transaction over {what}; nothing is wrong \
+            "{count} {were} left out,{of} {} ({} {}), which is no transaction over {what}; nothing else is wrong \
              with the {} transactions that there are",
             first.name(),
             first.f(),
@@ -183,8 +188,8 @@ impl<'a> Txns<'a> {
     }
 
     /// Which transactions committed: the acknowledged ones, and those of unknown outcome a write of which was read by one that
-    /// committed. The others may be left out: nobody who counts saw them, so whatever order there is with them, there is
-    /// one without. With `forgiving`, failed transactions count as of unknown outcome.
+    /// committed. No committed transaction read from the others, so leaving them out cannot change the
+    /// verdict. With `forgiving`, failed transactions count as of unknown outcome.
     pub(crate) fn committed(&self, forgiving: bool) -> Vec<bool> {
         let mut committed: Vec<bool> = self.list.iter().map(|txn| txn.outcome == Outcome::Ok).collect();
         if !forgiving && self.list.iter().all(|txn| txn.outcome != Outcome::Unknown) {
@@ -492,7 +497,7 @@ mod tests {
             assert_eq!(checker.check(&seen).valid, Valid::False, "{}", checker.name());
             assert_eq!(checker.check(&one).valid, Valid::True, "{}", checker.name());
         }
-        // Whom a cas read from that took effect committed, too, and what nobody wrote it cannot have seen.
+        // If a cas took effect, the transaction it read from committed. It cannot have seen a value that was never written.
         let chain: History = [cas(0, Type::Invoke, json!(5), 6), cas(0, Type::Info, json!(5), 6)]
             .into_iter()
             .chain(

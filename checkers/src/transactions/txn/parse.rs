@@ -13,7 +13,7 @@ use crate::{Budget, History, Process, Spent, Type};
 /// Transactions between two looks at the budget.
 const ASK_EVERY: usize = 1024;
 
-/// What stands for the key of operations without one: null in a text that no history holds, and so no key of a transaction.
+/// Placeholder for a missing key; the leading space keeps it apart from JSON null.
 const NAMELESS: Raw<'static> = Raw::Text(b" null");
 
 pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
@@ -41,6 +41,7 @@ pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) 
             values: Interner::default(),
             twice: Default::default(),
             left_out: (0, 0),
+            left_out_writes: false,
             mops: Vec::new(),
             reads: Vec::new(),
             lists: vec![0],
@@ -135,6 +136,7 @@ impl Parser<'_> {
         };
         let (count, first) = &mut self.txns.left_out;
         if says {
+            self.txns.left_out_writes |= Kind::of(invoke.f()) != Some(Kind::Read);
             if *count == 0 {
                 *first = invoke.index();
             }
@@ -240,7 +242,10 @@ impl Parser<'_> {
         if !named {
             self.txns.nameless = key;
         }
+        let is_missing = |value| call.means_missing(value) && self.txns.history.initial().is_none();
         match (kind, call.outcome) {
+            (Kind::Write, _) if is_missing(call.input) => return None,
+            (Kind::Read, model::Outcome::Ok(value)) if is_missing(value) => self.get(key, Raw::Null),
             (Kind::Write, _) => self.write(txn, outcome, key, call.input)?,
             (Kind::Cas, _) => {
                 let (old, new) = call.input.pair()?;

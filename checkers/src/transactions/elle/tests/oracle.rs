@@ -178,11 +178,14 @@ fn sees(axioms: Axioms, txns: &[&TinyTxn], store: Store, seen: &mut Vec<u32>) ->
 }
 
 /// Whether the reads of a transaction follow from what it sees (EXT) and what it did (INT). A version of a list holds all
-/// appends up to it in the order of arbitration.
+/// appends up to it in the order of arbitration, and its reader sees the transactions of all of them.
 fn explains(txn: &TinyTxn, earlier: &[&TinyTxn], set: u32, store: Store) -> bool {
     if txn.kind != Type::Ok {
         return true;
     }
+    let is_seen = |value: &u8, key: usize| {
+        (0..earlier.len()).all(|at| set >> at & 1 == 1 || earlier[at].writes(key).all(|own| own != *value))
+    };
     let mut state: Vec<Vec<u8>> = (0..KEYS)
         .map(|key| {
             let last = (0..earlier.len()).rev().find(|&at| set >> at & 1 == 1 && earlier[at].touches(key));
@@ -194,7 +197,10 @@ fn explains(txn: &TinyTxn, earlier: &[&TinyTxn], set: u32, store: Store) -> bool
             state[*key].push(*value);
             true
         }
-        TinyMop::Read(key, list) => same(&state[*key], list, store),
+        TinyMop::Read(key, list) => {
+            same(&state[*key], list, store)
+                && (store == Store::Registers || list.iter().all(|value| is_seen(value, *key)))
+        }
     })
 }
 

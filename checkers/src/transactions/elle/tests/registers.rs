@@ -189,7 +189,18 @@ fn no_model_is_called_broken_that_holds() {
 /// A snapshot that lacked what had completed before passed where only what others had read told the order of versions.
 #[test]
 fn strong_snapshot_isolation_is_exact() {
-    let model = Consistency::StrongSnapshotIsolation;
+    is_exact(Consistency::StrongSnapshotIsolation);
+}
+
+/// They were checked by the known order of versions alone, so that a fractured read of blind writes passed.
+#[test]
+fn weak_models_are_exact() {
+    [Consistency::ReadAtomic, Consistency::CausalCerone, Consistency::ConsistentView]
+        .into_iter()
+        .for_each(is_exact);
+}
+
+fn is_exact(model: Consistency) {
     let mut rng = Random::of(35);
     let mut counts = [0, 0];
     for _ in 0..cases(30_000) {
@@ -200,10 +211,10 @@ fn strong_snapshot_isolation_is_exact() {
         let holds = oracle::holds(model, &txns, Store::Registers).unwrap();
         let verdict = RwRegister::new(model)
             .check_within(&oracle::record(&txns, Store::Registers), &crate::Budget::default());
-        assert_eq!(verdict.valid == Valid::True, holds, "{txns:#?}\n{verdict:#?}");
+        assert_eq!(verdict.valid == Valid::True, holds, "{model} {txns:#?}\n{verdict:#?}");
         counts[usize::from(holds)] += 1;
     }
-    println!("strong snapshot isolation: {counts:?}");
+    println!("{model}: {counts:?}");
     assert!(counts.iter().all(|&count| count > cases(1_000)), "{counts:?}");
 }
 

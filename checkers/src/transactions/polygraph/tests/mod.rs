@@ -7,6 +7,7 @@ use super::oracle::{self, TinyMop, TinyTxn};
 use super::*;
 use crate::agreement::{each, size};
 use crate::testing::Random;
+use crate::transactions::txn::Shape;
 use crate::{Op, Process, Type, Valid};
 use TinyMop::{Read as R, Write as W};
 use serde_json::{Value, json};

@@ -94,7 +94,10 @@ fn a_failed_write_that_was_seen_may_have_been_unknown() {
 #[test]
 fn a_value_that_was_written_twice_leaves_it_open() {
     let twice = [json!([["w", "x", 1]]), json!([["w", "x", 1]]), json!([["r", "x", 1], ["r", "y", null]])];
-    let verdict = Polygraph::new(PolygraphModel::Serializable).check(&history(&twice));
+    // With real time, linearizability would decide.
+    let mut untimed = history(&twice);
+    untimed.set_real_time(false);
+    let verdict = Polygraph::new(PolygraphModel::Serializable).check(&untimed);
     assert_eq!(verdict.valid, Valid::Unknown);
     assert_eq!(
         verdict.reason.unwrap(),

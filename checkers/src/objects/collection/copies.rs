@@ -1,0 +1,77 @@
+//! Values that are inserted more than once, told apart by a guess of which copy each removal took.
+//!
+//! A history that is legal with a name for each copy is legal without them. A guess that fails proves nothing.
+
+use std::collections::VecDeque;
+
+use super::Kind;
+use super::object::{Act, Object};
+
+/// Which copy each removal takes, by value.
+pub(super) struct Guess {
+    /// Whether that is the newest copy instead of the oldest, at first.
+    newest: bool,
+    /// The values for which the other end is tried.
+    flipped: Vec<bool>,
+    /// The value of each copy.
+    values: Vec<u32>,
+}
+
+impl Guess {
+    pub(super) fn new(kind: Kind, object: &Object) -> Guess {
+        Guess {
+            newest: kind == Kind::Stack,
+            flipped: vec![false; object.values as usize],
+            values: Vec::new(),
+        }
+    }
+
+    /// The operations with a value of its own for each insertion; none if a removal finds no copy.
+    pub(super) fn apply(&mut self, object: &Object) -> Option<Object> {
+        let mut copied = object.clone();
+        let mut order: Vec<usize> = (0..object.ops.len()).collect();
+        // Insertions count from their start and the others from their end, so that each finds every copy that it may have seen.
+        order.sort_by_key(|&at| {
+            Some(object.ops[at]).map(|op| if op.act == Act::Insert { op.start } else { op.end })
+        });
+        let mut held: Vec<VecDeque<u32>> = vec![VecDeque::new(); object.values as usize];
+        self.values.clear();
+        for at in order {
+            let op = &mut copied.ops[at];
+            let value = op.value as usize;
+            match op.act {
+                Act::Insert => {
+                    op.value = self.values.len() as u32;
+                    held[value].push_back(op.value);
+                    self.values.push(value as u32);
+                }
+                Act::Remove | Act::Peek => {
+                    let copies = &mut held[value];
+                    let at =
+                        if self.newest == self.flipped[value] { 0 } else { copies.len().checked_sub(1)? };
+                    op.value = *copies.get(at)?;
+                    if op.act == Act::Remove {
+                        copies.remove(at);
+                    }
+                }
+                _ => {}
+            }
+        }
+        copied.values = self.values.len() as u32;
+        // Of equal priorities the older copy comes first.
+        let priority =
+            |(&value, copy): (&u32, i128)| Some((object.priorities.get(value as usize)? << 32) + copy);
+        copied.priorities = self.values.iter().zip(0..).filter_map(priority).collect();
+        Some(copied)
+    }
+
+    /// Tries the other end for the values of these copies. Returns whether that changes the guess.
+    pub(super) fn flip(&mut self, copies: &[u32]) -> bool {
+        let mut counts = vec![0_u32; self.flipped.len()];
+        self.values.iter().for_each(|&value| counts[value as usize] += 1);
+        let values = copies.iter().map(|&copy| self.values[copy as usize] as usize);
+        let new =
+            values.filter(|&value| counts[value] > 1 && !std::mem::replace(&mut self.flipped[value], true));
+        new.count() > 0
+    }
+}

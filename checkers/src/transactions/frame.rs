@@ -1,0 +1,30 @@
+//! The frame of every checker of transactions over registers: parse, judge, and search where reads are ambiguous.
+
+use super::txn::{Shape, Txns};
+use crate::implied::linearizability;
+use crate::{Budget, History, Valid, Verdict};
+
+/// The verdict of `engine`, which needs to know the write that each read saw. Where deletes or repeated values hide that, a
+/// history that is linearizable is valid for every model, and one that is not is invalid for a strict one.
+pub(super) fn registers(
+    name: &str,
+    is_strict: bool,
+    history: &History,
+    budget: &Budget,
+    engine: impl FnOnce(&Txns) -> Verdict,
+) -> Verdict {
+    let (verdict, is_ambiguous) = match Txns::parse(history, Shape::Registers, budget) {
+        Ok(txns) => (txns.of_all(engine(&txns)), !txns.twice.is_empty()),
+        Err(reason) => (Verdict::unknown(name, reason), true),
+    };
+    if verdict.valid != Valid::Unknown || !is_ambiguous {
+        return verdict;
+    }
+    let searched = linearizability(history, is_strict, budget);
+    let checker = name.to_owned();
+    match searched.valid {
+        Valid::True => Verdict { checker, summary: format!("follows from {}", searched.summary), ..searched },
+        Valid::False => Verdict { checker, ..searched },
+        Valid::Unknown => verdict,
+    }
+}
