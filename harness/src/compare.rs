@@ -99,7 +99,7 @@ fn run(args: &CompareArgs, target: &[String], workload: &str, seed: u64, store: 
         command.args(["--nodes", &nodes.to_string()]);
     }
     command.arg("--results").arg(store.dir());
-    crate::sys::die_with_us(&mut command);
+    crate::sys::kill_with_parent(&mut command);
     let output = command.stdin(Stdio::null()).output().context("cannot run squall test")?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let id = document["id"].as_str().ok_or_else(|| {

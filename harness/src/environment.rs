@@ -119,7 +119,7 @@ impl EnvironmentArgs {
 
     /// The flags of a command line that only ssh nodes know what to do with, where nodes are local. What the environment or
     /// `squall.toml` say may be meant for other runs.
-    pub(crate) fn astray(given: &ArgMatches) -> Vec<String> {
+    pub(crate) fn ssh_only_flags(given: &ArgMatches) -> Vec<String> {
         let is_elsewhere = ["via", "running"]
             .iter()
             .any(|id| matches!(given.try_contains_id(id), Ok(true)) && given.value_source(id).is_some());

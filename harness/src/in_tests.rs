@@ -58,7 +58,7 @@ impl Squall {
             command.env(RESULTS, program.with_file_name("squall-runs"));
         }
         command.args(["test", "--json"]).args(args).stdin(Stdio::null()).stderr(Stdio::inherit());
-        crate::sys::die_with_us(&mut command);
+        crate::sys::kill_with_parent(&mut command);
         let output = command.output().context("the run cannot be started")?;
         let document: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         if document["verdict"].is_null() {

@@ -112,12 +112,12 @@ async fn output(node: &NodeHandle, logs: &Path) -> String {
     if target_logs(&logs).is_empty() {
         return "squall has no log of it".to_owned();
     }
-    let last = last_words(&logs).map_or_else(String::new, |line| format!(", and ends with: {line}"));
+    let last = last_log_line(&logs).map_or_else(String::new, |line| format!(", and ends with: {line}"));
     format!("its output is in {}{last}", logs.display())
 }
 
 /// The last line that is not empty in the log of the target on a node.
-fn last_words(logs: &Path) -> Option<String> {
+fn last_log_line(logs: &Path) -> Option<String> {
     let text = std::fs::read_to_string(target_logs(logs).first()?).ok()?;
     text.lines().rev().find(|line| !line.trim().is_empty()).map(str::to_owned)
 }

@@ -18,7 +18,7 @@ pub(crate) const RESULTS: &str = "results/runs";
 const FAULTS_MAX: usize = 2;
 
 /// What a person is told when a history has been judged.
-struct Saying<'a> {
+struct Summary<'a> {
     verdict: &'a Verdict,
     outline: &'a Outline,
     /// The fault nearest to the worst anomaly, where none was in force.
@@ -56,15 +56,15 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
 /// What there is to say of a judged run, for a person.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
     let verdict = &data.verdict_with_nodes().context("the run was not judged")?;
-    let outline = &Report::new(data).outline();
-    let near = Report::new(data).nearest_fault().filter(|_| verdict.valid == Valid::False);
-    Ok(Saying { verdict, outline, near, report, again: again(data) }.text())
+    let (outline, near) = &Report::new(data).outline_and_nearest_fault();
+    let near = near.clone().filter(|_| verdict.valid == Valid::False);
+    Ok(Summary { verdict, outline, near, report, again: again(data) }.text())
 }
 
 /// What there is to say of a judged run, for a program.
 pub(crate) fn document(data: &RunData, report: Option<String>) -> Result<Value> {
     let verdict = data.verdict_with_nodes().context("the run was not judged")?;
-    let outline = &Report::new(data).outline();
+    let (outline, near) = Report::new(data).outline_and_nearest_fault();
     let again = again(data);
     Ok(serde_json::json!({
         "word": verdict.valid.word(),
@@ -75,7 +75,7 @@ pub(crate) fn document(data: &RunData, report: Option<String>) -> Result<Value> 
         "coverage": outline.coverage,
         "seconds": data.history.end_ns() as f64 / 1e9,
         "during": outline.during,
-        "near": Report::new(data).nearest_fault(),
+        "near": near,
         "recovery": FinalRecovery::last(&data.history),
         "warnings": outline.warnings,
         "verdict": verdict,
@@ -87,11 +87,11 @@ fn again(data: &RunData) -> Option<String> {
     (!data.config.argv.is_empty()).then(|| data.config.again())
 }
 
-impl Saying<'_> {
+impl Summary<'_> {
     /// Verdict word first; one sentence; the faults meanwhile; what was covered; the report; the command to repeat it;
     /// one next step.
     fn text(&self) -> String {
-        let Saying { verdict, outline, .. } = self;
+        let Summary { verdict, outline, .. } = self;
         let anomalies = verdict.all_anomalies();
         let mut text = format!("{}  {}: ", verdict.valid.word(), verdict.checker);
         match (verdict.valid, anomalies.first()) {
@@ -179,7 +179,7 @@ report   r.html#anomaly-1
 again    squall test --seed 1
 next     squall explain stale-read
 ";
-        let text = Saying { verdict, outline: &outline(), near: None, report, again }.text();
+        let text = Summary { verdict, outline: &outline(), near: None, report, again }.text();
         assert_eq!(text, expected);
     }
 
@@ -188,14 +188,14 @@ next     squall explain stale-read
         let verdict = &Verdict::invalid("set", "bad", vec![Anomaly::new("lost-write", "7 is lost", [0])]);
         let outline = &Outline { during: Vec::new(), ..outline() };
         let near = Some("200 ms after kill n1 was healed (receipt: n1: pid 2 gone)".into());
-        let text = Saying { verdict, outline, near, report: None, again: None }.text();
+        let text = Summary { verdict, outline, near, report: None, again: None }.text();
         assert!(text.contains("is lost\n  200 ms after kill n1 was healed (receipt"), "{text}");
     }
 
     #[test]
     fn a_pass_tells_what_it_covered_and_unknown_tells_why() {
         let say = |verdict: &Verdict| {
-            Saying { verdict, outline: &outline(), near: None, report: None, again: None }.text()
+            Summary { verdict, outline: &outline(), near: None, report: None, again: None }.text()
         };
         assert!(say(&Verdict::valid("set", "fine")).starts_with("VALID  set: 9 ops in 1.00 s"));
         assert!(

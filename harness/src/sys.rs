@@ -6,7 +6,7 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
 /// Makes the command's process get SIGTERM when this thread ends, in whatever way: then it heals and ends too.
-pub(crate) fn die_with_us(command: &mut Command) {
+pub(crate) fn kill_with_parent(command: &mut Command) {
     use std::os::unix::process::CommandExt as _;
     // SAFETY: between fork and exec the closure makes one system call and neither allocates nor locks.
     unsafe {

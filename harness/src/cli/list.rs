@@ -98,7 +98,11 @@ fn names_of(squall: &Squall, what: Listed) -> Vec<(String, String)> {
         }
         Listed::Nemeses => squall.nemeses.iter().map(|n| (n.name.to_owned(), n.about.to_owned())).collect(),
         Listed::Checkers => squall.checkers.iter().map(|c| (c.name.to_owned(), c.about.to_owned())).collect(),
-        Listed::Models => MODELS.iter().map(|m| (m.name.to_owned(), about(m))).collect(),
+        Listed::Models => {
+            let levels = Consistency::all().filter(|level| find_model(level.name()).is_err());
+            let levels = levels.map(|level| (level.name().to_owned(), level.about().to_owned()));
+            MODELS.iter().map(|m| (m.name.to_owned(), about(m))).chain(levels).collect()
+        }
         Listed::Designs => {
             DESIGNS.iter().map(|design| (design.name.to_owned(), design.claims.to_owned())).collect()
         }

@@ -36,7 +36,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
         one_of(&mut hunt.test, matches.subcommand().expect("hunt").1)?;
         hunt.given = defaults::given(&matches);
     }
-    match matches.subcommand().map(|(_, given)| EnvironmentArgs::astray(given)) {
+    match matches.subcommand().map(|(_, given)| EnvironmentArgs::ssh_only_flags(given)) {
         Some(flags) if !flags.is_empty() => {
             let what = format!(
                 "{}: for --env ssh only; name that and its nodes (--env ssh --nodes db1,db2), or leave this out",

@@ -140,7 +140,7 @@ pub(super) fn shrink(
     quiet: bool,
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
-    let verdict = run.load()?.verdict;
+    let verdict = run.load_without_history()?.verdict;
     let Some(judge) = verdict.as_ref().and_then(search::judge) else {
         return Err(BadArgument(format!("{} is not invalid: there is nothing to shrink", run.id())).into());
     };

@@ -139,7 +139,7 @@ async fn run(args: TestArgs, store: Store, mut stop: tokio::sync::watch::Receive
     if let Some(seed) = args.seed {
         command.args(["--seed", &seed_hex(seed)]);
     }
-    crate::sys::die_with_us(&mut command);
+    crate::sys::kill_with_parent(&mut command);
     let mut command = Command::from(command);
     // A signal of the terminal's reaches this process, which passes it on once.
     command.process_group(0).kill_on_drop(true);

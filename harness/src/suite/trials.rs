@@ -86,7 +86,7 @@ impl Runner {
     pub(super) fn test(&self, arguments: &[String]) -> Result<Option<TestOutput>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["test", "--json"]).args(arguments);
-        crate::sys::die_with_us(&mut command);
+        crate::sys::kill_with_parent(&mut command);
         // A signal of the terminal's reaches this process, which passes it on once.
         command.process_group(0);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -107,28 +107,24 @@ impl<'a> Report<'a> {
 
     /// What the page says first, for a terminal: so both say the same.
     pub fn outline(&self) -> Outline {
+        self.outline_and_nearest_fault().0
+    }
+
+    /// The outline, and the fault nearest to the worst anomaly if none was in force: `0.2 s after kill n1 was healed (receipt: …)`.
+    pub fn outline_and_nearest_fault(&self) -> (Outline, Option<String>) {
         let data = self.data;
         let bands = self.bands();
         let worst = self.worst(&bands);
-        Outline {
+        let in_force = |Near { fault, .. }: &Near<'_>| {
+            format!("{} {} (receipt: {})", fault.fault, fault.what, fault.evidence())
+        };
+        let outline = Outline {
             coverage: header::coverage(data, &bands, data.history.is_keyed()),
             warnings: header::warnings(data, header::status(data), &bands),
-            during: worst
-                .iter()
-                .filter(|near| near.when == When::During)
-                .map(|Near { fault, .. }| {
-                    format!("{} {} (receipt: {})", fault.fault, fault.what, fault.evidence())
-                })
-                .collect(),
-        }
-    }
-
-    /// Where no fault was in force at the worst anomaly, the nearest one: `0.2 s after kill n1 was healed (receipt: …)`.
-    pub fn nearest_fault(&self) -> Option<String> {
-        let bands = self.bands();
-        let worst = self.worst(&bands);
-        let near = worst.first().filter(|near| near.when != When::During)?;
-        Some(format!("{} (receipt: {})", near.name(), near.fault.evidence()))
+            during: worst.iter().filter(|near| near.when == When::During).map(in_force).collect(),
+        };
+        let nearest = worst.first().filter(|near| near.when != When::During);
+        (outline, nearest.map(|near| format!("{} (receipt: {})", near.name(), near.fault.evidence())))
     }
 
     /// The faults of the run, of which the last may go on to its end.

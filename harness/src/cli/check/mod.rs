@@ -286,15 +286,16 @@ impl Judge<'_> {
             }
             data.history.set_keyed(keyed);
         }
+        let facts =
+            if own && self.args.initial.is_none() { Facts::default() } else { Facts::of(&data.history) };
         let checkers = if own {
             checkers_of(self.squall, &data.config)?
         } else if self.args.profile && self.args.initial.is_none() {
             Vec::new()
         } else {
-            self.choice.checkers(&Facts::of(&data.history))?.checkers
+            self.choice.checkers(&facts)?.checkers
         };
         if let Some(initial) = &self.args.initial {
-            let facts = Facts::of(&data.history);
             registry::begin_with(&mut data.history, &facts, &checkers, initial).map_err(BadArgument)?;
         }
         let budget = self.budget(begun);

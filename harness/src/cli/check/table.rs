@@ -1,4 +1,4 @@
-//! What is told of several histories.
+//! The result table of `squall check` for several files.
 
 use anyhow::Error;
 use squall_checkers::{Type, Valid, Verdict};
