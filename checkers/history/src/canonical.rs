@@ -148,16 +148,20 @@ fn keys_in_maps(history: &History) -> Vec<Edit> {
     {
         return Vec::new();
     }
+    let pairs = history.pairs();
     let edit = |event: OpRef<'_>| {
-        let map = event.value();
-        let one_of = |first: &str, second: &str| map.get(first).unwrap_or(&map[second]).clone();
-        let value = match event.f() {
-            "cas" => json!([one_of("from", "old"), one_of("to", "new")]),
-            _ => map["value"].clone(),
+        let request =
+            if event.kind() == Type::Invoke { event } else { history.get(pairs.of(event.index())?) };
+        let Value::Object(map) = event.value() else { return None };
+        let first_of = |names: &[&str]| names.iter().find_map(|name| map.get(*name));
+        let value = match first_of(&["from", "old"]) {
+            Some(old) => json!([old, first_of(&["to", "new", "value"])]),
+            None => json!(map.get("value")),
         };
-        Edit::Value(event.index(), json!([map["key"], value]))
+        let key = request.raw().entry("key").filter(|_| first_of(&FIELDS).is_some())?;
+        Some(Edit::Value(event.index(), json!([key.to_value(), value])))
     };
-    TYPES.into_iter().flat_map(of_registers).filter(is_request).map(edit).collect()
+    TYPES.into_iter().flat_map(of_registers).filter_map(edit).collect()
 }
 
 /// `cas [key, old, new]`, as wrappers of key-value stores record it.
@@ -299,7 +303,9 @@ fn silent_increments(history: &History) -> Vec<Edit> {
     let events = || TYPES.into_iter().flat_map(|kind| history.events(kind, |f| f == "inc"));
     let is_silent =
         |event: OpRef<'_>| event.raw().pair().map_or(event.raw(), |(_, value)| value) == Raw::Null;
-    if !events().all(is_silent) || events().all(|event| event.kind() != Type::Ok) {
+    let is_counter =
+        || history.events(Type::Invoke, |f| !matches!(f, "inc" | "add" | "read")).next().is_none();
+    if events().all(|event| event.kind() != Type::Ok) || !events().all(is_silent) || !is_counter() {
         return Vec::new();
     }
     events().map(|event| Edit::Rename(event.index(), "add")).collect()

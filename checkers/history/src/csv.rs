@@ -75,7 +75,7 @@ pub(super) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
                 }
             }
         }
-        loader.set_value(&mut fields, (key, value), named, &synonyms);
+        loader.set_value(&mut fields, (key, value), named, synonyms);
         loader.push(&fields, lines.line(c.text, at))?;
     }
     Ok(())

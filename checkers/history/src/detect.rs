@@ -166,13 +166,13 @@ fn is_title(line: &[u8]) -> bool {
     matches!(line.trim_ascii(), [b'[', first, rest @ .., b']'] if first.is_ascii_alphabetic() && rest.iter().all(is_plain))
 }
 
-/// Whether a line is a JSON object without any field of an operation, such as `{"type":"meta","seed":1}`.
+/// Whether a line is a JSON object without any field of an operation or of the header, such as `{"type":"meta","seed":1}`.
 fn is_no_event(line: &[u8]) -> bool {
+    const KNOWN: [&str; 7] = ["process", "f", "value", "history", "keyed", "initial", "real_time"];
     let Ok(Value::Object(object)) = serde_json::from_slice(line) else { return false };
     let has_type = object.get("type").and_then(Value::as_str).and_then(Type::from_name).is_some();
-    !has_type
-        && !object.is_empty()
-        && ["process", "f", "value", "history"].iter().all(|name| !object.contains_key(*name))
+    let is_known = |name: &String| KNOWN.iter().any(|known| known.eq_ignore_ascii_case(name));
+    !has_type && !object.is_empty() && !object.keys().any(is_known)
 }
 
 /// Overwrites comments and titles before the data with spaces, so that lines keep their numbers.

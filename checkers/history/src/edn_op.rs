@@ -66,7 +66,7 @@ fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
             Some(field) => set(c, start, field, found, &mut fields, loader)?,
         }
     }
-    loader.set_value(&mut fields, (key, value), seen, &synonyms);
+    loader.set_value(&mut fields, (key, value), seen, synonyms);
     Ok(fields)
 }
 

@@ -23,8 +23,8 @@ pub(super) struct Fields<'a> {
     /// Whether a key stood beside the value: it is in the value now.
     pub(super) keyed: bool,
     pub(super) error: Option<Cow<'a, str>>,
-    /// Whether its value or its key may stand under another name.
-    pub(super) has_synonyms: bool,
+    /// Whether the next event of its shape must be parsed too, for fields of other names.
+    pub(super) needs_parser: bool,
 }
 
 impl<'a> Fields<'a> {
@@ -41,7 +41,7 @@ impl<'a> Fields<'a> {
             value: PackedValue::NULL,
             keyed: false,
             error: None,
-            has_synonyms: false,
+            needs_parser: false,
         }
     }
 

@@ -40,9 +40,9 @@ pub(super) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
         c.skip_space();
         if !c.eat(b',') {
             c.expect(b'}', "\",\" or \"}\"")?;
-            if key.as_ref().is_some_and(|key| !key.is_null()) || synonyms.matter(seen) {
+            if key.as_ref().is_some_and(|key| !key.is_null()) || !synonyms.is_empty() {
                 let value = loader.history.arena.raw(fields.value).to_value();
-                loader.set_value(&mut fields, (key, value), seen, &synonyms);
+                loader.set_value(&mut fields, (key, value), seen, synonyms);
             }
             return Ok(fields);
         }

@@ -6,7 +6,7 @@ use super::error::{Misread, Parse, ReadError};
 use super::fields::{Field, Fields};
 use super::file_order::{FileOrder, by_time};
 use super::process_names::Names;
-use super::synonyms::Synonyms;
+use super::synonyms::{Synonyms, Usage};
 use super::validate::{Problem, Rules};
 use super::value::PackedValue;
 use super::{EVENTS_MAX, FileFormat, History, Process, Type};
@@ -41,8 +41,7 @@ pub(super) struct Loader {
     keyless: bool,
     /// The events at which keys beside the value begin and end, in turns.
     key_changes: Vec<usize>,
-    /// The other names of fields that have a warning.
-    synonyms: Vec<String>,
+    synonyms: Usage,
 }
 
 /// Events without a process, as in hand-written examples of Elle: an invocation takes the next completion, and each pair is
@@ -78,7 +77,7 @@ impl Loader {
             dated: false,
             keyless: false,
             key_changes: Vec::new(),
-            synonyms: Vec::new(),
+            synonyms: Usage::default(),
         }
     }
 
@@ -115,26 +114,11 @@ impl Loader {
         fields: &mut Fields<'_>,
         (mut key, mut value): (Option<Value>, Value),
         named: u32,
-        synonyms: &Synonyms,
+        synonyms: Synonyms,
     ) {
-        fields.has_synonyms = synonyms.matter(named | Field::Time.bit());
-        let lacking =
-            [Field::Value, Field::Key, Field::Time].into_iter().filter(|field| named & field.bit() == 0);
-        for field in lacking.filter(|_| fields.process != Some(Process::Nemesis)) {
-            let Some((name, found)) = synonyms.of(field) else { continue };
-            match field {
-                Field::Value => value = found.clone(),
-                Field::Key => key = Some(found.clone()),
-                _ => {}
-            }
-            if self.synonyms.iter().all(|known| known != name) {
-                self.synonyms.push(name.to_owned());
-                let (name, usual) = (self.key(name), self.key(field.name()));
-                self.warnings.push(match field {
-                    Field::Time => format!("{name} is skipped, so the order of the lines is that of time; nanoseconds go into {usual}"),
-                    _ => format!("{name} is read as {usual} where that is missing"),
-                });
-            }
+        match fields.process {
+            Some(Process::Nemesis) => fields.needs_parser = !synonyms.is_empty(),
+            _ => synonyms.fill(fields, named, (&mut key, &mut value), &mut self.synonyms),
         }
         fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
         fields.value = self.value(key, value);
@@ -346,6 +330,13 @@ impl Loader {
 
     /// Says what is to be said of the whole.
     pub(super) fn finish(&mut self) {
+        for (name, field) in &self.synonyms.used {
+            let (name, usual) = (self.key(name), self.key(field.name()));
+            self.warnings.push(match field {
+                Field::Time => format!("{name} is skipped, so the order of the lines is that of time; nanoseconds go into {usual}"),
+                _ => format!("{name} is read as {usual} where that is missing"),
+            });
+        }
         if !self.key_changes.is_empty() {
             self.history.set_keyed(true);
             if self.keyless {

@@ -78,7 +78,7 @@ impl Shapes {
         let begin = c.at;
         let fields = parse(c, loader)?;
         if self.known.len() < SHAPES_MAX
-            && !fields.has_synonyms
+            && !fields.needs_parser
             && let Some(shape) = Shape::of(&c.text[begin..c.at], self.language)
             && !self.known.contains(&shape)
         {

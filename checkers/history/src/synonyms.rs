@@ -2,39 +2,93 @@
 
 use serde_json::Value;
 
-use super::fields::Field;
+use super::Type;
+use super::fields::{Field, Fields};
+use super::keying::takes_no_argument;
 
-/// Results come after arguments: of two that an event has, the later one counts.
-const VALUES: [&str; 12] =
-    ["input", "arg", "args", "request", "v", "val", "value", "output", "result", "ret", "return", "response"];
-const KEYS: [&str; 3] = ["k", "key", "register"];
-const TIMES: [&str; 6] = ["t", "ts", "time", "time_ns", "time_ms", "timestamp"];
+/// What a field of another name holds. Of two that a completion has, the later one counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Role {
+    Key,
+    Time,
+    Argument,
+    Value,
+    Result,
+}
+
+const NAMES: [(Role, &[&str]); 5] = [
+    (Role::Key, &["k", "key", "register"]),
+    (Role::Time, &["t", "ts", "time", "time_ns", "time_ms", "timestamp"]),
+    (Role::Argument, &["input", "arg", "args"]),
+    (Role::Value, &["val", "value"]),
+    (Role::Result, &["output", "result", "ret", "return", "response"]),
+];
+
+impl Role {
+    fn field(self) -> Field {
+        match self {
+            Role::Key => Field::Key,
+            Role::Time => Field::Time,
+            _ => Field::Value,
+        }
+    }
+}
 
 /// The fields of one event that would be skipped, and may stand for one that it lacks. Case does not matter.
 #[derive(Default)]
-pub(super) struct Synonyms {
-    found: Vec<(Field, usize, String, Value)>,
+pub(super) struct Synonyms(Vec<(Role, String, Value)>);
+
+/// What the events of a file have shown of other names so far.
+#[derive(Default)]
+pub(super) struct Usage {
+    /// Names that stood beside the usual one, and so mean something else.
+    unrelated: Vec<String>,
+    /// Names that stood for a field, and that field.
+    pub(super) used: Vec<(String, Field)>,
 }
 
 impl Synonyms {
     /// Notes a field of an unknown name.
     pub(super) fn note(&mut self, name: &str, value: Value) {
-        let mut tables =
-            [(Field::Value, &VALUES[..]), (Field::Key, &KEYS), (Field::Time, &TIMES)].into_iter();
-        let rank = |names: &[&str]| names.iter().position(|known| known.eq_ignore_ascii_case(name));
-        if let Some((field, rank)) = tables.find_map(|(field, names)| Some((field, rank(names)?))) {
-            self.found.push((field, rank, name.to_owned(), value));
+        let role = NAMES.iter().find(|(_, names)| names.iter().any(|known| known.eq_ignore_ascii_case(name)));
+        self.0.extend(role.map(|&(role, _)| (role, name.to_owned(), value)));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Fills in the key and the value of an event of a client. `named` has the bits of the fields that it has under their own names.
+    pub(super) fn fill(
+        mut self,
+        fields: &mut Fields<'_>,
+        named: u32,
+        (key, value): (&mut Option<Value>, &mut Value),
+        usage: &mut Usage,
+    ) {
+        self.0.retain(|(role, name, _)| {
+            if named & role.field().bit() != 0 && !usage.unrelated.contains(name) {
+                usage.unrelated.push(name.clone());
+            }
+            !usage.unrelated.contains(name)
+        });
+        fields.needs_parser = self.0.iter().any(|(role, ..)| *role != Role::Time);
+        let is_end = fields.kind != Some(Type::Invoke);
+        let returns = is_end && fields.f.as_deref().is_some_and(takes_no_argument);
+        self.0.sort_by_key(|(role, ..)| *role);
+        for (role, name, found) in self.0 {
+            match role {
+                Role::Key => *key = Some(found),
+                Role::Time => {}
+                // The completion of a read may repeat its argument, and leave out a result of null.
+                Role::Argument if returns => continue,
+                // A struct with all fields has null for those that say nothing.
+                _ if found.is_null() && !returns => continue,
+                _ => *value = found,
+            }
+            if usage.used.iter().all(|(known, _)| *known != name) {
+                usage.used.push((name, role.field()));
+            }
         }
-    }
-
-    /// Whether one stands for a field whose bit is not among these.
-    pub(super) fn matter(&self, named: u32) -> bool {
-        self.found.iter().any(|(field, ..)| named & field.bit() == 0)
-    }
-
-    /// The name and the value that stand for a field.
-    pub(super) fn of(&self, wanted: Field) -> Option<(&str, &Value)> {
-        let found = self.found.iter().filter(|(field, .., value)| *field == wanted && !value.is_null());
-        found.max_by_key(|(_, rank, ..)| *rank).map(|(.., name, value)| (name.as_str(), value))
     }
 }

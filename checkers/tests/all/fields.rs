@@ -41,6 +41,21 @@ fn a_value_or_a_key_may_have_another_name() {
 }
 
 #[test]
+fn neither_an_argument_nor_a_status_is_the_result_of_a_read() {
+    let event = |kind: &str, f: &str, rest: &str| {
+        format!(r#"{{"process":0,"type":"{kind}","f":"{f}"{rest}}}"#) + "\n"
+    };
+    let put = event("invoke", "put", r#","input":["y",1],"output":null"#)
+        + &event("ok", "put", r#","input":["y",1],"output":null"#);
+    for end in [r#","input":"x","output":null"#, r#","input":"x""#] {
+        is(True, "", &(put.clone() + &event("invoke", "get", r#","input":"x""#) + &event("ok", "get", end)));
+    }
+    let write =
+        event("invoke", "write", r#","value":1"#) + &event("fail", "write", r#","value":1,"result":"no""#);
+    is(True, "", &(write + &event("invoke", "read", "") + &event("ok", "read", r#","result":"ok""#)));
+}
+
+#[test]
 fn a_time_of_another_name_has_a_warning() {
     let text = timed("0 invoke read null 1;0 ok read null 2");
     assert!(parsed(&text.replace("time", "timestamp")).warnings[0].starts_with("\"timestamp\" is skipped"));
@@ -71,6 +86,12 @@ fn a_title_in_brackets_and_a_line_of_metadata_are_skipped() {
     for first in ["[run 3]", r#"{"type":"meta","seed":1}"#, r#"{"version":2}"#] {
         is(False, "", &format!("{first}\n{events}"));
     }
+    for first in [r#"{"Process":0,"F":"write"}"#, r#"{"keyed":true,"initial":1}"#] {
+        assert!(
+            squall_checkers::history::read(format!("{first}\n{events}").as_bytes(), "h").is_err(),
+            "{first}"
+        );
+    }
     // Events behind a prefix are no titles.
     let dated: String = events.lines().map(|line| format!("[2024-01-01] {line}\n")).collect();
     assert!(squall_checkers::history::read((dated + &events).as_bytes(), "h").is_err());
@@ -81,6 +102,11 @@ fn a_key_may_stand_in_a_map_with_the_value() {
     let writes = "write|{:key :x :value 1};write|{:key :y :value 2};cas|{:key :y :from 2 :to 3}";
     for (valid, read) in [(True, "{:key :x :value 1}"), (True, "1"), (False, "{:key :x :value 3}")] {
         is(valid, "", &ops(&format!("{writes};read|{{:key :x}}|{read};read|{{:key :y}}|3")));
+    }
+    for cas in ["{:key :x :value [1 2]}", "{:key :x :old 1 :value 2}"] {
+        let write = "write|{:key :x :value 1}";
+        is(True, "", &ops(&format!("{write};cas|{cas};read|{{:key :x}}|{{:value 2 :version 7}}")));
+        is(False, "", &ops(&format!("{write};cas|{cas}|{{:key :x :value false}};read|{{:key :x}}|2")));
     }
     // One register that holds such maps.
     is(False, "", &ops("write|{:key :x :value 1};write|{:key :y :value 2};read|nil|{:key :x :value 1}"));
@@ -100,5 +126,6 @@ fn increments_that_return_nothing_are_counted() {
     is(True, "", &ops("inc|nil;inc|nil;read|nil|2"));
     is(False, "", &ops("inc|nil;inc|nil;read|nil|0"));
     is(False, "counter", &ops("inc|[:a nil];inc|[:b nil];read|[:a nil]|[:a 2]"));
+    is(True, "", &ops("inc|nil;dec|nil;read|nil|0"));
     assert_eq!(check(&parsed(&ops("inc|nil|5;read|nil|7")).history).checker, "monotonic");
 }

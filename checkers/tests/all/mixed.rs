@@ -33,6 +33,7 @@ fn the_empty_string_of_a_map_is_a_missing_key_in_transactions_too() {
 #[test]
 fn an_operation_that_is_left_out_may_have_written_what_was_read() {
     is(Unknown, "", &ops("txn|[[:append :x 1]];append|[:x 2];txn|[[:r :x [1 2]]]"));
+    is(False, "", &ops("txn|[[:append :x 1]];ping|1;txn|[[:r :x [1 2]]]"));
     is(False, "", &ops("txn|[[:append :x 1]];read|[:x nil]|[:x [1]];txn|[[:r :x [1 2]]]"));
 }
 

@@ -69,9 +69,13 @@ impl Guess {
     pub(super) fn flip(&mut self, copies: &[u32]) -> bool {
         let mut counts = vec![0_u32; self.flipped.len()];
         self.values.iter().for_each(|&value| counts[value as usize] += 1);
-        let values = copies.iter().map(|&copy| self.values[copy as usize] as usize);
-        let new =
-            values.filter(|&value| counts[value] > 1 && !std::mem::replace(&mut self.flipped[value], true));
-        new.count() > 0
+        let mut changed = false;
+        for value in
+            copies.iter().map(|&copy| self.values[copy as usize] as usize).filter(|&value| counts[value] > 1)
+        {
+            changed |= !self.flipped[value];
+            self.flipped[value] = true;
+        }
+        changed
     }
 }

@@ -5,7 +5,7 @@ use super::consistency::{Consistency, weakest};
 use crate::transactions::txn::Txns;
 use crate::{Budget, Isolation, IsolationLevel, Polygraph, PolygraphModel, Valid, Verdict};
 
-/// The verdict on a model whatever the order of versions; none for models that no engine decides.
+/// The verdict on a model, or on a weaker one, whatever the order of versions.
 fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
     use {Consistency as C, IsolationLevel as L, PolygraphModel as P};
     let in_sessions = |model| Polygraph::new(model).judge(txns, budget);
@@ -19,12 +19,11 @@ fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
         C::StrongSnapshotIsolation => Polygraph::new(P::SnapshotIsolation).in_real_time().judge(txns, budget),
         C::StrongSessionSnapshotIsolation => in_sessions(P::SnapshotIsolation),
         C::SnapshotIsolation => free(P::SnapshotIsolation),
-        // Both forbid the cycles with at most one anti-dependency.
-        _ if model == C::ParallelSnapshotIsolation || model.implies(C::ConsistentView) => {
-            free(P::ParallelSnapshotIsolation)
-        }
+        C::ParallelSnapshotIsolation => free(P::ParallelSnapshotIsolation),
         C::Prefix => free(P::PrefixConsistency),
         C::CausalCerone => weak(L::Causal),
+        // A read that is not causal closes a cycle with one anti-dependency, whatever the order of versions.
+        C::ConsistentView | C::ForwardConsistentView | C::UpdateSerializable => weak(L::Causal),
         C::ReadAtomic | C::Rola => weak(L::ReadAtomic),
         C::MonotonicAtomicView | C::MonotonicView => weak(L::ReadCommitted),
         _ => return None,
@@ -35,8 +34,10 @@ fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
 pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: &Budget) -> Verdict {
     let searched = (verdict.valid != Valid::False).then(|| search(model, txns, budget));
     let Some(decided) = searched.flatten() else { return verdict };
-    // The search knows nothing of lost updates, which the first verdict may have left open.
-    if decided.valid == Valid::True && (verdict.valid == Valid::True || model == Consistency::Rola) {
+    // These models forbid more than the search checked, which the first verdict may have left open.
+    let is_partial = model == Consistency::Rola
+        || model.implies(Consistency::ConsistentView) && !model.implies(Consistency::Prefix);
+    if decided.valid == Valid::True && (verdict.valid == Valid::True || is_partial) {
         return verdict;
     }
     let Verdict { valid, mut summary, reason, anomalies, .. } = decided;

@@ -7,6 +7,9 @@ use crate::graph::{Arc, Graph, Mask};
 use crate::intern::FastBuild;
 use crate::{Budget, Spent};
 
+/// From a reader to the prefixes of its lists. A part with chains has no ww edges, so their bit is free there.
+const BACK: Mask = WW;
+
 /// A component, or a graph made from it: node `2 * n + s` is then node `n` in state `s`.
 #[derive(Debug)]
 pub(super) struct Part<'a> {
@@ -144,7 +147,7 @@ impl<'a> Part<'a> {
     }
 
     /// Adds a node for the elements before each version of a list. Their appenders reach it by a wr edge, and links lead on to
-    /// the readers of this version and of later ones. A ww edge, which no search for cycles follows here, leads back along each link.
+    /// the readers of this version and of later ones. An edge leads [back](BACK) along each link.
     fn see_prefixes(&self, nodes: &mut u32, arcs: &mut Vec<Arc>) {
         let mut prefixes: HashMap<(u32, u32), u32, FastBuild> = HashMap::default();
         let mut prefix = |txn: u32, key: u32| {
@@ -156,7 +159,10 @@ impl<'a> Part<'a> {
             if arc.label == WW {
                 arcs.extend([arc.from, arc.from + self.whole].map(|from| Arc { from, to, label: WR, ..arc }));
             }
-            arcs.extend([Arc { from, to, label: LINK, ..arc }, Arc { from: to, to: from, label: WW, ..arc }]);
+            arcs.extend([
+                Arc { from, to, label: LINK, ..arc },
+                Arc { from: to, to: from, label: BACK, ..arc },
+            ]);
         }
     }
 
@@ -294,7 +300,7 @@ impl<'a> Part<'a> {
             let mut sees = vec![txn];
             while let Some(node) = sees.pop() {
                 if std::mem::replace(&mut reader[node as usize], txn) != txn {
-                    sees.extend(self.graph.out(node).filter(|arc| arc.label == WW).map(|arc| arc.to));
+                    sees.extend(self.graph.out(node).filter(|arc| arc.label == BACK).map(|arc| arc.to));
                 }
             }
             stack.extend(self.graph.out(txn).filter(|arc| arc.label == RW));

@@ -33,7 +33,7 @@ macro_rules! levels {
                 "Adya's PL-MSR; checked as far as read-committed goes, as in Elle"
                 implies [ReadCommitted] forbids [];
             MonotonicAtomicView ["monotonic-atomic-view" "MAV"]
-                "Bailis: after a read has seen one write of a transaction, later reads see its others; Elle checks only PL-2"
+                "Bailis: after a read has seen one write of a transaction, later reads see its others; of registers, own writes too. Elle checks only PL-2"
                 implies [ReadCommitted] forbids [];
             ConsistentView ["consistent-view" "PL-2+"]
                 "Adya's PL-2+: no cycle with a single anti-dependency"

@@ -21,8 +21,8 @@
 //! |---|---|---|
 //! | serializable, strong-session-, strict-; repeatable-read as Adya defines it on items | exact | exact |
 //! | snapshot-isolation, strong-session-, strong-; parallel-snapshot-isolation, prefix | exact if each key has at most one transaction with unread appends | exact |
-//! | causal, causal-cerone, read-atomic, consistent-view | the same | exact |
-//! | cursor-stability, read-committed, read-uncommitted, strong-session-, strong- | the same | sound |
+//! | causal, causal-cerone, read-atomic | the same | exact |
+//! | consistent-view, cursor-stability, read-committed, read-uncommitted, strong-session-, strong- | the same | sound |
 //! | monotonic-atomic-view, monotonic-view | sound: read-committed, and no read misses a write of a transaction seen before | exact |
 //! | the others | sound: as the strongest weaker model above | the same |
 //!
@@ -68,6 +68,9 @@ use registers::{Assumptions, Registers};
 
 /// Edges that one search for a shorter cycle may look at.
 const WORK_CAP: u64 = 4_000_000;
+
+/// The same where the verdict depends on a search that was given up.
+const WORK_CAP_AGAIN: u64 = 64 * WORK_CAP;
 
 /// Checks list-append transactions. See the [module](self) for what is expected of the history.
 ///
@@ -128,10 +131,18 @@ impl Append {
         let mut orders = Orders::derive(txns, budget)?;
         let lost = if txns.history.has_real_time() { orders.find_lost() } else { Vec::new() };
         let deps = deps::of_lists(&orders, budget)?;
-        let found = cycles::search(&deps, txns, &lost, self.work_cap, budget)?;
         let known = explain::Known::Lists(&orders);
         let judge = Judge { name: &self.name, model: self.model, sessions: self.sessions, txns, known };
-        let verdict = judge.verdict(&orders.faults, &found, deps.graph.edges());
+        let within = |cap| {
+            let found = cycles::search(&deps, txns, &lost, cap, budget)?;
+            Ok::<_, Spent>((judge.verdict(&orders.faults, &found, deps.graph.edges()), found.open))
+        };
+        let verdict = match within(self.work_cap)? {
+            (verdict, true) if verdict.valid == Valid::Unknown && self.work_cap == WORK_CAP => {
+                within(WORK_CAP_AGAIN)?.0
+            }
+            (verdict, _) => verdict,
+        };
         // The serial models are exact all the same: see the table above.
         let open = orders
             .open_key()

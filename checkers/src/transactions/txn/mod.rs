@@ -12,7 +12,7 @@ mod parse;
 mod reads;
 mod title;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 pub(crate) use describer::Describer;
 pub(crate) use reads::{Misread, Replay, Told};
@@ -133,8 +133,8 @@ pub(crate) struct Txns<'a> {
     pub(crate) twice: HashMap<u32, (u32, u32, u32)>,
     /// How many operations are no transactions and say something all the same, and the event of the first.
     left_out: (usize, usize),
-    /// Whether one of those may have written.
-    left_out_writes: bool,
+    /// The events of those that may have written.
+    left_out_writes: Vec<usize>,
     mops: Vec<Mop>,
     /// The elements of all lists that were read, and where each list starts and the last ends.
     reads: Vec<u32>,
@@ -154,8 +154,9 @@ impl<'a> Txns<'a> {
     pub(crate) fn of_all(&self, verdict: Verdict) -> Verdict {
         let (count, first) = self.left_out;
         let is_phantom = |anomaly: &Anomaly| anomaly.kind == "thin-air-read";
-        let is_excused =
-            verdict.valid == Valid::False && self.left_out_writes && verdict.anomalies.iter().all(is_phantom);
+        let is_excused = verdict.valid == Valid::False
+            && verdict.anomalies.iter().all(is_phantom)
+            && self.phantoms_are_left_out();
         if verdict.valid != Valid::True && !is_excused || count == 0 || self.list.is_empty() {
             return verdict;
         }
@@ -172,6 +173,15 @@ impl<'a> Txns<'a> {
             self.list.len()
         );
         Verdict { stats: verdict.stats, ..Verdict::unknown(verdict.checker, reason) }
+    }
+
+    /// Whether every value that no transaction wrote is the value of an operation that was left out, or an item of it.
+    fn phantoms_are_left_out(&self) -> bool {
+        let with_items = |value: Value| value.as_array().cloned().into_iter().flatten().chain([value]);
+        let values: HashSet<Value> =
+            self.left_out_writes.iter().flat_map(|&at| with_items(self.history.get(at).value())).collect();
+        let mut phantoms = self.elements.iter().filter(|element| element.writer(true) == NONE);
+        phantoms.all(|element| values.contains(&self.values.value(element.value)))
     }
 
     /// What a transaction did, in order.

@@ -41,7 +41,7 @@ pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) 
             values: Interner::default(),
             twice: Default::default(),
             left_out: (0, 0),
-            left_out_writes: false,
+            left_out_writes: Vec::new(),
             mops: Vec::new(),
             reads: Vec::new(),
             lists: vec![0],
@@ -136,7 +136,11 @@ impl Parser<'_> {
         };
         let (count, first) = &mut self.txns.left_out;
         if says {
-            self.txns.left_out_writes |= Kind::of(invoke.f()) != Some(Kind::Read);
+            if Kind::of(invoke.f()) != Some(Kind::Read) {
+                self.txns
+                    .left_out_writes
+                    .extend([Some(invoke), complete].into_iter().flatten().map(OpRef::index));
+            }
             if *count == 0 {
                 *first = invoke.index();
             }

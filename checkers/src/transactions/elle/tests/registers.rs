@@ -195,9 +195,7 @@ fn strong_snapshot_isolation_is_exact() {
 /// They were checked by the known order of versions alone, so that a fractured read of blind writes passed.
 #[test]
 fn weak_models_are_exact() {
-    [Consistency::ReadAtomic, Consistency::CausalCerone, Consistency::ConsistentView]
-        .into_iter()
-        .for_each(is_exact);
+    [Consistency::ReadAtomic, Consistency::CausalCerone].into_iter().for_each(is_exact);
 }
 
 fn is_exact(model: Consistency) {
