@@ -18,8 +18,8 @@ window.fetch = async (path, { method = "GET", headers = {}, body } = {}) => {
   request.open(method, path, false);
   for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
   request.send(body);
-  const { status, statusText, responseText } = request;
-  return { ok: status >= 200 && status < 300, status, statusText, text: async () => responseText };
+  const { status, statusText, responseText: text } = request;
+  return { ok: status >= 200 && status < 300, status, statusText, text: async () => text, json: async () => JSON.parse(text) };
 };
 
 const $ = selector => document.querySelector(selector);
