@@ -48,7 +48,7 @@ pub struct Args {
     /// Give a client's request up after so long
     #[arg(long, value_name = "MS", default_value_t = 3000, value_parser = clap::value_parser!(u64).range(1..))]
     pub request_timeout_ms: u64,
-    /// Decides the election time-outs; drawn at random if not given
+    /// Decides the election time-outs, with the id of the node; drawn at random if not given
     #[arg(long)]
     pub seed: Option<u64>,
 }

@@ -158,7 +158,7 @@ impl Driver {
             heartbeat_ms: args.heartbeat_ms,
             snapshot_every: args.snapshot_every,
             request_timeout_ms: args.request_timeout_ms,
-            seed: args.seed.unwrap_or(boot ^ u64::from(std::process::id())),
+            seed: own_seed(args.seed.unwrap_or(boot ^ u64::from(std::process::id())), &args.id),
             boot,
             replicas: *replicas as usize,
             places: *places as usize,
@@ -279,6 +279,11 @@ impl Driver {
     }
 }
 
+/// The seed of one node. Nodes with equal seeds would time out together and split their votes again and again.
+fn own_seed(seed: u64, id: &str) -> u64 {
+    id.bytes().fold(seed, |seed, byte| seed.rotate_left(8) ^ u64::from(byte))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -292,5 +297,11 @@ mod tests {
         let ahead = first + 3_600_000_000_000;
         fs::write(data.path().join("boot"), ahead.to_string()).unwrap();
         assert!(next_boot(data.path()).unwrap() >= ahead + (1 << 21));
+    }
+
+    #[test]
+    fn nodes_that_share_a_seed_have_time_outs_of_their_own() {
+        let seeds = std::collections::BTreeSet::from(["n1", "n2", "n12", "n21"].map(|id| own_seed(1, id)));
+        assert_eq!(seeds.len(), 4);
     }
 }
