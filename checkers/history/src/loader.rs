@@ -118,7 +118,9 @@ impl Loader {
     ) {
         match fields.process {
             Some(Process::Nemesis) => fields.needs_parser = !synonyms.is_empty(),
-            _ => synonyms.fill(fields, named, (&mut key, &mut value), &mut self.synonyms),
+            _ => {
+                synonyms.fill(fields, named, (&mut key, &mut value), (&mut self.synonyms, self.history.len()))
+            }
         }
         fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
         fields.value = self.value(key, value);
@@ -328,20 +330,34 @@ impl Loader {
         }
     }
 
-    /// Says what is to be said of the whole.
-    pub(super) fn finish(&mut self) {
-        for (name, field) in &self.synonyms.used {
-            let (name, usual) = (self.key(name), self.key(field.name()));
-            self.warnings.push(match field {
+    /// Warns of the fields that were read under another name, and takes back the values of those that mean something else.
+    fn finish_synonyms(&mut self) {
+        let (right, wrong) = std::mem::take(&mut self.synonyms).finish();
+        for used in right {
+            let (name, usual) = (self.key(&used.name), self.key(used.field.name()));
+            self.warnings.push(match used.field {
                 Field::Time => format!("{name} is skipped, so the order of the lines is that of time; nanoseconds go into {usual}"),
                 _ => format!("{name} is read as {usual} where that is missing"),
             });
         }
+        // A completion without an invocation stands behind the one that was put before it. The last event may be torn.
+        let (shift, events) = (usize::from(self.is_alone() && !self.invoked), self.history.len());
+        for at in
+            wrong.into_iter().flat_map(|used| used.events).map(|at| at + shift).filter(|&at| at < events)
+        {
+            let key = self.history.get(at).raw().pair().filter(|_| has_key(&self.key_changes, at));
+            let key = key.map(|(key, _)| key.to_value());
+            self.history.records[at].value = self.value(key, Value::Null);
+        }
+    }
+
+    /// Says what is to be said of the whole.
+    pub(super) fn finish(&mut self) {
+        self.finish_synonyms();
         if !self.key_changes.is_empty() {
             self.history.set_keyed(true);
             if self.keyless {
-                let has_key = |event| self.key_changes.partition_point(|&at| at <= event) % 2 == 1;
-                keying::share_keys(&mut self.history, has_key);
+                keying::share_keys(&mut self.history, |event| has_key(&self.key_changes, event));
             }
             if repeated_keys::drop_repeated_keys(&mut self.history) {
                 self.warnings.push(
@@ -393,6 +409,11 @@ impl Loader {
             });
         }
     }
+}
+
+/// Whether a key stood beside the value of an event, by the events at which that changes.
+fn has_key(changes: &[usize], event: usize) -> bool {
+    changes.partition_point(|&at| at <= event) % 2 == 1
 }
 
 /// The line of each event: runs of one event a line, `(index, line)` of the first.

@@ -43,8 +43,32 @@ pub(super) struct Synonyms(Vec<(Role, String, Value)>);
 pub(super) struct Usage {
     /// Names that stood beside the usual one, and so mean something else.
     unrelated: Vec<String>,
-    /// Names that stood for a field, and that field.
-    pub(super) used: Vec<(String, Field)>,
+    used: Vec<Used>,
+}
+
+/// A name that stood for a field.
+pub(super) struct Used {
+    pub(super) name: String,
+    pub(super) field: Field,
+    /// The events that took their value from it.
+    pub(super) events: Vec<usize>,
+}
+
+impl Usage {
+    fn note(&mut self, name: String, field: Field, event: usize) {
+        let at = self.used.iter().position(|used| used.name == name).unwrap_or(self.used.len());
+        if at == self.used.len() {
+            self.used.push(Used { name, field, events: Vec::new() });
+        }
+        self.used[at].events.extend((field == Field::Value).then_some(event));
+    }
+
+    /// The names that stood for a field rightly, and those of values that a later event showed to mean something else.
+    pub(super) fn finish(self) -> (Vec<Used>, Vec<Used>) {
+        self.used
+            .into_iter()
+            .partition(|used| used.field != Field::Value || !self.unrelated.contains(&used.name))
+    }
 }
 
 impl Synonyms {
@@ -64,7 +88,7 @@ impl Synonyms {
         fields: &mut Fields<'_>,
         named: u32,
         (key, value): (&mut Option<Value>, &mut Value),
-        usage: &mut Usage,
+        (usage, event): (&mut Usage, usize),
     ) {
         self.0.retain(|(role, name, _)| {
             if named & role.field().bit() != 0 && !usage.unrelated.contains(name) {
@@ -86,9 +110,7 @@ impl Synonyms {
                 _ if found.is_null() && !returns => continue,
                 _ => *value = found,
             }
-            if usage.used.iter().all(|(known, _)| *known != name) {
-                usage.used.push((name, role.field()));
-            }
+            usage.note(name, role.field(), event);
         }
     }
 }

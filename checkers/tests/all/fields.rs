@@ -52,7 +52,12 @@ fn neither_an_argument_nor_a_status_is_the_result_of_a_read() {
     }
     let write =
         event("invoke", "write", r#","value":1"#) + &event("fail", "write", r#","value":1,"result":"no""#);
-    is(True, "", &(write + &event("invoke", "read", "") + &event("ok", "read", r#","result":"ok""#)));
+    let read = event("invoke", "read", "") + &event("ok", "read", r#","result":"ok""#);
+    for text in [write.clone() + &read, read + &write] {
+        is(True, "", &text);
+        is(True, "", &text.replace('{', r#"{"key":"x","#));
+        assert!(parsed(&text).warnings.is_empty());
+    }
 }
 
 #[test]
