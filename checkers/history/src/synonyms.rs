@@ -6,7 +6,7 @@ use super::Type;
 use super::fields::{Field, Fields};
 use super::keying::takes_no_argument;
 
-/// What a field of another name holds. Of two that a completion has, the later one counts.
+/// The meaning of a field of another name. Of two that a completion has, the later one counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role {
     Key,
@@ -38,7 +38,7 @@ impl Role {
 #[derive(Default)]
 pub(super) struct Synonyms(Vec<(Role, String, Value)>);
 
-/// What the events of a file have shown of other names so far.
+/// The other names that the events of a file have used so far.
 #[derive(Default)]
 pub(super) struct Usage {
     /// Names that stood beside the usual one, and so mean something else.
