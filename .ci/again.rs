@@ -1,5 +1,5 @@
-//! Runs a test again in a world of its own: in scratch namespaces, or in a virtual machine. The tests that need one take
-//! this file in by its path.
+//! Runs a test again in a world of its own: in scratch namespaces, or in a virtual machine. The tests that need one
+//! take this file in by its path.
 
 use std::env::{current_exe, var_os};
 use std::process::Command;
@@ -22,8 +22,8 @@ pub(crate) fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
     }
 }
 
-/// Runs a test, by its full name, in a virtual machine with Debian's cloud kernel that has these programs too. Skips it,
-/// and says so, where there is no such machine or nobody asked for it.
+/// Runs a test, by its full name, in a virtual machine with Debian's cloud kernel that has these programs too. Skips
+/// it, and says so, where there is no such machine or nobody asked for it.
 pub(crate) fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
     if is_guest() {
         return body();

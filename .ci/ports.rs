@@ -4,8 +4,8 @@ use std::net::UdpSocket;
 
 /// A port that stays free for the caller until this process ends, also while its server is down.
 ///
-/// A port from binding to 0 does not: once released, the kernel may give it to any other socket. These lie below the kernel's own
-/// range, and tests in all processes claim one by holding the UDP port of the same number.
+/// A port from binding to 0 does not: once released, the kernel may give it to any other socket. These lie below the
+/// kernel's own range, and tests in all processes claim one by holding the UDP port of the same number.
 pub(crate) fn reserve() -> u16 {
     // A trial listener would live on in a child that another thread forks just then.
     let tables =

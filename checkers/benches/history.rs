@@ -1,8 +1,9 @@
 //! Reading, writing and holding histories: `cargo bench -p squall-checkers --bench history`.
 //!
-//! `-- --events N` sets the number of events (10^6 if not given), `-- --quick` makes it 10^4. Prints for each step its seconds
-//! on the CPU, the events a second, and the bytes an event takes in the file or in memory; last, the peak memory of the process.
-//! `-- --stream` only records a history and reads it back, which holds nothing but the compressed file and the history.
+//! `-- --events N` sets the number of events (10^6 if not given), `-- --quick` makes it 10^4. Prints for each step its
+//! seconds on the CPU, the events a second, and the bytes an event takes in the file or in memory; last, the peak
+//! memory of the process. `-- --stream` only records a history and reads it back, which holds nothing but the
+//! compressed file and the history.
 
 mod measure;
 

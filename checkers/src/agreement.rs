@@ -1,4 +1,5 @@
-//! The engines of all families agree on larger histories than any oracle could take, and stronger models imply weaker ones.
+//! The engines of all families agree on larger histories than any oracle could take, and stronger models imply weaker
+//! ones.
 
 use std::array;
 use std::thread;
@@ -37,8 +38,8 @@ pub(crate) fn size(rng: &mut Random) -> usize {
     if rng.below(40) == 0 { 20 + rng.below(41) } else { 10 + rng.below(8) }
 }
 
-/// Whether an isolation level holds, straight from its definition: the axiom's edges with those of sessions and reads have no
-/// cycle. Every read is of another's last write, of the transaction's own or of the initial value.
+/// Whether an isolation level holds, straight from its definition: the axiom's edges with those of sessions and reads
+/// have no cycle. Every read is of another's last write, of the transaction's own or of the initial value.
 fn by_definition(level: IsolationLevel, txns: &[TinyTxn]) -> bool {
     let writes = |txn: usize, key: usize, value: Option<u8>| {
         let mut mops = txns[txn].mops.iter();
@@ -164,8 +165,8 @@ fn registers_with_a_known_version_order_agree_with_the_search_for_one() {
     assert!(held.iter().all(|&held| held > rounds / 50 && held < rounds * 49 / 50));
 }
 
-/// Reads and writes of sessions that each have a replica. Writes reach the others late; now and then one overtakes another.
-/// Of two writes the later or the one that arrived last stays.
+/// Reads and writes of sessions that each have a replica. Writes reach the others late; now and then one overtakes
+/// another. Of two writes the later or the one that arrived last stays.
 fn replicated(rng: &mut Random, count: usize) -> Vec<Tiny> {
     let (sessions, keys, settled) = (2 + rng.below(3), 1 + rng.below(3), rng.below(2) == 0);
     let overtakes = [0, 10, 30, 60][rng.below(4)];
@@ -192,7 +193,8 @@ fn replicated(rng: &mut Random, count: usize) -> Vec<Tiny> {
         .collect()
 }
 
-/// Causal convergence of single operations is causal consistency of transactions, each of one operation, by another engine.
+/// Causal convergence of single operations is causal consistency of transactions, each of one operation, by another
+/// engine.
 #[test]
 fn causal_models_agree_across_families_and_imply_each_other() {
     const MODELS: [CausalModel; 4] = [CausalModel::Cc, CausalModel::Ccv, CausalModel::Cm, CausalModel::Pram];

@@ -4,8 +4,8 @@ use crate::checker::check_all;
 use crate::registry::{CheckerEntry, Facts, ModelName, fitting, unless_empty};
 use crate::{Budget, History, Verdict};
 
-/// Judges a history by the strongest model that its operations suggest: a linearizable register, a queue, strictly serializable
-/// transactions … The verdict says which one. Where nothing fits, it is unknown and gives the reason.
+/// Judges a history by the strongest model that its operations suggest: a linearizable register, a queue, strictly
+/// serializable transactions … The verdict says which one. Where nothing fits, it is unknown and gives the reason.
 ///
 /// ```
 /// use squall_checkers::{check, history};
@@ -26,8 +26,8 @@ pub fn check(history: &History) -> Verdict {
     }
 }
 
-/// Judges a history by a model of `squall list models`, such as `snapshot-isolation`, `causal` or `queue`, or by another
-/// [`ModelName`], such as `linearizable`.
+/// Judges a history by a model of `squall list models`, such as `snapshot-isolation`, `causal` or `queue`, or by
+/// another [`ModelName`], such as `linearizable`.
 ///
 /// ```
 /// use squall_checkers::{Valid, check_model, history};
@@ -63,7 +63,8 @@ mod tests {
     use crate::model::Register;
     use crate::{Budget, Causal, CausalModel, Checker, History, Linearizable, Op, Type, Valid};
 
-    /// A register of a million operations was proven linearizable in seconds, and then unknown: the causal checkers gave up.
+    /// A register of a million operations was proven linearizable in seconds, and then unknown: the causal checkers
+    /// gave up.
     #[test]
     fn what_a_valid_verdict_implies_is_not_checked_again() {
         let register = || Linearizable::new("linearizable", Register);

@@ -243,8 +243,8 @@ mod tests {
         Graph::new(nodes, &arcs, budget).unwrap()
     }
 
-    /// Nothing here looked at the budget: a graph of millions of edges was built, searched and walked to the end long after
-    /// the check had been cancelled, and its rows were beyond the memory cap.
+    /// Nothing here looked at the budget: a graph of millions of edges was built, searched and walked to the end long
+    /// after the check had been cancelled, and its rows were beyond the memory cap.
     #[test]
     fn a_budget_ends_each_part_of_the_work() {
         let n = 200_000u32;

@@ -7,8 +7,8 @@ use crate::{Budget, Checker, History, Linearizable, Model, Type, Verdict};
 /// Configurations that an object may cost: the search is only a second try.
 const STEPS_MAX: u64 = 1_000_000;
 
-/// The verdict on the linearizability of registers, with or without transactions. Unless it is `explained`, which takes time,
-/// a history that is not linearizable is unknown.
+/// The verdict on the linearizability of registers, with or without transactions. Unless it is `explained`, which takes
+/// time, a history that is not linearizable is unknown.
 pub(crate) fn linearizability(history: &History, explained: bool, budget: &Budget) -> Verdict {
     fn bounded<M: Model>(model: M, explained: bool) -> Linearizable<M> {
         let checker = Linearizable::new("linearizable", model).steps_max(STEPS_MAX);

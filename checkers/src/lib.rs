@@ -2,8 +2,8 @@
 //!
 //! A *history* is what a test recorded: invocations and completions of operations by concurrent processes. A *checker*
 //! turns a history into a *verdict*: valid, invalid with an anomaly and its witness, or unknown with the reason.
-//! This crate is pure: no network, no clock but that of a [`Budget`], no threads that outlive a call. A verdict is a function of
-//! the bytes of a history. It is useful alone, without the rest of squall:
+//! This crate is pure: no network, no clock but that of a [`Budget`], no threads that outlive a call. A verdict is a
+//! function of the bytes of a history. It is useful alone, without the rest of squall:
 //!
 //! ```
 //! use squall_checkers::{Valid, check, check_model, history};
@@ -34,8 +34,8 @@
 //! | [`domain`] | sets, counters, queues, ids, banks, locks … as they are used | one pass or a few |
 //!
 //! [`read_file`] reads a history in any format.
-//! [`check`] takes the one that fits, [`check_model`] the one of a model, [`Profile`] all of an object, and [`registry`] has all by name. Each module tells its algorithm, its cost, its source,
-//! and shows an example.
+//! [`check`] takes the one that fits, [`check_model`] the one of a model, [`Profile`] all of an object, and
+//! [`registry`] has all by name. Each module tells its algorithm, its cost, its source, and shows an example.
 
 #[cfg(test)]
 mod agreement;

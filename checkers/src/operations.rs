@@ -88,8 +88,8 @@ pub(crate) fn excuse_phantoms(mut verdict: Verdict, history: &History) -> Verdic
         return verdict;
     }
     let reason = format!(
-        "a value was read that only the {} of {} can have written, whose value and outcome are not recorded: record the \
-         value in its invocation or its info",
+        "a value was read that only the {} of {} can have written, whose value and outcome are not \
+         recorded: record the value in its invocation or its info",
         write.f(),
         write.name()
     );

@@ -10,8 +10,8 @@ use crate::{Anomaly, Budget, History, Op, Type, Value, Verdict};
 /// Memory for the two events of an insertion, with short values.
 const INSERT_BYTES: usize = 128;
 
-/// The verdict of `judge`, for which collections begin empty. If the history has an initial value, `judge` gets a copy that begins
-/// with an `insert` of each element into each collection; the verdict's indices are those of the original.
+/// The verdict of `judge`, for which collections begin empty. If the history has an initial value, `judge` gets a copy
+/// that begins with an `insert` of each element into each collection; the verdict's indices are those of the original.
 pub(crate) fn prefilled(
     name: &str,
     (insert, keyed): (&'static str, bool),
@@ -31,8 +31,8 @@ pub(crate) fn prefilled(
     after(name, history, budget, &keys, inserts, judge)
 }
 
-/// The same for transactions over lists. Weak models let a read miss the first appends, so reads are compared with the initial
-/// list first.
+/// The same for transactions over lists. Weak models let a read miss the first appends, so reads are compared with the
+/// initial list first.
 pub(crate) fn prefilled_lists(
     name: &str,
     history: &History,

@@ -3,10 +3,11 @@
 use crate::history::{Expected, FinalRecovery};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 
-/// Invalid if after the last healing of a run a node does not answer clients, or no data can be written, within the limit.
+/// Invalid if after the last healing of a run a node does not answer clients, or no data can be written, within the
+/// limit.
 ///
-/// It judges the last `recover` event of the nemesis, and only if that says what was [`Expected`]. Nodes whose data a fault has
-/// damaged for good are excused; where they leave no majority, so is the cluster.
+/// It judges the last `recover` event of the nemesis, and only if that says what was [`Expected`]. Nodes whose data a
+/// fault has damaged for good are excused; where they leave no majority, so is the cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovered;
 
@@ -36,8 +37,8 @@ impl Checker for Recovered {
         if let Some(error) = &expected.write_error {
             let within_s = expected.within_s;
             failures.push(format!(
-                "no operation that changes data has succeeded for {within_s} s since the last fault was healed; the last \
-                 error was: {error}"
+                "no operation that changes data has succeeded for {within_s} s since the last fault was \
+                 healed; the last error was: {error}"
             ));
         }
         let all = nodes.len() + silent.len();
@@ -97,7 +98,8 @@ mod tests {
         let verdict = check([recovery(unsettled, json!({"within_s": 30.0}))]);
         assert_eq!(
             verdict.summary,
-            "not recovered: the cluster has not settled within 30 s after the last fault was healed: n1, n3 believe to lead"
+            "not recovered: the cluster has not settled within 30 s after the last fault was healed: n1, n3 \
+             believe to lead"
         );
         let verdict = check([recovery(json!({"n3": "it has ended"}), json!({"within_s": 30.0}))]);
         assert_eq!(verdict.summary, "not recovered: n3 ended by itself after the last fault was healed");

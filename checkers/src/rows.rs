@@ -1,5 +1,5 @@
-//! Vector clocks in one piece of memory, which are taken and given back: the causal order of registers and that of transactions
-//! are counted in them.
+//! Vector clocks in one piece of memory, which are taken and given back: the causal order of registers and that of
+//! transactions are counted in them.
 
 use crate::{Budget, Lease, Spent};
 

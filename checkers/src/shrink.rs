@@ -1,10 +1,10 @@
 //! Small witnesses: how to find what a failure needs.
 
-/// Of `items` a subset that fails and of which no item can be taken, where whatever holds a failing subset fails too, and
-/// all of them together fail. In O(m log n) trials for m items left of n: the shortest prefix that fails ends with an
-/// item that is needed; with that one kept, the rest of the prefix is cut in the same way (Bradley and Manna, *Checking
-/// safety by inductive generalization of counterexamples to induction*, FMCAD 2007). Every subset that comes back
-/// fails; where `fails` gives up now and then, by `false`, it may be larger than it need be.
+/// Of `items` a subset that fails and of which no item can be taken, where whatever holds a failing subset fails too,
+/// and all of them together fail. In O(m log n) trials for m items left of n: the shortest prefix that fails ends with
+/// an item that is needed; with that one kept, the rest of the prefix is cut in the same way (Bradley and Manna,
+/// *Checking safety by inductive generalization of counterexamples to induction*, FMCAD 2007). Every subset that comes
+/// back fails; where `fails` gives up now and then, by `false`, it may be larger than it need be.
 pub(crate) fn minimal(items: &[u32], mut fails: impl FnMut(&[u32]) -> bool) -> Vec<u32> {
     let mut needed: Vec<u32> = Vec::new();
     let mut rest = items.to_vec();
@@ -26,9 +26,9 @@ pub(crate) fn minimal(items: &[u32], mut fails: impl FnMut(&[u32]) -> bool) -> V
     needed
 }
 
-/// What is left of `items`, which fail, without each piece that they can do without: first halves, then ever smaller pieces, down to
-/// single items (after Zeller and Hildebrandt, *Simplifying and isolating failure-inducing input*, TSE 2002). For failures that more
-/// items may mend. `fails` ends it with `None`.
+/// What is left of `items`, which fail, without each piece that they can do without: first halves, then ever smaller
+/// pieces, down to single items (after Zeller and Hildebrandt, *Simplifying and isolating failure-inducing input*, TSE
+/// 2002). For failures that more items may mend. `fails` ends it with `None`.
 pub(crate) fn without_pieces<T: Copy>(
     mut items: Vec<T>,
     mut fails: impl FnMut(&[T]) -> Option<bool>,

@@ -8,8 +8,8 @@ use crate::{Budget, Checker, History, Type, Valid, Verdict};
 
 /// Counts how many operations of each function were ok, failed, or are of unknown outcome.
 ///
-/// As in Jepsen, a function of which no operation was ok makes the verdict unknown: nothing was learnt of it. But many stores have
-/// no `cas` and no `delete`: where all of them failed and writes were ok, that says nothing of the rest.
+/// As in Jepsen, a function of which no operation was ok makes the verdict unknown: nothing was learnt of it. But many
+/// stores have no `cas` and no `delete`: where all of them failed and writes were ok, that says nothing of the rest.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 

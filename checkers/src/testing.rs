@@ -34,11 +34,11 @@ pub(crate) fn chosen() -> impl FnMut() -> bool {
     }
 }
 
-/// Every interval order of `count` operations, up to isomorphism, as intervals between positions: `a` precedes `b` where `a` ends
-/// before `b` begins. Whether a history is linearizable depends on this order alone.
+/// Every interval order of `count` operations, up to isomorphism, as intervals between positions: `a` precedes `b`
+/// where `a` ends before `b` begins. Whether a history is linearizable depends on this order alone.
 ///
-/// These are Fishburn's matrices: upper triangular, without an empty row or column, with the sum `count` (Fishburn 1970;
-/// Dukes & Parviainen 2010). An entry counts the operations with that begin and end.
+/// These are Fishburn's matrices: upper triangular, without an empty row or column, with the sum `count` (Fishburn
+/// 1970; Dukes & Parviainen 2010). An entry counts the operations with that begin and end.
 pub(crate) fn interval_orders(count: usize) -> Vec<Vec<(u32, u32)>> {
     let mut all = Vec::new();
     for size in 1..=count as u32 {

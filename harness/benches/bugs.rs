@@ -1,8 +1,9 @@
 //! How long it takes to find the bugs planted in the reference KV: `cargo bench -p squall --bench bugs`.
 //!
-//! `-- --for 1m vote-by-length` looks for that one only, and for a minute. `--beside PATH` also looks with another squall, one
-//! from before `squall hunt`, in the two ways that it had: `test -n swarm` again and again, and short runs of a few kinds of
-//! fault, drawn at random, three at a time. `--unseen` looks for the bugs of `unseen.patch`, which must be applied.
+//! `-- --for 1m vote-by-length` looks for that one only, and for a minute. `--beside PATH` also looks with another
+//! squall, one from before `squall hunt`, in the two ways that it had: `test -n swarm` again and again, and short runs
+//! of a few kinds of fault, drawn at random, three at a time. `--unseen` looks for the bugs of `unseen.patch`, which
+//! must be applied.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

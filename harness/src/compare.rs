@@ -1,8 +1,8 @@
 //! `squall compare`: several systems under one schedule of faults, side by side.
 //!
-//! CAP says that a system gives up answers or consistency while its nodes cannot reach each other, PACELC that it gives up latency or
-//! consistency while they can (Abadi, IEEE Computer 2012). A comparison measures both sides: how many requests were answered
-//! and how fast, and how old reads were, which writes were lost and which models held.
+//! CAP says that a system gives up answers or consistency while its nodes cannot reach each other, PACELC that it gives
+//! up latency or consistency while they can (Abadi, IEEE Computer 2012). A comparison measures both sides: how many
+//! requests were answered and how fast, and how old reads were, which writes were lost and which models held.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;

@@ -17,8 +17,9 @@ const ON_NODES: [&str; 4] = ["none", "partition", "regions", "packets"];
 /// How long a target may take to wait for connections, once its clients are ready.
 const LISTENS_WITHIN: Duration = Duration::from_secs(5);
 
-/// Refuses faults on processes of which none waits for connections, on nodes where others do: a receipt for the death of such a
-/// process says nothing of the system under test. On a running cluster, also if another process owns the clients' address.
+/// Refuses faults on processes of which none waits for connections, on nodes where others do: a receipt for the death
+/// of such a process says nothing of the system under test. On a running cluster, also if another process owns the
+/// clients' address.
 ///
 /// # Errors
 /// [`NothingRan`], with what to do.
@@ -39,14 +40,16 @@ pub(crate) async fn refuse(
                     commands.iter().filter_map(|(_, argv)| Some(argv.first()?.as_str())).collect();
                 if matches!(environment, Environment::Running(_)) {
                     bail!(NothingRan(format!(
-                        "none of the processes that [running] names on {name} ({}) waits for connections, but others there do: \
-                         {nemesis} would not act on what answers the clients. Correct service, container or pids",
+                        "none of the processes that [running] names on {name} ({}) waits for connections, but \
+                         others there do: {nemesis} would not act on what answers the clients. Correct service, \
+                         container or pids",
                         started.join(", ")
                     )));
                 }
                 bail!(NothingRan(format!(
-                    "no process that squall started on {name} ({}) waits for connections, but others there do: {nemesis} would \
-                     not act on what answers the clients. Let squall start that system, or leave {nemesis} out",
+                    "no process that squall started on {name} ({}) waits for connections, but others there do: \
+                     {nemesis} would not act on what answers the clients. Let squall start that system, or leave \
+                     {nemesis} out",
                     started.join(", ")
                 )));
             }
@@ -60,8 +63,9 @@ pub(crate) async fn refuse(
     for (node, address) in cluster.nodes.iter().zip(running.addresses()) {
         if belongs_to_others(&node.observe("signal").await?, *address) {
             bail!(NothingRan(format!(
-                "clients connect to {address}, which belongs to none of the processes that [running] names on {}: {nemesis} \
-                 would act on another server. Correct service, container or pids; if a proxy listens there, add proxy = true",
+                "clients connect to {address}, which belongs to none of the processes that [running] names on \
+                 {}: {nemesis} would act on another server. Correct service, container or pids; if a proxy listens \
+                 there, add proxy = true",
                 node.name()
             )));
         }
@@ -69,7 +73,8 @@ pub(crate) async fn refuse(
     Ok(())
 }
 
-/// Whether only other processes listen at an address. If none does on the node, the port is mapped, and its owner is unknown.
+/// Whether only other processes listen at an address. If none does on the node, the port is mapped, and its owner is
+/// unknown.
 fn belongs_to_others(seen: &Value, address: SocketAddr) -> bool {
     let serves = |list: &str| {
         let bound: Vec<SocketAddr> = serde_json::from_value(seen[list].clone()).unwrap_or_default();

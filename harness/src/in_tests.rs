@@ -14,8 +14,9 @@ use crate::cli::args::Cli;
 const RESULTS: &str = "SQUALL_RESULTS";
 
 impl Squall {
-    /// For the `main` of a test: does what [`main`](Squall::main) does where the command line holds a command of squall's, and
-    /// runs `tests` where it does not. A run needs processes of this program on its nodes, and they begin here, too.
+    /// For the `main` of a test: does what [`main`](Squall::main) does where the command line holds a command of
+    /// squall's, and runs `tests` where it does not. A run needs processes of this program on its nodes, and they begin
+    /// here, too.
     ///
     /// Such a test has a `main` of its own, by `harness = false` under its `[[test]]` or `[[example]]` in `Cargo.toml`:
     ///
@@ -45,9 +46,9 @@ impl Squall {
         }
     }
 
-    /// Runs `squall test` with these arguments, in a process of its own, and returns the verdict. Only for what runs inside
-    /// [`tests`](Squall::tests). The run is kept beside the program, in `squall-runs`, unless `--results` or `SQUALL_RESULTS` names
-    /// a folder.
+    /// Runs `squall test` with these arguments, in a process of its own, and returns the verdict. Only for what runs
+    /// inside [`tests`](Squall::tests). The run is kept beside the program, in `squall-runs`, unless `--results` or
+    /// `SQUALL_RESULTS` names a folder.
     ///
     /// # Errors
     /// There was no run, such as where an argument is wrong or the machine forbids it.

@@ -144,8 +144,8 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Gives every thread a new process at the same node, and so a new connection: an old one may lead to a server that has lost
-    /// its role since.
+    /// Gives every thread a new process at the same node, and so a new connection: an old one may lead to a server that
+    /// has lost its role since.
     ///
     /// # Errors
     /// If the process ids run out.

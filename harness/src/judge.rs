@@ -23,8 +23,8 @@ const JUDGE_THE_END: [&str; 8] = [
     "watch",
 ];
 
-/// The verdict of a workload's checkers on the history of a run, with the errors that clients met. A run in which hardly anything took effect is
-/// unknown: an empty pass must not look like a pass.
+/// The verdict of a workload's checkers on the history of a run, with the errors that clients met. A run in which
+/// hardly anything took effect is unknown: an empty pass must not look like a pass.
 pub(crate) fn judge(
     workload: &str,
     checkers: &[Box<dyn Checker>],
@@ -51,7 +51,8 @@ pub(crate) fn judge(
     Verdict::compose(workload, parts)
 }
 
-/// The verdict on a run that was cut off. Replicas that differ and work that is not done prove nothing before the final reads.
+/// The verdict on a run that was cut off. Replicas that differ and work that is not done prove nothing before the final
+/// reads.
 pub(crate) fn cut_off(verdict: Verdict, checkers: &[Box<dyn Checker>]) -> Verdict {
     let is_proof =
         |name: &str| checkers.iter().any(|checker| checker.name() == name && checker.judges_live_prefixes());

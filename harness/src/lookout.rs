@@ -24,8 +24,8 @@ const LOOK_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct Lookout(Sender<Op>);
 
 impl Lookout {
-    /// Judges by those of the checkers that can judge a beginning, until one finds a violation: then `found` turns true.
-    /// `None` if none of them can.
+    /// Judges by those of the checkers that can judge a beginning, until one finds a violation: then `found` turns
+    /// true. `None` if none of them can.
     pub(crate) fn new(checkers: &Arc<[Box<dyn Checker>]>, found: watch::Sender<bool>) -> Option<Lookout> {
         if !checkers.iter().any(|checker| checker.judges_live_prefixes()) {
             return None;

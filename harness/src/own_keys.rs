@@ -1,5 +1,5 @@
-//! The keys of a run on a cluster that outlives it. Before the first is written, a file in the folder of the run says where they
-//! are. It goes with them: at the end of the run, or by `squall heal` if squall was killed.
+//! The keys of a run on a cluster that outlives it. Before the first is written, a file in the folder of the run says
+//! where they are. It goes with them: at the end of the run, or by `squall heal` if squall was killed.
 
 use std::fs::{self, File, TryLockError};
 use std::io::Write as _;

@@ -37,8 +37,8 @@ impl Operations {
         Operations(Arc::new(Mutex::new(State { generator, worked: false, probe: None })))
     }
 
-    /// Goes on with the workload until an operation that changes data succeeds, at most this long. Nothing to do for a workload
-    /// without such operations, or if none of them ever succeeded.
+    /// Goes on with the workload until an operation that changes data succeeds, at most this long. Nothing to do for a
+    /// workload without such operations, or if none of them ever succeeded.
     pub(crate) fn probe(&self, within: Duration) -> impl Generator + use<> {
         let mut state = self.state();
         state.probe = Some(Probed { over: !state.worked, error: None });

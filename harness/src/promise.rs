@@ -17,8 +17,8 @@ pub(crate) fn origin(config: &RunConfig) -> Origin {
     Origin { workload: config.workload.clone(), model: model.map(str::to_owned) }
 }
 
-/// Consistency checkers of workloads, and the weaker promises that include each. Checkers that are not here judge what an
-/// object is, such as `total-queue`, and stay whatever is promised.
+/// Consistency checkers of workloads, and the weaker promises that include each. Checkers that are not here judge what
+/// an object is, such as `total-queue`, and stay whatever is promised.
 const INCLUDED_IN: &[(&str, &[&str])] = &[
     ("linearizable", &[]),
     ("set", &[]),
@@ -71,7 +71,8 @@ pub(crate) fn judges(
     let promised = Promised::find(promise)?;
     let own = promised.checkers();
     let mut judges: Vec<Box<dyn Checker>> = Vec::new();
-    // Where the final reads wait until all is quiet, a counter must be right in the end though nothing is promised before.
+    // Where the final reads wait until all is quiet, a counter must be right in the end though nothing is promised
+    // before.
     let waits = of_workload.iter().any(|checker| checker.name() == "convergence");
     let late = !waits && ["convergence", "eventual-consistency"].contains(&promised.name());
     for checker in of_workload.into_iter().filter(|checker| !(late && checker.name() == "counter")) {

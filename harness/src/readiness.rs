@@ -28,8 +28,8 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 /// After so long without an answer the user is told which nodes are waited for.
 const LONG: Duration = Duration::from_secs(3);
 
-/// A node that had ended and was started again must stay up for so long: one that cannot read its own data ends at once, perhaps
-/// after its first answer.
+/// A node that had ended and was started again must stay up for so long: one that cannot read its own data ends at
+/// once, perhaps after its first answer.
 const STAYS_UP: Duration = Duration::from_secs(1);
 
 /// How often healing is tried at least.
@@ -43,8 +43,8 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
     for node in &cluster.nodes {
         if let Some(what) = target.occupied(node).await {
             bail!(NothingRan(format!(
-                "{what} answers on {} before the target was started there, so that clients would talk to another system: \
-                 end that one, or let the target use other ports",
+                "{what} answers on {} before the target was started there, so that clients would talk to \
+                 another system: end that one, or let the target use other ports",
                 node.name()
             )));
         }
@@ -137,7 +137,8 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// How long nodes may take to answer again after everything was healed, before the final reads go ahead all the same.
+    /// How long nodes may take to answer again after everything was healed, before the final reads go ahead all the
+    /// same.
     pub(crate) fn recover_max(&self) -> Duration {
         self.target.ready_within() / 2
     }
@@ -150,8 +151,8 @@ impl Patience {
         }
     }
 
-    /// Heals every fault, and tells which could not be healed. A node that has ended may be in the way, or another fault: so a
-    /// run that has the time (`patient`) tries again for as long as a cluster may take to recover.
+    /// Heals every fault, and tells which could not be healed. A node that has ended may be in the way, or another
+    /// fault: so a run that has the time (`patient`) tries again for as long as a cluster may take to recover.
     pub(crate) async fn heal(&mut self, chaos: &Chaos, patient: bool) -> Vec<(String, Error)> {
         let began = Instant::now();
         for tried in 1.. {
@@ -170,8 +171,8 @@ impl Patience {
         unreachable!("it tries until it returns")
     }
 
-    /// After the last healing: starts the target wherever it does not run, waits until every node answers and something can be
-    /// written, and says what was expected. `None` if the run is told to stop.
+    /// After the last healing: starts the target wherever it does not run, waits until every node answers and something
+    /// can be written, and says what was expected. `None` if the run is told to stop.
     pub(crate) async fn last(
         &mut self,
         operations: &Operations,
@@ -228,8 +229,8 @@ impl Patience {
         Some(FinalRecovery { recovery, expected: Some(expected) })
     }
 
-    /// Waits until the cluster has settled: nodes answer while a failover is still to come, and what that loses would be read
-    /// before. Returns what is still under way at the end of the time.
+    /// Waits until the cluster has settled: nodes answer while a failover is still to come, and what that loses would
+    /// be read before. Returns what is still under way at the end of the time.
     async fn settle(&mut self) -> Option<String> {
         let target = self.target.clone();
         let settling = target.settling()?;

@@ -370,8 +370,8 @@ impl Stage {
     }
 }
 
-/// Heals as soon as the run ends before its time: operations under way may last as long as the faults do. What cannot be
-/// healed is tried again, and told, when they have ended.
+/// Heals as soon as the run ends before its time: operations under way may last as long as the faults do. What cannot
+/// be healed is tried again, and told, when they have ended.
 async fn heal_at_the_end(chaos: Chaos, mut now: watch::Receiver<bool>, healed: watch::Sender<bool>) {
     if now.wait_for(|&now| now).await.is_ok() {
         chaos.heal_all().await;

@@ -86,8 +86,8 @@ impl Squall {
         find("target", name, &self.targets, |entry| entry.name)
     }
 
-    /// The target of this name, or the one that this file (`….toml`) describes; and what to call it. A file of the user's
-    /// wins over one of the same name that is built in.
+    /// The target of this name, or the one that this file (`….toml`) describes; and what to call it. A file of the
+    /// user's wins over one of the same name that is built in.
     pub(crate) fn make_target(
         &self,
         name: &str,

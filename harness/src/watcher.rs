@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::target_logs::target_logs;
 
-/// How long it takes at least from one look at a node to the next. Some bugs need a fault within some milliseconds of an event.
+/// How long it takes at least from one look at a node to the next. Some bugs need a fault within some milliseconds of
+/// an event.
 const LEAST: Duration = Duration::from_millis(5);
 /// And at most, where a look takes long.
 const MOST: Duration = Duration::from_millis(100);

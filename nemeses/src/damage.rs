@@ -7,10 +7,12 @@ use squall_history::{FaultEvent, Phase, Receipt};
 
 use crate::faults::{Act, DiskProfile, FilesArgs};
 
-/// The nodes whose data was damaged for good, and how, as in "its files were damaged": a system may be right not to start on it.
+/// The nodes whose data was damaged for good, and how, as in "its files were damaged": a system may be right not to
+/// start on it.
 ///
-/// That is what `files` does, and a power failure where an fsync had failed before: what that should have saved is lost, whatever
-/// later ones say (see [`DiskProfile::eio_fsync`]). What was merely not fsynced is no damage. A replaced node begins anew.
+/// That is what `files` does, and a power failure where an fsync had failed before: what that should have saved is
+/// lost, whatever later ones say (see [`DiskProfile::eio_fsync`]). What was merely not fsynced is no damage. A replaced
+/// node begins anew.
 pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     let (mut damaged, mut unsaved) = (BTreeMap::new(), BTreeSet::new());
     for event in journal.iter().filter(|event| event.phase == Phase::Injected) {
@@ -37,8 +39,8 @@ pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     damaged
 }
 
-/// What to say of a run in which nodes silently forgot what they had saved, if so many did that two majorities need no longer
-/// have a node in common that remembers: no system that counts on majorities survives that.
+/// What to say of a run in which nodes silently forgot what they had saved, if so many did that two majorities need no
+/// longer have a node in common that remembers: no system that counts on majorities survives that.
 pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     let mut forgetful: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for event in journal {

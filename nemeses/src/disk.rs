@@ -22,12 +22,13 @@ use crate::streams::seed_of;
 pub(crate) const ENTRY: Entry = Entry {
     name: "disk",
     about: "Makes the disks of some nodes fail, slow or full. Takes one of these, or settings of one's own such as \
-            disk:slow-fsync=50ms+eio-fsync=5%, and after an @ the nodes: disk:full@one. After healing, the target is started \
-            again where it ended. Without FUSE only fsyncs can fail or be slow.",
+            disk:slow-fsync=50ms+eio-fsync=5%, and after an @ the nodes: disk:full@one. After healing, the \
+            target is started again where it ended. Without FUSE only fsyncs can fail or be slow.",
     ops: ("start-disk", "stop-disk"),
     parameters: PRESETS.known,
     receipt: "after healing, how many fsyncs, reads and writes failed, were refused or delayed (and for how long)",
-    mechanism: "a FUSE file system under the data directory answers fsync, read and write with errors, late, or with no space; without FUSE, the agent answers fsyncs by seccomp notification",
+    mechanism: "a FUSE file system under the data directory answers fsync, read and write with errors, late, or with \
+        no space; without FUSE, the agent answers fsyncs by seccomp notification",
     heals: "it answers as it should; what ended is started again",
     build,
 };
@@ -57,9 +58,9 @@ const FSYNC_PRESETS: [&str; 2] = ["eio-fsync", "slow-fsync"];
 
 /// Makes the disks of some nodes fail.
 ///
-/// `start-disk` takes a preset or a [`DiskProfile`] as text, for random nodes or, as in `slow-fsync=50ms@one`, those of a
-/// [`NodeChoice`](crate::NodeChoice). Nothing is a random preset. `stop-disk` makes disks healthy again and starts the target
-/// where it ended because of its disk, as a supervisor would.
+/// `start-disk` takes a preset or a [`DiskProfile`] as text, for random nodes or, as in `slow-fsync=50ms@one`, those of
+/// a [`NodeChoice`](crate::NodeChoice). Nothing is a random preset. `stop-disk` makes disks healthy again and starts
+/// the target where it ended because of its disk, as a supervisor would.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     faulty: Vec<String>,

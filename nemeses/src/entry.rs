@@ -50,8 +50,8 @@ impl Entry {
         Entry { name, about, ops: ("", ""), parameters: &[], receipt, mechanism, heals, build }
     }
 
-    /// Builds its package from what follows its name. One that takes no parameter takes nodes all the same, as the value of
-    /// its injections.
+    /// Builds its package from what follows its name. One that takes no parameter takes nodes all the same, as the
+    /// value of its injections.
     pub(crate) fn package(&self, parameter: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
         let Some(nodes) = parameter.filter(|_| self.parameters.is_empty()) else {
             return (self.build)(parameter, setting);
@@ -75,8 +75,8 @@ pub struct Package {
     pub nemesis: Box<dyn Nemesis>,
     /// Mean time from one of its acts to the next, where a schedule gives no times.
     pub interval: Duration,
-    /// Draws the value of an injection. All that a parameter says is in that value: a kind of fault has one nemesis in a
-    /// run, however many parameters a schedule gives it.
+    /// Draws the value of an injection. All that a parameter says is in that value: a kind of fault has one nemesis in
+    /// a run, however many parameters a schedule gives it.
     pub draw: Draw,
     /// Whether it lasts from the beginning of a run to its end, where a schedule gives no times.
     pub lasts: bool,
@@ -141,8 +141,8 @@ pub(crate) fn given_or<T: ToString + 'static>(
     }
 }
 
-/// Draws the nodes for a nemesis that takes nothing else: those of the text after its name, or else a random one of these
-/// choices.
+/// Draws the nodes for a nemesis that takes nothing else: those of the text after its name, or else a random one of
+/// these choices.
 pub(crate) fn nodes(text: Option<&str>, among: &'static [NodeChoice], setting: &Setting) -> Result<Draw> {
     let Setting { nodes, primaries, .. } = *setting;
     let given = Injection::checked(text, nodes, nothing)?.nodes;

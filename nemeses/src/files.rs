@@ -22,10 +22,11 @@ use crate::streams::seed_of;
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
     name: "files",
-    about: "Damages a file on some nodes, at most a minority and always the same unless more are asked for. Takes one of \
-            these, or settings of one's own such as files:flip=1+file=wal*, and after an @ the nodes: files:bitflip@all. \
-            Without any it is bitflip or copy: a node that forgets saved data breaks any system that needs a majority. \
-            The damage stays when the run heals; only restore is done then. With kill, the target meets it.",
+    about: "Damages a file on some nodes, at most a minority and always the same unless more are asked for. \
+        Takes one of these, or settings of one's own such as files:flip=1+file=wal*, and after an @ the nodes: \
+        files:bitflip@all. Without any it is bitflip or copy: a node that forgets saved data breaks any system that \
+        needs a majority. The damage stays when the run heals; only restore is done then. With kill, the \
+        target meets it.",
     ops: ("start-files", "stop-files"),
     parameters: PRESETS.known,
     receipt: "the file and the places, read back; after healing, how much of the damage is still there",
@@ -52,8 +53,8 @@ pub(crate) const PRESETS: Presets = Presets {
     such_as: "flip=1+file=wal*",
 };
 
-/// A random preset, of those that leave traces. A node that silently forgets what it had saved breaks any system that counts
-/// on a majority, which would be the nemesis' fault.
+/// A random preset, of those that leave traces. A node that silently forgets what it had saved breaks any system that
+/// counts on a majority, which would be the nemesis' fault.
 fn random(rng: &mut ChaCha8Rng) -> &'static str {
     let honest: Vec<_> = PRESETS.known.iter().filter(|(name, _)| !FORGETTING.contains(name)).collect();
     honest.choose(rng).map_or("bitflip", |(name, _)| name)
@@ -64,11 +65,11 @@ const FORGETTING: [&str; 2] = ["truncate", "restore"];
 
 /// Damages a file on some nodes, whether or not the target has it open.
 ///
-/// `start-files` takes a preset or a [`Damage`] as text, and perhaps a [`NodeChoice`], as in `flip=1+file=wal*@all`. Unless
-/// more are asked for it keeps to a minority of the nodes, and of those that are members now, and in all its injections
-/// to the same: otherwise each node would be damaged in the end, which no system bears. `stop-files` puts back what was to
-/// be restored; all other damage stays, as with Jepsen's bitflip and truncate nemeses. A target that finds it when it
-/// starts may refuse to.
+/// `start-files` takes a preset or a [`Damage`] as text, and perhaps a [`NodeChoice`], as in `flip=1+file=wal*@all`.
+/// Unless more are asked for it keeps to a minority of the nodes, and of those that are members now, and in all its
+/// injections to the same: otherwise each node would be damaged in the end, which no system bears. `stop-files` puts
+/// back what was to be restored; all other damage stays, as with Jepsen's bitflip and truncate nemeses. A target that
+/// finds it when it starts may refuse to.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     victims: BTreeSet<String>,

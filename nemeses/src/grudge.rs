@@ -210,8 +210,8 @@ impl Shape {
         self.draw_live(names, names, primaries, rng)
     }
 
-    /// The same. A side of random nodes, or the node that joins two halves, is chosen among those that are `live`: to cut off
-    /// others has no effect. If none is, it is any.
+    /// The same. A side of random nodes, or the node that joins two halves, is chosen among those that are `live`: to
+    /// cut off others has no effect. If none is, it is any.
     pub(crate) fn draw_live(
         &self,
         live: &[String],
@@ -255,8 +255,8 @@ impl Shape {
         Ok((grudge, what))
     }
 
-    /// A grudge around chosen nodes, and words for it: they are one side of the shape, or join its halves. Without a shape they
-    /// are cut off from the rest.
+    /// A grudge around chosen nodes, and words for it: they are one side of the shape, or join its halves. Without a
+    /// shape they are cut off from the rest.
     ///
     /// # Errors
     /// If the shape chooses its nodes by itself.

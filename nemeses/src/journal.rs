@@ -11,7 +11,8 @@ use squall_history::{FaultEvent, Phase, Receipt};
 
 use crate::nemesis::Plan;
 
-/// Appends to a journal. A line is in the kernel's hands when a method returns, so the death of this process loses none.
+/// Appends to a journal. A line is in the kernel's hands when a method returns, so the death of this process loses
+/// none.
 #[derive(Debug)]
 pub struct Journal {
     file: File,
@@ -110,8 +111,8 @@ pub fn open_faults(path: &Path) -> Result<Vec<FaultEvent>> {
     Ok(last.into_values().filter(|event| matches!(event.phase, Phase::Intent | Phase::Injected)).collect())
 }
 
-/// Writes faults down as healed that vanished with their cluster, because nobody lived to do it then. A last line that a
-/// crash cut short is removed.
+/// Writes faults down as healed that vanished with their cluster, because nobody lived to do it then. A last line that
+/// a crash cut short is removed.
 pub fn close_faults(path: &Path, open: &[FaultEvent]) -> Result<()> {
     let close = || -> Result<()> {
         let text = fs::read(path)?;

@@ -28,8 +28,8 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Kill::default(), setting.interval, draw)))
 }
 
-/// `kill` takes a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one, and kills everything of the target
-/// there with SIGKILL; `start` starts the target again where it was killed.
+/// `kill` takes a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one, and kills everything of the
+/// target there with SIGKILL; `start` starts the target again where it was killed.
 #[derive(Clone, Debug, Default)]
 pub struct Kill {
     killed: BTreeSet<String>,

@@ -42,12 +42,13 @@ const POLL: Duration = Duration::from_millis(10);
 pub(crate) static ACTS: [Named; 2] = [
     (
         "transfer",
-        "hands leadership to a random other node, or with transfer@n2 to that one; to kill, pause or isolate the one that \
-     leads take kill:primaries, pause:primaries or partition:primaries",
+        "hands leadership to a random other node, or with transfer@n2 to that one; to kill, pause or isolate \
+         the one that leads take kill:primaries, pause:primaries or partition:primaries",
     ),
     (
         "ask",
-        "the same without waiting for the other node to lead, so that the next fault can interrupt the handover; proven only by the leader's consent",
+        "the same without waiting for the other node to lead, so that the next fault can interrupt the handover; \
+         proven only by the leader's consent",
     ),
 ];
 

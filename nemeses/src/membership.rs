@@ -52,8 +52,8 @@ pub(crate) fn draw_leaving(
     entry::nodes(text, among, setting)
 }
 
-/// How long a change may take. Other nemeses wait meanwhile, and one of them may be what it waits for; what has not joined
-/// by then is tried again with the next healing.
+/// How long a change may take. Other nemeses wait meanwhile, and one of them may be what it waits for; what has not
+/// joined by then is tried again with the next healing.
 pub(crate) const SETTLE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
 /// How long a node may take to list the members where another may be asked instead.
@@ -217,8 +217,8 @@ pub(crate) async fn list(members: &dyn targets::Membership, via: &[&NodeHandle])
     Err(error)
 }
 
-/// The members now, as the first of them says that answers soon; nothing if the target or nobody there can tell. A node that
-/// has left may not know what came after.
+/// The members now, as the first of them says that answers soon; nothing if the target or nobody there can tell. A node
+/// that has left may not know what came after.
 pub(crate) async fn members(on: &Scene<'_>) -> Option<Vec<String>> {
     let members = on.target.membership()?;
     for node in &on.cluster.nodes {

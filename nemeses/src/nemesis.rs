@@ -23,7 +23,8 @@ const HEALTH_MAX: Duration = Duration::from_millis(250);
 pub(crate) const NOBODY: &str = "no process lived there";
 
 tokio::task_local! {
-    /// The nodes that faults pause, for a nemesis that plans. A [`Scene`] cannot hold them: it is made of its two public fields.
+    /// The nodes that faults pause, for a nemesis that plans. A [`Scene`] cannot hold them: it is made of its two
+    /// public fields.
     pub(crate) static PAUSED: BTreeSet<String>;
 }
 
@@ -88,8 +89,8 @@ pub trait Nemesis: Send {
         nodes_of(value, &CHOICES, on, rng).await
     }
 
-    /// What a list of nemeses says after the colon for such a plan, without its nodes: `full`, `offset=1h+machine`. Nothing
-    /// where every plan needs the same of a machine.
+    /// What a list of nemeses says after the colon for such a plan, without its nodes: `full`, `offset=1h+machine`.
+    /// Nothing where every plan needs the same of a machine.
     fn parameter(&self, _plan: &Plan) -> Option<String> {
         None
     }
@@ -157,8 +158,8 @@ impl Ops {
     }
 }
 
-/// What an injection is going to do. It goes into the journal whole, from which a run can be repeated: an injection depends
-/// on nothing else.
+/// What an injection is going to do. It goes into the journal whole, from which a run can be repeated: an injection
+/// depends on nothing else.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// For a person: `{n1} | {n2,n3}`, `n2`.
@@ -224,8 +225,8 @@ impl<'a> Scene<'a> {
         join_all(live).await.into_iter().flatten().collect()
     }
 
-    /// Does something on these nodes at once, and joins their receipts: it is confirmed if it bit on each. An error on one
-    /// does not keep the others from ending.
+    /// Does something on these nodes at once, and joins their receipts: it is confirmed if it bit on each. An error on
+    /// one does not keep the others from ending.
     pub async fn each<F>(&self, names: &[String], act: impl Fn(&'a NodeHandle) -> F) -> Result<Receipt>
     where
         F: Future<Output = Result<Receipt>>,
@@ -344,8 +345,8 @@ pub(crate) async fn nodes_of(
 
 /// The receipts of nodes as one: `n1: pid 17 gone; n2: pid 12 gone`; measurements are kept by node.
 ///
-/// The rule for all faults: one that was asked for on several nodes is confirmed if it bit on every one of them. If it did on
-/// some only, the others are named first. It is pending if some do not know yet and none has failed to.
+/// The rule for all faults: one that was asked for on several nodes is confirmed if it bit on every one of them. If it
+/// did on some only, the others are named first. It is pending if some do not know yet and none has failed to.
 pub(crate) fn joined(receipts: Vec<(String, Receipt)>) -> Receipt {
     let open = |receipt: &Receipt| receipt.confirmed || receipt.pending;
     let failed: Vec<&str> =

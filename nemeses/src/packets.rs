@@ -23,15 +23,17 @@ use crate::words;
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
     name: "packets",
-    about: "Makes packets between some nodes and the others late, lost, double, overtaken, damaged or slow, by tc netem \
-            where the kernel has it, else, and to damage them, by a netfilter queue. Takes one of these profiles, perhaps with more as in \
-            packets:loss+rate=1mbit, or settings of one's own such as packets:delay=50ms+loss=5%, and after an @ the nodes: packets:loss@one for all that they send and hear, \
-            packets:loss@n1>n2+n3 for one direction, packets:loss@one<>rest for both.",
+    about: "Makes packets between some nodes and the others late, lost, double, overtaken, damaged or \
+        slow, by tc netem where the kernel has it, else, and to damage them, by a netfilter queue. Takes one of these \
+        profiles, perhaps with more as in packets:loss+rate=1mbit, or settings of one's own such as \
+        packets:delay=50ms+loss=5%, and after an @ the nodes: packets:loss@one for all that they send and hear, \
+        packets:loss@n1>n2+n3 for one direction, packets:loss@one<>rest for both.",
     ops: ("start-packets", "stop-packets"),
     parameters: PRESETS.known,
     receipt: "the senders whose packets are held, and by what; after healing, how many packets were lost, delayed (and \
               for how long), doubled or corrupted",
-    mechanism: "tc netem on the receiver's side, where the kernel has it; else, and to corrupt them, a netfilter queue (iptables) on the receiving node and an engine in the agent",
+    mechanism: "tc netem on the receiver's side, where the kernel has it; else, and to corrupt them, a netfilter \
+        queue (iptables) on the receiving node and an engine in the agent",
     heals: "the rules go; when nobody serves the queue, packets pass",
     build,
 };
@@ -67,8 +69,9 @@ pub(crate) const PRESETS: Presets = Presets {
 /// clients and the controller say to nodes is left alone.
 ///
 /// `start-packets` takes a preset or a [`Profile`] as text, for random nodes or, as in `loss=5%@one`, those of a
-/// [`NodeChoice`](crate::NodeChoice); `loss=5%@n1>n2+n3` is one direction between two choices of nodes, `@one<>rest` both. Or
-/// it takes an object, `{"flows": {"n2": {"n1": "delay=80ms"}}}`, by receiver and sender. Nothing is a random preset.
+/// [`NodeChoice`](crate::NodeChoice); `loss=5%@n1>n2+n3` is one direction between two choices of nodes, `@one<>rest`
+/// both. Or it takes an object, `{"flows": {"n2": {"n1": "delay=80ms"}}}`, by receiver and sender. Nothing is a random
+/// preset.
 ///
 /// It bit if something happened to what each of the nodes received that it is around, or else each of the receivers.
 #[derive(Clone, Debug, Default)]

@@ -22,15 +22,16 @@ use crate::words::{count, thousands};
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
     name: "partition",
-    about: "Drops packets between nodes, in one direction or both, until healed. Clients still reach every node. Takes one \
-            of these shapes, nodes such as n1+n3, or a grudge such as {n1,n2|n3} or {n1>n2;n2<>n3}; after a + options: \
-            port=2380 (only that port), reset (connections are reset instead of silence), flap=500ms/2s (cut and whole in \
-            turns); and after an @ the nodes to cut off: partition:reset@primaries, partition:one-way@n1.",
+    about: "Drops packets between nodes, in one direction or both, until healed. Clients still reach every \
+        node. Takes one of these shapes, nodes such as n1+n3, or a grudge such as {n1,n2|n3} or {n1>n2;n2<>n3}; after \
+        a + options: port=2380 (only that port), reset (connections are reset instead of silence), flap=500ms/2s (cut \
+        and whole in turns); and after an @ the nodes to cut off: partition:reset@primaries, partition:one-way@n1.",
     ops: ("start-partition", "stop-partition"),
     parameters: &SHAPES,
-    receipt: "the cut directions read back from the kernel, and the connections that were reset; after healing, the packets \
-              that were dropped, in how many cuts",
-    mechanism: "one nft set of address pairs on the switch between the nodes (local), or on what each node receives (ssh); iptables where there is no nft. Flapping is done by the agent",
+    receipt: "the cut directions read back from the kernel, and the connections that were reset; after \
+        healing, the packets that were dropped, in how many cuts",
+    mechanism: "one nft set of address pairs on the switch between the nodes (local), or on what each node receives \
+        (ssh); iptables where there is no nft. Flapping is done by the agent",
     heals: "the rules go, also with the agent: nft drops a table whose owner died",
     build,
 };
@@ -56,13 +57,14 @@ fn shape_and_how(text: &str) -> Result<(Option<Shape>, CutOptions)> {
     Ok((if shape.is_empty() { None } else { Some(shape.parse()?) }, how))
 }
 
-/// Cuts nodes off from each other: on the switch if there is one, else on each receiver, where connections are reset, too.
+/// Cuts nodes off from each other: on the switch if there is one, else on each receiver, where connections are reset,
+/// too.
 ///
-/// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`, a [`Grudge`] as an object, or
-/// nothing for a random shape. What clients and the controller say to nodes is never cut.
+/// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`, a [`Grudge`] as an
+/// object, or nothing for a random shape. What clients and the controller say to nodes is never cut.
 ///
-/// It bit if every direction was cut, as the kernel tells at both ends of its time, and packets were dropped in some: where
-/// nobody says anything, there is nothing to drop, and nothing would have passed.
+/// It bit if every direction was cut, as the kernel tells at both ends of its time, and packets were dropped in some:
+/// where nobody says anything, there is nothing to drop, and nothing would have passed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Partition {
     /// Whether nodes may have cut something, and not only the switch.

@@ -26,7 +26,8 @@ pub(crate) const ENTRY: Entry = Entry {
     ops: ("power-off", "power-on"),
     parameters: &POWER,
     receipt: "the pids that are gone; how many bytes, files and names were thrown away",
-    mechanism: "a FUSE file system under the data directory, which knows what was fsynced; SIGKILL, then what was not is dropped",
+    mechanism: "a FUSE file system under the data directory, which knows what was fsynced; SIGKILL, then what was \
+        not is dropped",
     heals: "the target is started again, on what the disk kept",
     build,
 };
@@ -55,9 +56,9 @@ pub(crate) static KINDS: [Named; 2] = [
     ("torn", "of what was not fsynced some is there, some is lost, and some is torn"),
 ];
 
-/// `power-off` takes a [`NodeChoice`](crate::NodeChoice) as text, `lost` or `torn`, or both as in `torn@all`; what is not said
-/// is random. It kills everything of the target there with SIGKILL and then throws away what was not fsynced; `power-on`
-/// starts the target again.
+/// `power-off` takes a [`NodeChoice`](crate::NodeChoice) as text, `lost` or `torn`, or both as in `torn@all`; what is
+/// not said is random. It kills everything of the target there with SIGKILL and then throws away what was not fsynced;
+/// `power-on` starts the target again.
 #[derive(Clone, Debug, Default)]
 pub struct Power {
     off: BTreeSet<String>,

@@ -98,8 +98,8 @@ mod tests {
         assert_eq!(twice.to_string(), "delay=200ms: delay is there twice");
         assert_eq!(
             presets.parse::<Profile>("lost").unwrap_err().to_string(),
-            "there is no profile `lost`, did you mean `loss`? There are: delay, jitter, loss, burst, gilbert, duplicate, \
-             reorder, corrupt, slow, or settings such as delay=50ms+loss=5%"
+            "there is no profile `lost`, did you mean `loss`? There are: delay, jitter, loss, burst, \
+             gilbert, duplicate, reorder, corrupt, slow, or settings such as delay=50ms+loss=5%"
         );
     }
 }

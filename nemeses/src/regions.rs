@@ -20,9 +20,9 @@ use crate::words;
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
     name: "regions",
-    about: "Puts the nodes into regions, n1 into the first, n2 into the second and so on, with the round-trip times of real \
-            networks between them, from the beginning of a run to its end. Takes regions (us, uswest, eu, brazil, asia, japan, \
-            australia, india, africa) such as regions:eu+us+asia, or \
+    about: "Puts the nodes into regions, n1 into the first, n2 into the second and so on, with the round-trip \
+        times of real networks between them, from the beginning of a run to its end. Takes regions (us, uswest, eu, \
+        brazil, asia, japan, australia, india, africa) such as regions:eu+us+asia, or \
             times of one's own: regions:a-b=80ms+b-c=200ms+a-c=150ms, and who is where: a=n1/n2+b=n3.",
     ops: ("start-regions", "stop-regions"),
     parameters: &MAPS,
@@ -66,8 +66,8 @@ static REGIONS: [Named; 9] = [
 /// Without a parameter.
 pub(crate) const DEFAULT: &str = "us+eu+asia";
 
-/// Round-trip times in milliseconds between data centres of a large provider, as its users publish them, rounded to 5: a
-/// row for each region but the first, a column for each before it.
+/// Round-trip times in milliseconds between data centres of a large provider, as its users publish them, rounded to 5:
+/// a row for each region but the first, a column for each before it.
 static ROUND_TRIPS_MS: [&[u16]; 8] = [
     &[65],
     &[90, 145],
@@ -85,8 +85,8 @@ const WITHIN_MS: f64 = 1.0;
 /// Puts nodes into regions with the distances of real networks, for as long as it lasts: usually a whole run.
 ///
 /// `start-regions` takes a map as text: names of known regions, `us+eu+asia`, into which the nodes go in turn; or
-/// round-trip times of one's own, `a-b=80ms+b-c=200ms`, and who is where, `a=n1/n2+b=n3`. Half of a time is the delay of
-/// each direction.
+/// round-trip times of one's own, `a-b=80ms+b-c=200ms`, and who is where, `a=n1/n2+b=n3`. Half of a time is the delay
+/// of each direction.
 #[derive(Clone, Debug, Default)]
 pub struct Regions {
     /// Where it must bite.

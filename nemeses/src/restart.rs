@@ -94,8 +94,9 @@ impl Manner {
     }
 }
 
-/// Kills everything of the target on some nodes and starts it again. Takes a [`NodeChoice`] as text, or nothing: a random
-/// one, or for a rolling restart all nodes. Healing makes sure that all run, but for what another fault has killed since.
+/// Kills everything of the target on some nodes and starts it again. Takes a [`NodeChoice`] as text, or nothing: a
+/// random one, or for a rolling restart all nodes. Healing makes sure that all run, but for what another fault has
+/// killed since.
 #[derive(Clone, Debug)]
 pub struct Restart {
     manner: Manner,

@@ -7,7 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::nemesis::Scene;
 
-/// The operation that [`Chaos`](crate::Chaos) answers with the name of the leader. Its value is the name that stands for it.
+/// The operation that [`Chaos`](crate::Chaos) answers with the name of the leader. Its value is the name that stands
+/// for it.
 pub(crate) const FIND_LEADER: &str = "find-leader";
 
 /// Longest wait for an election to end.

@@ -21,8 +21,8 @@ pub(crate) fn hold_down(fault: &str, names: &[String], held: &mut BTreeSet<Strin
     held.extend(names.iter().cloned());
 }
 
-/// Ends what a fault did to nodes that it held down or ended, and forgets them: the target runs there again, unless another
-/// fault holds it down.
+/// Ends what a fault did to nodes that it held down or ended, and forgets them: the target runs there again, unless
+/// another fault holds it down.
 pub(crate) async fn start_again(
     fault: &str,
     touched: &mut BTreeSet<String>,

@@ -26,15 +26,16 @@ pub(crate) fn limit_data(pid: i32, bytes: u64) -> io::Result<u64> {
 ///
 /// It asks the kernel for the time by a system call and adds what its parameters say; it is position-independent and
 /// carries its parameters behind it. Layout of a block of parameters, one for CLOCK_REALTIME and its kin, one for
-/// CLOCK_MONOTONIC and its kin, in 64-bit words: sequence (odd while it is written), whether it is on, offset (ns), base
-/// (ns), rate (in 2^-32), period of a strobe (ns), its offset (ns), end (ns, 0 for none).
+/// CLOCK_MONOTONIC and its kin, in 64-bit words: sequence (odd while it is written), whether it is on, offset (ns),
+/// base (ns), rate (in 2^-32), period of a strobe (ns), its offset (ns), end (ns, 0 for none).
 ///
 /// time(t) = t + offset + (t - base) × rate, and in every other period of a strobe its offset more, until the end.
 #[cfg(target_arch = "x86_64")]
 mod stub {
     use std::slice;
 
-    /// In a register that the kernel ignores when the code above asks for the time: such calls are not to be skewed once more.
+    /// In a register that the kernel ignores when the code above asks for the time: such calls are not to be skewed
+    /// once more.
     pub(crate) const CLOCK_STUB_MARK: u32 = 0x5ca1_ab1e;
 
     core::arch::global_asm!(
@@ -205,7 +206,8 @@ pub(crate) mod raw {
 
     use super::libc;
 
-    /// Makes a child that ends after so many seconds, and waits for it as vfork(2) does: nothing but SIGKILL ends that wait.
+    /// Makes a child that ends after so many seconds, and waits for it as vfork(2) does: nothing but SIGKILL ends that
+    /// wait.
     pub(crate) fn wait_like_vfork(seconds: u32) {
         let flags = libc::CLONE_VFORK | libc::SIGCHLD;
         // SAFETY: the child has memory of its own, and only makes system calls.

@@ -19,8 +19,8 @@ use crate::start::{hold_down, start_again};
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
     name: "term",
-    about: "Asks the target on some nodes to end, with SIGTERM, kills what has not ended after 5 s, and starts it again \
-            there. Takes these choices of nodes, and before an @ another time: term:500ms@one.",
+    about: "Asks the target on some nodes to end, with SIGTERM, kills what has not ended after 5 s, and \
+        starts it again there. Takes these choices of nodes, and before an @ another time: term:500ms@one.",
     ops: ("term", "start-again"),
     parameters: &nodes::SPECS,
     receipt: "how each process ended and how long that took, and which had to be killed; after restarting, the pids \
@@ -41,8 +41,8 @@ const GRACE: Duration = Duration::from_secs(5);
 const GRACE_MAX: Duration = Duration::from_secs(10);
 
 /// `term` asks everything of the target on some nodes to end, with SIGTERM, and kills what has not ended after a grace
-/// time; `start-again` starts the target there again. Takes a [`NodeChoice`](crate::NodeChoice) as text, and before an `@`
-/// the grace time: `one`, `500ms@one`.
+/// time; `start-again` starts the target there again. Takes a [`NodeChoice`](crate::NodeChoice) as text, and before an
+/// `@` the grace time: `one`, `500ms@one`.
 #[derive(Clone, Debug, Default)]
 pub struct Term {
     ended: BTreeSet<String>,

@@ -20,7 +20,8 @@ use crate::start::start_ended;
 pub(crate) const SLOW: Entry = Entry {
     name: "slow",
     about: "Lets every process of the target on some nodes run for a share of the time only: it is stopped and let go \
-            ten times a second. Takes one of these, or a share such as slow:10%, and after an @ the nodes: slow:10%@one.",
+            ten times a second. Takes one of these, or a share such as slow:10%, and after an @ the nodes: \
+            slow:10%@one.",
     ops: ("start-slow", "stop-slow"),
     parameters: &SHARES,
     receipt: "the share of the time in which all processes stood in state T, and the processor time that they got",
@@ -37,11 +38,13 @@ fn slow(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 pub(crate) const CPU: Entry = Entry {
     name: "cpu",
     about: "Gives the target on some nodes a share of one processor and no more: when it has used that, it is stopped \
-            until the next tenth of a second. Takes one of these, or a share such as cpu:15%, and after an @ the nodes.",
+            until the next tenth of a second. Takes one of these, or a share such as cpu:15%, and after an \
+            @ the nodes.",
     ops: ("start-cpu", "stop-cpu"),
     parameters: &QUOTAS,
     receipt: "the processor time that it got, and how often it was stopped: never, if it did not need more",
-    mechanism: "SIGSTOP when the share of a tenth of a second is used up and SIGCONT at its end, by the agent; what was used beyond it comes off the next",
+    mechanism: "SIGSTOP when the share of a tenth of a second is used up and SIGCONT at its end, by the agent; what \
+        was used beyond it comes off the next",
     heals: "SIGCONT, also when the agent ends",
     build: cpu,
 };
@@ -58,7 +61,8 @@ pub(crate) const MEMORY: Entry = Entry {
             ends for want of memory is started again.",
     ops: ("start-memory", "stop-memory"),
     parameters: &HEADROOMS,
-    receipt: "the limit (RLIMIT_DATA) read back from /proc; after healing, how much was left, and which processes ended",
+    receipt: "the limit (RLIMIT_DATA) read back from /proc; after healing, how much was left, and which \
+        processes ended",
     mechanism: "RLIMIT_DATA of each process, by prlimit",
     heals: "the limit goes; what ended is started again",
     build: memory,

@@ -9,7 +9,8 @@ pub(crate) const TOGETHER: &str = "together";
 /// Its value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Together {
-    /// A [`NodeChoice`](crate::NodeChoice) as text: these nodes are chosen once, for all. Without it each fault chooses for itself.
+    /// A [`NodeChoice`](crate::NodeChoice) as text: these nodes are chosen once, for all. Without it each fault chooses
+    /// for itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) nodes: Option<String>,
     /// Kinds of fault, each with the value of its injection; if they share nodes, with its settings.

@@ -10,7 +10,8 @@ use std::time::Instant;
 
 use squall_results::Report;
 
-/// Runs when the page has drawn itself. `performance.now()` begins with the navigation, so the first number includes loading.
+/// Runs when the page has drawn itself. `performance.now()` begins with the navigation, so the first number includes
+/// loading.
 const SCRIPT: &str = "<script>
 const opened = performance.now();
 const search = text => {

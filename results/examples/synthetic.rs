@@ -1,7 +1,7 @@
 //! Makes runs that look real, to look at reports: `cargo run -p squall-results --example synthetic -- DIR [OPS]`.
 //!
-//! DIR becomes a store with a valid run, an invalid one with several anomalies, an unknown, an empty and a torn one, and,
-//! with OPS, one of that many operations. It prints where each report is, its size and how long it took to make.
+//! DIR becomes a store with a valid run, an invalid one with several anomalies, an unknown, an empty and a torn one,
+//! and, with OPS, one of that many operations. It prints where each report is, its size and how long it took to make.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -149,7 +149,10 @@ fn anomalies(history: &History) -> Vec<Anomaly> {
         Anomaly {
             kind: "stale-read".into(),
             key: Some(json!(4)),
-            sentence: "process 7 read the old value 12 at 9.203 s, after process 2 had written 15 and got ok at 9.080 s".into(),
+            sentence:
+                "process 7 read the old value 12 at 9.203 s, after process 2 had written 15 and got ok at \
+                9.080 s"
+                    .into(),
             witness: stale,
             steps: vec![
                 "write 15 was acknowledged before the read began.".into(),

@@ -3,7 +3,8 @@ use squall_history::Process;
 
 use crate::Timestamp;
 
-/// Everything needed to repeat a run: `run.toml`. What a newer squall adds and this one does not know is kept in `extra`.
+/// Everything needed to repeat a run: `run.toml`. What a newer squall adds and this one does not know is kept in
+/// `extra`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunConfig {

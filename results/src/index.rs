@@ -1,7 +1,7 @@
 //! A cache of the summaries of a store's runs: `index.json`.
 //!
-//! Each entry carries the sizes and times of the files it was made from. An entry whose stamp differs is read again, and
-//! one without a directory is dropped, so the file may be lost, old or foreign and the list is still right.
+//! Each entry carries the sizes and times of the files it was made from. An entry whose stamp differs is read again,
+//! and one without a directory is dropped, so the file may be lost, old or foreign and the list is still right.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,5 @@
-//! Verdicts as they are told of a run. A checker knows processes alone; which node each of them talked to is known here.
+//! Verdicts as they are told of a run. A checker knows processes alone; which node each of them talked to is known
+//! here.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +9,8 @@ use squall_history::{Anomaly, History, Process, Type, Value, Verdict};
 use crate::{RunConfig, RunData};
 
 impl RunData {
-    /// The verdict, with the node of each process that its sentences name. Where a set has lost an element, the sentence also
-    /// says which nodes have it at the end.
+    /// The verdict, with the node of each process that its sentences name. Where a set has lost an element, the
+    /// sentence also says which nodes have it at the end.
     pub fn verdict_with_nodes(&self) -> Option<Verdict> {
         let mut verdict = self.verdict.clone()?;
         if !self.config.nodes.is_empty() {
@@ -34,8 +35,8 @@ impl RunData {
     }
 }
 
-/// The text with ` on NODE` after each `process 7`, and after `process 7's transaction`. Values, which stand in quotes, stay as
-/// they are.
+/// The text with ` on NODE` after each `process 7`, and after `process 7's transaction`. Values, which stand in quotes,
+/// stay as they are.
 fn with_nodes(text: &str, config: &RunConfig) -> String {
     const WORD: &str = "rocess ";
     let mut out = String::with_capacity(text.len() + 32);
@@ -190,8 +191,8 @@ mod tests {
         };
         assert_eq!(
             told([json!([]), json!([]), json!([])]),
-            "7 is lost: process 0 on n1 added it and got ok at 2.000 s, and process 1 on n2 read the set without it at 4.000 s, \
-             as did all later reads; at the last read of each node, n1, n2 and n3 lack it"
+            "7 is lost: process 0 on n1 added it and got ok at 2.000 s, and process 1 on n2 read the set without \
+             it at 4.000 s, as did all later reads; at the last read of each node, n1, n2 and n3 lack it"
         );
         let split = told([json!([]), json!([7]), json!([7])]);
         assert!(

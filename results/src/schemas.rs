@@ -1,4 +1,5 @@
-//! JSON schemas of the files that squall writes, by the names of the files. Lines of `.jsonl` files are documents of their own.
+//! JSON schemas of the files that squall writes, by the names of the files. Lines of `.jsonl` files are documents of
+//! their own.
 
 /// Name of a file, and its schema.
 pub const SCHEMAS: [(&str, &str); 9] = [

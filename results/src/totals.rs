@@ -20,8 +20,8 @@ pub struct Totals {
     pub faults: u64,
     /// Those with a receipt that shows an effect.
     pub faults_confirmed: u64,
-    /// From the end of the last healing until every node answered, in nanoseconds; absent where that was not waited for,
-    /// or some did not.
+    /// From the end of the last healing until every node answered, in nanoseconds; absent where that was not waited
+    /// for, or some did not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_ns: Option<u64>,
 }

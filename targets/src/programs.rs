@@ -4,8 +4,8 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folders that a path means in which `*` stands for the name of any folder: that with the highest number first, as for
-/// `/usr/lib/postgresql/*/bin`.
+/// The folders that a path means in which `*` stands for the name of any folder: that with the highest number first, as
+/// for `/usr/lib/postgresql/*/bin`.
 pub(crate) fn folders(path: &str) -> Vec<PathBuf> {
     let Some((above, below)) = path.split_once('*') else {
         return if path.is_empty() { Vec::new() } else { vec![PathBuf::from(path)] };

@@ -72,9 +72,9 @@ pub(crate) fn signals_as_bytes(signals: &[Signal]) -> io::Result<File> {
     Ok(File::from(reader))
 }
 
-/// Has the process that `command` will start say its pid through the socket, as four bytes, and wait there for a byte before it
-/// does anything else. It ends when the calling thread ends. Must be the first that is asked of the command, and called with
-/// all signals blocked.
+/// Has the process that `command` will start say its pid through the socket, as four bytes, and wait there for a byte
+/// before it does anything else. It ends when the calling thread ends. Must be the first that is asked of the command,
+/// and called with all signals blocked.
 pub(crate) fn announce(command: &mut Command, socket: OwnedFd) {
     let parent = getpid();
     // SAFETY: the closure makes system calls and touches no memory but its own.
@@ -97,8 +97,8 @@ pub(crate) fn announce(command: &mut Command, socket: OwnedFd) {
     }
 }
 
-/// Makes the process that `command` will start the leader of a session of its own, with no signal blocked and none handled as
-/// this process does.
+/// Makes the process that `command` will start the leader of a session of its own, with no signal blocked and none
+/// handled as this process does.
 pub(crate) fn detach(command: &mut Command) {
     // SAFETY: the closure makes system calls and touches no memory but its own.
     unsafe {
@@ -114,8 +114,8 @@ pub(crate) fn detach(command: &mut Command) {
     }
 }
 
-/// Makes the process that `command` will start see itself as this user, in a user namespace of its own. To files and to other
-/// processes it stays what this process is.
+/// Makes the process that `command` will start see itself as this user, in a user namespace of its own. To files and to
+/// other processes it stays what this process is.
 pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
     let maps = [
         (c"/proc/self/setgroups", "deny".to_owned()),
@@ -143,8 +143,8 @@ pub(crate) enum Resume {
     Step,
 }
 
-/// Lets a thread go on that stands and is traced by this one, with a signal if it is not 0. `nix` has no names for real-time
-/// signals.
+/// Lets a thread go on that stands and is traced by this one, with a signal if it is not 0. `nix` has no names for
+/// real-time signals.
 pub(crate) fn resume(thread: i32, how: Resume, signal: i32) -> io::Result<()> {
     let request = match how {
         Resume::Run => libc::PTRACE_CONT,
@@ -165,8 +165,8 @@ pub(crate) fn swap_signal_mask(thread: i32, mask: u64) -> io::Result<u64> {
     Ok(old)
 }
 
-/// What waitid(2) says of a child or a traced thread that has stopped or ended, as `si_code` and `si_status`; `None` if it runs.
-/// Takes nothing away from who waits for it.
+/// What waitid(2) says of a child or a traced thread that has stopped or ended, as `si_code` and `si_status`; `None` if
+/// it runs. Takes nothing away from who waits for it.
 pub(crate) fn child_state(pid: i32) -> io::Result<Option<(i32, i32)>> {
     let options = libc::WEXITED | libc::WSTOPPED | libc::WNOHANG | libc::WNOWAIT | libc::__WALL;
     // SAFETY: an integer-only structure, for which zeros are a value.
@@ -245,8 +245,8 @@ pub(crate) fn receive_descriptor(socket: &OwnedFd) -> io::Result<Option<OwnedFd>
     Ok(Some(unsafe { OwnedFd::from_raw_fd(carried.descriptor) }))
 }
 
-/// Makes the process that `command` will start, and its children, wait with those system calls that the filter selects until
-/// they are answered. The listener for them is sent through the socket before the program starts.
+/// Makes the process that `command` will start, and its children, wait with those system calls that the filter selects
+/// until they are answered. The listener for them is sent through the socket before the program starts.
 pub(crate) fn be_filtered(command: &mut Command, filter: Vec<libc::sock_filter>, socket: OwnedFd) {
     // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
     unsafe {
@@ -257,7 +257,8 @@ pub(crate) fn be_filtered(command: &mut Command, filter: Vec<libc::sock_filter>,
     }
 }
 
-/// Returns the listener. Who is not root where it lives must give up setuid programs for it. Neither allocates nor locks.
+/// Returns the listener. Who is not root where it lives must give up setuid programs for it. Neither allocates nor
+/// locks.
 fn install_filter(filter: &[libc::sock_filter]) -> io::Result<libc::c_int> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
     let install = |flags: libc::c_ulong| {

@@ -49,8 +49,8 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// `ops` operations of 10 clients, each of which takes effect when it begins and completes while others run. `next` says
-/// what the `n`th does: the function, the argument and the result.
+/// `ops` operations of 10 clients, each of which takes effect when it begins and completes while others run. `next`
+/// says what the `n`th does: the function, the argument and the result.
 fn run(ops: usize, mut next: impl FnMut(&mut Random, usize) -> (&'static str, Value, Value)) -> History {
     let mut random = Random(1);
     let mut open: Vec<Option<(&'static str, Value)>> = vec![None; 10];

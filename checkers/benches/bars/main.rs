@@ -1,7 +1,8 @@
 //! Every checker against its bar: `cargo bench -p squall-checkers --bench bars`.
 //!
-//! Prints for each row its size, the time on the CPU of all cores together (the best of a few rounds), wall-clock time, the most memory
-//! held beyond the input, and the bars of the design beside them. `-- TEXT` runs the rows whose names hold the text.
+//! Prints for each row its size, the time on the CPU of all cores together (the best of a few rounds), wall-clock time,
+//! the most memory held beyond the input, and the bars of the design beside them. `-- TEXT` runs the rows whose names
+//! hold the text.
 //!
 //! `-- --quick` measures no time: it runs small inputs and fails where a checker allocates more bytes, or takes more
 //! steps, for each operation than its row allows. What it asserts does not depend on the machine.

@@ -1,5 +1,5 @@
-//! AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, a line of dashes after a transaction, one of equals signs after a
-//! session. Its generator ends with one more session that writes 0 to every key. Nothing aborts.
+//! AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, a line of dashes after a transaction, one of equals signs
+//! after a session. Its generator ends with one more session that writes 0 to every key. Nothing aborts.
 
 use super::cursor::Cursor;
 use super::error::{Misread, Parse};

@@ -84,7 +84,8 @@ impl Budget {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Whether there is time left. Costs as much as reading a clock: ask every few microseconds of work, not at every step.
+    /// Whether there is time left. Costs as much as reading a clock: ask every few microseconds of work, not at every
+    /// step.
     ///
     /// # Errors
     /// The limit that was reached.

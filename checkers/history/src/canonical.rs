@@ -47,8 +47,8 @@ const HABITS: [Habit; 10] = [
 ];
 
 impl History {
-    /// The history as the built-in checkers read it: itself, or a copy without its [`habits`](History::habits). Events keep
-    /// their indices.
+    /// The history as the built-in checkers read it: itself, or a copy without its [`habits`](History::habits). Events
+    /// keep their indices.
     pub fn canonical(&self) -> &History {
         self.rewritten().map_or(self, |rewritten| &rewritten.0)
     }
@@ -311,8 +311,8 @@ fn silent_increments(history: &History) -> Vec<Edit> {
     events().map(|event| Edit::Rename(event.index(), "add")).collect()
 }
 
-/// A `get` returns `""` in a transaction, or beside transactions or functions of registers. For `get` and `put` alone, the
-/// checkers know it without a copy.
+/// A `get` returns `""` in a transaction, or beside transactions or functions of registers. For `get` and `put` alone,
+/// the checkers know it without a copy.
 fn empty_strings(history: &History) -> Vec<Edit> {
     fn without(value: Value, depth: usize) -> Value {
         match value {

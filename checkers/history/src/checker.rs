@@ -24,8 +24,8 @@ pub trait Checker: Send + Sync {
         false
     }
 
-    /// The same for the history of a running system, in which no value is read before its write is invoked. Models without
-    /// real time allow such reads, and so judge these prefixes alone.
+    /// The same for the history of a running system, in which no value is read before its write is invoked. Models
+    /// without real time allow such reads, and so judge these prefixes alone.
     fn judges_live_prefixes(&self) -> bool {
         self.judges_prefixes()
     }
@@ -68,7 +68,8 @@ fn judged(verdict: Verdict, history: &History) -> Verdict {
     Verdict::unknown(verdict.checker, reason)
 }
 
-/// A verdict as it is, unless it is valid because nobody saw anything: no operation was acknowledged, and not all failed.
+/// A verdict as it is, unless it is valid because nobody saw anything: no operation was acknowledged, and not all
+/// failed.
 fn seen(verdict: Verdict, history: &History) -> Verdict {
     let labels = || history.labels().filter(|label| label.events > 0);
     let nothing = labels().all(|label| label.kind != Type::Ok)
@@ -113,7 +114,8 @@ where
 }
 
 /// Runs all checkers and composes their verdicts. A checker that panics gives `unknown`, as in Jepsen: a bug in a
-/// checker must neither hide the other verdicts nor pass for one. What follows from a valid verdict is not checked again.
+/// checker must neither hide the other verdicts nor pass for one. What follows from a valid verdict is not checked
+/// again.
 pub fn check_all(name: &str, checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Verdict {
     let mut parts: Vec<Verdict> = Vec::with_capacity(checkers.len());
     for checker in checkers {

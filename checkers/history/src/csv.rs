@@ -1,7 +1,8 @@
 //! A table with a row for each event under a header, as `squall export --to csv` and spreadsheets write it.
 //!
-//! Columns are known by their names, in any order: `process`, `type`, `f`, `value`, `key`, `time` or `time_ns`, `index`, `error`.
-//! Others are skipped. Values are JSON; text that is none stands for itself, except for `None`, `True` and the like.
+//! Columns are known by their names, in any order: `process`, `type`, `f`, `value`, `key`, `time` or `time_ns`,
+//! `index`, `error`. Others are skipped. Values are JSON; text that is none stands for itself, except for `None`,
+//! `True` and the like.
 
 use std::borrow::Cow;
 

@@ -1,8 +1,9 @@
-//! dbcop's JSON: an array of sessions, which are arrays of transactions `{"events": [...], "committed": true}`, bare or as `data` of an
-//! object.
+//! dbcop's JSON: an array of sessions, which are arrays of transactions `{"events": [...], "committed": true}`, bare or
+//! as `data` of an object.
 //!
-//! An event is `{"Write": {"variable": 0, "version": 1}}` or `{"Read": ...}` with a version or null, or for short `["w", 0, 1]` or
-//! `["r", 0, null]`; in 2019 it was `{"write": true, "variable": 0, "value": 1, "success": true}`, and 0 the value of an unwritten variable.
+//! An event is `{"Write": {"variable": 0, "version": 1}}` or `{"Read": ...}` with a version or null, or for short
+//! `["w", 0, 1]` or `["r", 0, null]`; in 2019 it was `{"write": true, "variable": 0, "value": 1, "success":
+//! true}`, and 0 the value of an unwritten variable.
 
 use serde_json::Value;
 
@@ -72,7 +73,8 @@ fn txn(c: &mut Cursor<'_>, sessions: &mut Sessions<'_>, session: u32) -> Parse<(
 }
 
 fn event(c: &mut Cursor<'_>, sessions: &mut Sessions<'_>, events: &mut Events) -> Parse<()> {
-    const EXPECTED: &str = "an event: {\"Read\": {\"variable\": .., \"version\": ..}}, {\"Write\": ..}, [\"r\", .., ..] or [\"w\", .., ..]";
+    const EXPECTED: &str = "an event: {\"Read\": {\"variable\": .., \"version\": ..}}, {\"Write\": ..}, [\"r\", .., \
+        ..] or [\"w\", .., ..]";
     let start = c.at;
     let event = json::value(c, DEPTH_MAX)?;
     put(&event, sessions, events).ok_or_else(|| c.misread_since(start, EXPECTED))

@@ -1,5 +1,5 @@
-//! dbcop's text format: transactions such as `[x:=1 y==2 z==?]`, with `!` behind one that did not commit, a line of dashes between
-//! sessions, comments behind `//`.
+//! dbcop's text format: transactions such as `[x:=1 y==2 z==?]`, with `!` behind one that did not commit, a line of
+//! dashes between sessions, comments behind `//`.
 
 use super::cursor::Cursor;
 use super::error::{Misread, Parse};

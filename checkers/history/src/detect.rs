@@ -13,8 +13,8 @@ const LOG_MARKS: [&str; 6] =
     [LOG_MARK, "jepsen.util: ", "jepsen.util ", "jepsen.print - ", "jepsen.print: ", "jepsen.print "];
 
 impl FileFormat {
-    /// The format of a history that begins with `text`, decompressed; a few kilobytes are enough. `None` if it looks like none of
-    /// them. An empty text is an empty [`Jsonl`](FileFormat::Jsonl) history.
+    /// The format of a history that begins with `text`, decompressed; a few kilobytes are enough. `None` if it looks
+    /// like none of them. An empty text is an empty [`Jsonl`](FileFormat::Jsonl) history.
     pub fn detect(text: &[u8]) -> Option<FileFormat> {
         if text.starts_with(jepsen_blocks::MAGIC) {
             return Some(FileFormat::JepsenTest);
@@ -166,7 +166,8 @@ fn is_title(line: &[u8]) -> bool {
     matches!(line.trim_ascii(), [b'[', first, rest @ .., b']'] if first.is_ascii_alphabetic() && rest.iter().all(is_plain))
 }
 
-/// Whether a line is a JSON object without any field of an operation or of the header, such as `{"type":"meta","seed":1}`.
+/// Whether a line is a JSON object without any field of an operation or of the header, such as
+/// `{"type":"meta","seed":1}`.
 fn is_no_event(line: &[u8]) -> bool {
     const KNOWN: [&str; 7] = ["process", "f", "value", "history", "keyed", "initial", "real_time"];
     let Ok(Value::Object(object)) = serde_json::from_slice(line) else { return false };

@@ -1,8 +1,8 @@
 //! EDN values, parsed without recursion and turned into JSON values on the way.
 //!
-//! Keywords and symbols become strings, without the colon; lists, vectors and sets become arrays; tags are dropped; a key
-//! that is not a string becomes its text. An integer beyond 64 bits becomes the string of its digits, so that two that
-//! differ stay different.
+//! Keywords and symbols become strings, without the colon; lists, vectors and sets become arrays; tags are dropped; a
+//! key that is not a string becomes its text. An integer beyond 64 bits becomes the string of its digits, so that two
+//! that differ stay different.
 
 use serde_json::{Map, Number, Value};
 

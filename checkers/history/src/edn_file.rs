@@ -1,4 +1,5 @@
-//! A file of EDN events: bare, in one vector or list, or in a map under `:history`. It is streamed, though events may span lines.
+//! A file of EDN events: bare, in one vector or list, or in a map under `:history`. It is streamed, though events may
+//! span lines.
 
 use std::io::Read;
 
@@ -37,7 +38,8 @@ fn in_chunks(mut source: impl Read, chunk: usize, name: &str, loader: &mut Loade
             }
             done = c.at;
         };
-        // Before the end of the file, an error may be that of an event which the chunk cuts: it is read again with more text.
+        // Before the end of the file, an error may be that of an event which the chunk cuts: it is read again with more
+        // text.
         if is_whole {
             return end.map_err(|misread| misread.locate(name, &text, lines_before + 1));
         }
@@ -106,8 +108,8 @@ fn under_history(mut c: Cursor<'_>) -> Option<usize> {
     }
 }
 
-/// Steps into the vector or list around all events, if there is one; returns what closes it. A tuple's first element is a
-/// process, so a bracket followed by another one is no tuple.
+/// Steps into the vector or list around all events, if there is one; returns what closes it. A tuple's first element is
+/// a process, so a bracket followed by another one is no tuple.
 fn container(c: &mut Cursor<'_>) -> Parse<Option<u8>> {
     let mut inner = c.clone();
     skip_to_form(&mut inner)?;
@@ -133,7 +135,8 @@ mod tests {
 
     #[test]
     fn the_size_of_chunks_changes_neither_events_nor_errors() {
-        let write = "{:process 0, :type :invoke, :f :write, :value 12}\n{:process 0, :type :ok, :f :write, :value 12}\n";
+        let write = "{:process 0, :type :invoke, :f :write, :value 12}\n{:process 0, :type :ok, :f :write, \
+            :value 12}\n";
         let events = write.repeat(3)
             + "; [ {\n#_ 123 #a.Op{:process 1\n :type :invoke :f :read} [1 :ok :read \"é}\"]\n";
         for (text, expected) in [

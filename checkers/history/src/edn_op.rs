@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn all_ways_to_write_a_history() {
-        let maps = "{:process 0, :type :invoke, :f :cas, :value [0 1]} {:type :fail :process 0 :f :cas :error :timeout}";
+        let maps = "{:process 0, :type :invoke, :f :cas, :value [0 1]} {:type :fail :process 0 :f :cas \
+            :error :timeout}";
         let nemesis = "{:process :nemesis :type :info :f :start}";
         let texts = [
             format!("{maps} {nemesis}"),
@@ -118,7 +119,8 @@ mod tests {
             format!("; comment [\n({maps} {nemesis} #_ {{:bad 1}})\n; end"),
             format!("#jepsen.history.History [{maps} #jepsen.history.Op {nemesis}]"),
             "#jepsen.history.Op{:index 0 :time 0 :type :invoke :process 0 :f :cas :value [0 1]}\n\
-             #jepsen.history.Op{:index 1 :time 1 :type :fail :process 0 :f :cas :value nil :error :timeout :debug {:a 1}}\n\
+             #jepsen.history.Op{:index 1 :time 1 :type :fail :process 0 :f :cas :value nil :error :timeout \
+             :debug {:a 1}}\n\
              #jepsen.history.Op{:index 2 :time 2 :type :info :process :nemesis :f :start :value nil}"
                 .into(),
         ];

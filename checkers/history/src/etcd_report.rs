@@ -1,10 +1,10 @@
-//! Operations of clients as etcd's robustness tests store them: those of Porcupine, with etcd's requests and responses, in
-//! `client-1/operations.json` and so on, of which several may stand one after the other.
+//! Operations of clients as etcd's robustness tests store them: those of Porcupine, with etcd's requests and responses,
+//! in `client-1/operations.json` and so on, of which several may stand one after the other.
 //!
-//! Each becomes a transaction on registers. A condition that held is a read of what was written at that revision, and a range
-//! reads null of the keys in it that it did not return. A delete writes a value of its own; that such a key was not there is not
-//! judged, for it may have been so before it was written or after any delete. Left out are reads of the past, which ask for a
-//! revision, and keys that ever had a lease: they go away by themselves.
+//! Each becomes a transaction on registers. A condition that held is a read of what was written at that revision, and a
+//! range reads null of the keys in it that it did not return. A delete writes a value of its own; that such a key was
+//! not there is not judged, for it may have been so before it was written or after any delete. Left out are reads of
+//! the past, which ask for a revision, and keys that ever had a lease: they go away by themselves.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 

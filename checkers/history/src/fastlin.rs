@@ -1,8 +1,8 @@
-//! fastlin's format: the type of the one object in a header (`# queue`), then `METHOD VALUE START END` a line. All operations
-//! completed. What a method found empty returned is -1, here null.
+//! fastlin's format: the type of the one object in a header (`# queue`), then `METHOD VALUE START END` a line. All
+//! operations completed. What a method found empty returned is -1, here null.
 //!
-//! Of two events at one time a completion is earlier than an invocation, as fastlin sorts them: an operation comes before one that
-//! starts when it ends. One that ends when it starts comes between the two.
+//! Of two events at one time a completion is earlier than an invocation, as fastlin sorts them: an operation comes
+//! before one that starts when it ends. One that ends when it starts comes between the two.
 
 use std::borrow::Cow;
 

@@ -6,8 +6,8 @@ use serde_json::{Map, Value};
 pub struct Receipt {
     /// Whether the measurement shows an effect. A fault that never bit makes a pass an empty pass.
     pub confirmed: bool,
-    /// That it shows none says nothing yet: what the fault did is only known when it is over, and the receipt of its healing
-    /// decides.
+    /// That it shows none says nothing yet: what the fault did is only known when it is over, and the receipt of its
+    /// healing decides.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
     /// The measurement in words: `1,204 packets dropped`, `pid 17 in state T`.

@@ -23,8 +23,8 @@ pub struct Fault {
     pub start_ns: u64,
     /// When it was healed or failed, or the end of the run.
     pub end_ns: u64,
-    /// Whether every receipt proves that it was in force: when it was injected, unless that was not yet to be seen, and, once
-    /// it is healed, until then.
+    /// Whether every receipt proves that it was in force: when it was injected, unless that was not yet to be seen,
+    /// and, once it is healed, until then.
     pub confirmed: bool,
     /// Whether what it did was not yet to be seen when it was injected.
     #[serde(skip)]

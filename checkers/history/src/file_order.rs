@@ -1,7 +1,8 @@
 //! Files of recorders that write both events of an operation when it ends.
 //!
-//! The order of lines counts unless the file refutes it: each completion directly follows its invocation, and the times of
-//! clients run backwards. Equal times refute nothing, since a coarse clock gives them to lines in their true order too.
+//! The order of lines counts unless the file refutes it: each completion directly follows its invocation, and the times
+//! of clients run backwards. Equal times refute nothing, since a coarse clock gives them to lines in their true order
+//! too.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -42,8 +43,8 @@ impl FileOrder {
     }
 }
 
-/// Sorts events by time, and returns the warnings. Operations that touch at one time overlap. `None`, and no change, if the
-/// clock of a process was set back.
+/// Sorts events by time, and returns the warnings. Operations that touch at one time overlap. `None`, and no change, if
+/// the clock of a process was set back.
 pub(super) fn by_time(history: &mut History) -> Option<Vec<String>> {
     let sorted =
         "events stand in the order in which operations ended; they were put in the order of their times";
@@ -52,8 +53,8 @@ pub(super) fn by_time(history: &mut History) -> Option<Vec<String>> {
     if let Some(process) = shared.first() {
         let first = separate(history, &shared)?;
         warnings.push(format!(
-            "process {process} has operations that overlap: each operation of such a process is taken for one of a client of \
-             its own, numbered from {first}"
+            "process {process} has operations that overlap: each operation of such a process is taken for one \
+             of a client of its own, numbered from {first}"
         ));
     }
     // At one time invocations come first, but after what their own process did before.
@@ -75,8 +76,8 @@ pub(super) fn by_time(history: &mut History) -> Option<Vec<String>> {
     Some(warnings)
 }
 
-/// The processes whose operations overlap, as when threads share a number. `None` if an operation ends before the previous one
-/// of its process began.
+/// The processes whose operations overlap, as when threads share a number. `None` if an operation ends before the
+/// previous one of its process began.
 fn shared_processes(history: &History) -> Option<BTreeSet<u32>> {
     // The times of the last three events of each process, the latest first.
     let mut recent: HashMap<u32, [u64; 3]> = HashMap::new();

@@ -14,7 +14,8 @@ pub enum FileFormat {
     KvEdn,
     /// Jepsen's console log, of 2014 (`INFO  jepsen.util - PROCESS :type :f VALUE`) or of today, and its `history.txt`.
     JepsenLog,
-    /// AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, dashes between transactions, equals signs between sessions.
+    /// AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, dashes between transactions, equals signs between
+    /// sessions.
     AwditTest,
     /// The text of Plume and PolySI: `r(KEY,VALUE,SESSION,TXN)` a line.
     PlumeText,

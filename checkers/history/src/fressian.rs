@@ -1,7 +1,7 @@
 //! Fressian, the binary notation in which Jepsen stores tests: its values as the JSON that the same values in EDN give.
 //!
-//! A byte tells what follows, and often how long it is. A value or a tag that comes again is written as its place among those
-//! before. Read without recursion.
+//! A byte tells what follows, and often how long it is. A value or a tag that comes again is written as its place among
+//! those before. Read without recursion.
 
 use std::borrow::Cow;
 
@@ -17,8 +17,8 @@ const UNTIL_END: usize = usize::MAX;
 /// What begins a struct whose tag is new.
 pub(super) const NEW_STRUCT: u8 = 0xEF;
 
-/// A file may name one value again and again, each time in a byte. So much memory may the copies take, and so much more for
-/// each byte of the data.
+/// A file may name one value again and again, each time in a byte. So much memory may the copies take, and so much more
+/// for each byte of the data.
 const COPIES_BYTES: usize = 1 << 24;
 const COPIES_PER_BYTE: usize = 64;
 
@@ -272,8 +272,8 @@ impl<'a> Fressian<'a> {
         if code - first < short { Ok(usize::from(code - first)) } else { self.count() }
     }
 
-    /// Bytes or text, which may come in chunks: from `first` on there are eight codes for short ones, one for a chunk that
-    /// others follow, and one for the last.
+    /// Bytes or text, which may come in chunks: from `first` on there are eight codes for short ones, one for a chunk
+    /// that others follow, and one for the last.
     fn chunks(&mut self, mut code: u8, first: u8) -> Parse<Vec<u8>> {
         let mut whole = Vec::new();
         loop {

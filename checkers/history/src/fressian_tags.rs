@@ -85,7 +85,8 @@ fn map(entries: Vec<Value>) -> Option<Map<String, Value>> {
     Some(map)
 }
 
-/// An integer of any length in two's complement. Beyond 64 bits it is the string of its digits, beyond 128 in hexadecimal.
+/// An integer of any length in two's complement. Beyond 64 bits it is the string of its digits, beyond 128 in
+/// hexadecimal.
 fn integer(hex: &str) -> Option<Value> {
     if hex.len() > 32 {
         return Some(format!("0x{hex}").into());

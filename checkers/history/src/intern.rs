@@ -15,7 +15,8 @@ const DENSE_MAX: usize = 1 << 22;
 
 /// Gives equal values equal numbers, from 0 up.
 ///
-/// Integers that are about as large as they are many lie in a table; others in a hash map. The rest is kept as JSON text.
+/// Integers that are about as large as they are many lie in a table; others in a hash map. The rest is kept as JSON
+/// text.
 #[derive(Clone, Debug, Default)]
 #[doc(hidden)]
 pub struct Interner {
@@ -78,8 +79,8 @@ impl Interner {
         id
     }
 
-    /// Integers below this lie in the table: it takes little for each value, or is not large. Sessions that are recorded one
-    /// after the other use a few values of the whole range each.
+    /// Integers below this lie in the table: it takes little for each value, or is not large. Sessions that are
+    /// recorded one after the other use a few values of the whole range each.
     fn tabled_below(&self) -> usize {
         let known = self.ints.len();
         (4 * known + 1024).max((64 * known).min(DENSE_MAX))
@@ -179,9 +180,11 @@ impl Texts {
     }
 }
 
-/// Looks up the position of an item in a table of open addressing, whose length is a power of two and which is never full.
+/// Looks up the position of an item in a table of open addressing, whose length is a power of two and which is never
+/// full.
 ///
-/// The bits of an entry that no position needs hold a tag from the hash, so that other items are rarely fetched from memory.
+/// The bits of an entry that no position needs hold a tag from the hash, so that other items are rarely fetched from
+/// memory.
 ///
 /// # Errors
 /// The free slot and the tag of an item that is new: its entry is `tag | position`.

@@ -1,9 +1,9 @@
 //! The blocks of a `test.jepsen`: where each lies, and whether it is whole.
 //!
-//! Integers are big-endian. The file begins with `JEPSEN`, a version (4 bytes) and the offset of the index (8). A block has a
-//! header of 28 bytes: its length with the header (8), a CRC32 (4) and its type (2, then 14 zeros). The checksum covers the
-//! data, then the header with zeros for the checksum. The index is a block, too: the number of the root (4), then the number
-//! (4) and offset (8) of each block. Jepsen only appends: a later index replaces the one before.
+//! Integers are big-endian. The file begins with `JEPSEN`, a version (4 bytes) and the offset of the index (8). A block
+//! has a header of 28 bytes: its length with the header (8), a CRC32 (4) and its type (2, then 14 zeros). The checksum
+//! covers the data, then the header with zeros for the checksum. The index is a block, too: the number of the root (4),
+//! then the number (4) and offset (8) of each block. Jepsen only appends: a later index replaces the one before.
 
 use std::collections::HashMap;
 use std::ops::Range;

@@ -1,9 +1,11 @@
-//! Jepsen's console log: `jepsen.util: PROCESS :type :f VALUE` after the date, the level and the thread, separated by tabs;
-//! and its `history.txt`, which has the operations alone. Newer versions log as `jepsen.print`. Other lines of a log are skipped.
+//! Jepsen's console log: `jepsen.util: PROCESS :type :f VALUE` after the date, the level and the thread, separated by
+//! tabs; and its `history.txt`, which has the operations alone. Newer versions log as `jepsen.print`. Other lines of a
+//! log are skipped.
 //!
-//! In 2014 it was `INFO  jepsen.util - PROCESS :type :f VALUE`. The histories of etcd from then need reading with care. A `:cas`
-//! that failed did not happen, because the value differed: that is an observation, told by the error `cas-mismatch`. Anything
-//! that `:timed-out` is of unknown effect, a `:fail :read :timed-out` too: nothing came back, so it is an `info`.
+//! In 2014 it was `INFO  jepsen.util - PROCESS :type :f VALUE`. The histories of etcd from then need reading with care.
+//! A `:cas` that failed did not happen, because the value differed: that is an observation, told by the error
+//! `cas-mismatch`. Anything that `:timed-out` is of unknown effect, a `:fail :read :timed-out` too: nothing came back,
+//! so it is an `info`.
 
 use std::borrow::Cow;
 
@@ -64,7 +66,8 @@ impl JepsenLog<'_> {
         if has_columns && !self.skipped && (contains(text, "\t:invoke\t") || contains(text, "\t:ok\t")) {
             self.skipped = true;
             self.loader.warnings.push(format!(
-                "line {line} looks like an operation, but its logger or its process was not recognised: such lines were skipped"
+                "line {line} looks like an operation, but its logger or its process was not recognised: such \
+                 lines were skipped"
             ));
         }
         Ok(None)
@@ -102,8 +105,8 @@ impl Lines for JepsenLog<'_> {
     }
 }
 
-/// Reads the operation that is all the rest of the line after `mark`, where its parts are plain ones with tabs between; and how
-/// long the line is.
+/// Reads the operation that is all the rest of the line after `mark`, where its parts are plain ones with tabs between;
+/// and how long the line is.
 fn plain_op<'a>(c: &Cursor<'a>, (at, mark): (usize, &str), arena: &mut Arena) -> Option<(Fields<'a>, usize)> {
     let line = c.rest();
     let (before, text) = line.split_at_checked(at)?;
@@ -227,8 +230,10 @@ mod tests {
     /// A log was said to hold no operation: a number stood before each.
     #[test]
     fn a_number_in_brackets_is_skipped() {
-        let text = "2022-07-28 07:53:02,853{GMT}\tINFO\t[jepsen worker nemesis] jepsen.util: [ 1345 ] :nemesis\t:info\t:stop\tnil\n\
-                    2022-07-28 07:53:02,859{GMT}\tINFO\t[jepsen worker 2] jepsen.util: [ 1350 ] 2\t:invoke\t:read\tnil\n\
+        let text = "2022-07-28 07:53:02,853{GMT}\tINFO\t[jepsen worker nemesis] jepsen.util: [ 1345 ] \
+            :nemesis\t:info\t:stop\tnil\n\
+                    2022-07-28 07:53:02,859{GMT}\tINFO\t[jepsen worker 2] jepsen.util: [ 1350 ] \
+                    2\t:invoke\t:read\tnil\n\
                     2022-07-28 07:53:02,860{GMT}\tINFO\t[jepsen worker 2] jepsen.util: [\n";
         let ops = read(text.as_bytes(), "jepsen.log").unwrap().history;
         let ops: Vec<String> = ops.iter().map(|op| op.to_op().to_string()).collect();

@@ -12,8 +12,8 @@ enum Frame {
     Object(Map<String, Value>, String),
 }
 
-/// The next value. An integer beyond 64 bits becomes the string of its digits, as in [`edn`](super::edn): a floating-point
-/// number would be one with its neighbours.
+/// The next value. An integer beyond 64 bits becomes the string of its digits, as in [`edn`](super::edn): a
+/// floating-point number would be one with its neighbours.
 pub(super) fn value(c: &mut Cursor<'_>, depth_max: usize) -> Parse<Value> {
     let mut stack = Vec::new();
     loop {

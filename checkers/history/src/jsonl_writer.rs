@@ -15,9 +15,9 @@ const LEVEL: i32 = 1;
 
 /// Appends events as JSON lines in independent zstd frames, each handed to the output in one write.
 ///
-/// After a crash the file is readable up to its last whole frame; call [`flush`](JsonlWriter::flush) at least each second to
-/// bound what may be lost. Once a write has failed the writer refuses all others: what followed a broken frame could not
-/// be read.
+/// After a crash the file is readable up to its last whole frame; call [`flush`](JsonlWriter::flush) at least each
+/// second to bound what may be lost. Once a write has failed the writer refuses all others: what followed a broken
+/// frame could not be read.
 pub struct JsonlWriter<W: Write> {
     out: W,
     text: Vec<u8>,

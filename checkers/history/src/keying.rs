@@ -51,8 +51,8 @@ pub fn adds(f: &str) -> bool {
 /// Whether values are `[key, value]`, and of a cas `[key, [old, new]]`: in all operations or in none.
 ///
 /// A client that reads one of several objects names it. So the invocations decide; a register may hold pairs if no read
-/// asks for a key. Some recorders write null for the argument of every read: there, pairs are keys and values if what comes
-/// first is always a text, if something is added to it, or if all that is read is lists.
+/// asks for a key. Some recorders write null for the argument of every read: there, pairs are keys and values if what
+/// comes first is always a text, if something is added to it, or if all that is read is lists.
 #[derive(Clone, Copy, Debug, Default)]
 #[doc(hidden)]
 pub struct Keying {
@@ -87,7 +87,8 @@ struct Evidence {
     adds: bool,
     /// A `get` or a `delete` names a text, as those of maps do.
     map_names: bool,
-    /// Invocations of other functions than those of registers: one has `[key, null]`, a name alone, neither a pair nor a name.
+    /// Invocations of other functions than those of registers: one has `[key, null]`, a name alone, neither a pair nor
+    /// a name.
     other_keys: bool,
     other_names: bool,
     other_plain: bool,
@@ -181,7 +182,8 @@ impl Evidence {
             || self.is_one_bare_set() && self.asks_pairs.is_some()
     }
 
-    /// An event with a key and one without. Where no read asks for a key, a register may hold pairs beside other values.
+    /// An event with a key and one without. Where no read asks for a key, a register may hold pairs beside other
+    /// values.
     fn clash(&self) -> Option<(usize, usize)> {
         let reads = self.returns_pairs || self.returns_others;
         let with = if reads && !self.asks_names { None } else { self.with };
@@ -189,7 +191,8 @@ impl Evidence {
     }
 }
 
-/// Whether a name that an operation takes alone comes first in the pair of another, as a key does and a time-out does not.
+/// Whether a name that an operation takes alone comes first in the pair of another, as a key does and a time-out does
+/// not.
 fn names_begin_pairs(history: &History) -> bool {
     let clients = || history.iter().filter(|event| event.is_client());
     let firsts: HashSet<Raw<'_>> = clients()
@@ -294,10 +297,10 @@ pub(super) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool)
     history.keying = OnceLock::from(Keying { clash: with.zip(without), ..Keying::told(true) });
 }
 
-/// Where every value is a pair, and the first item of some is a list: whether elements are pairs, of which a read returned two,
-/// and not keys lists. Elements were added as they are, and of a key something was added to it. Where neither is known of
-/// what was read, it tells that there are keys if something in it is no pair; and if nothing tells, keys are lists if all those
-/// are which something would be added to.
+/// Where every value is a pair, and the first item of some is a list: whether elements are pairs, of which a read
+/// returned two, and not keys lists. Elements were added as they are, and of a key something was added to it. Where
+/// neither is known of what was read, it tells that there are keys if something in it is no pair; and if nothing tells,
+/// keys are lists if all those are which something would be added to.
 fn reads_sets_of_pairs(history: &History) -> bool {
     let (mut keys, mut elements, mut scalar) = (HashSet::new(), HashSet::new(), false);
     let ops = || history.iter().filter(|op| op.is_client());

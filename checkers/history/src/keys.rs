@@ -33,7 +33,8 @@ pub fn split_output<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (O
 }
 
 impl History {
-    /// The events of the operations on each key, in the order in which keys appear. Operations without a key are left out.
+    /// The events of the operations on each key, in the order in which keys appear. Operations without a key are left
+    /// out.
     #[doc(hidden)]
     pub fn by_key(&self) -> Vec<(Raw<'_>, Vec<usize>)> {
         let (pairs, mut numbers, mut keys) = (self.pairs(), Interner::default(), Vec::new());
@@ -51,8 +52,8 @@ impl History {
         keys
     }
 
-    /// These ascending events as the history of one object, without their key if they are `keyed`. Sentences keep the events'
-    /// numbers; [`Verdict::renumbered`](super::Verdict::renumbered) maps witnesses back.
+    /// These ascending events as the history of one object, without their key if they are `keyed`. Sentences keep the
+    /// events' numbers; [`Verdict::renumbered`](super::Verdict::renumbered) maps witnesses back.
     #[doc(hidden)]
     pub fn object_of(&self, events: &[usize], keyed: bool) -> History {
         let (mut object, mut keys) = (self.empty_part(events), HashMap::new());

@@ -223,8 +223,8 @@ impl History {
         self.records.iter().map(|record| record.time_ns).max().unwrap_or(0)
     }
 
-    /// Whether the order of events is the order in which they happened. Formats that tell only what each session did have no
-    /// such order: nothing follows from where events of two clients stand.
+    /// Whether the order of events is the order in which they happened. Formats that tell only what each session did
+    /// have no such order: nothing follows from where events of two clients stand.
     pub fn has_real_time(&self) -> bool {
         !self.about.untimed
     }
@@ -281,14 +281,15 @@ impl History {
         Some(&self.about.initial).filter(|initial| !initial.is_null())
     }
 
-    /// Says what each object holds before the first operation: a register or a key, a counter, a semaphore's permits, the list of
-    /// a collection's elements. By default null.
+    /// Says what each object holds before the first operation: a register or a key, a counter, a semaphore's permits,
+    /// the list of a collection's elements. By default null.
     pub fn set_initial(&mut self, initial: impl Into<Value>) {
         self.about.initial = initial.into();
         self.canonical.take();
     }
 
-    /// A copy that begins with these synthetic events instead of an initial value. Sentences keep the numbers of the others.
+    /// A copy that begins with these synthetic events instead of an initial value. Sentences keep the numbers of the
+    /// others.
     #[doc(hidden)]
     pub fn after(&self, events: impl IntoIterator<Item = Op>) -> History {
         let mut history = self.clone();
@@ -336,8 +337,8 @@ impl History {
         self.records.len() * size_of::<Record>() + self.arena.len() + self.labels.memory_bytes()
     }
 
-    /// A history of only these events and their counterparts, for all else as this one: what a witness shows, as a history of its
-    /// own. Indices beyond the end are left out. Times that run backwards are levelled.
+    /// A history of only these events and their counterparts, for all else as this one: what a witness shows, as a
+    /// history of its own. Indices beyond the end are left out. Times that run backwards are levelled.
     pub fn witness(&self, events: &[usize]) -> History {
         let pairs = self.pairs();
         let with = |&event: &usize| [Some(event), pairs.of(event)].into_iter().flatten();

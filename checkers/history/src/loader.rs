@@ -44,8 +44,8 @@ pub(super) struct Loader {
     synonyms: Usage,
 }
 
-/// Events without a process, as in hand-written examples of Elle: an invocation takes the next completion, and each pair is
-/// a process of its own.
+/// Events without a process, as in hand-written examples of Elle: an invocation takes the next completion, and each
+/// pair is a process of its own.
 #[derive(Default)]
 struct Anonymous {
     named: bool,
@@ -107,8 +107,8 @@ impl Loader {
         self.history.arena.encode(&value)
     }
 
-    /// Sets the value of an event from that and its key, which a field of another name may give. `named` has the bits of the
-    /// fields that it has under their own names.
+    /// Sets the value of an event from that and its key, which a field of another name may give. `named` has the bits
+    /// of the fields that it has under their own names.
     pub(super) fn set_value(
         &mut self,
         fields: &mut Fields<'_>,
@@ -181,7 +181,8 @@ impl Loader {
         if !std::mem::replace(&mut self.renamed, true) {
             let (invoked, begun) = (self.history.get(open).f(), self.lines.of(open));
             self.warnings.push(format!(
-                "line {line}: the {invoked} of line {begun} completes as {f}; if lines are missing between them, the verdict may be wrong"
+                "line {line}: the {invoked} of line {begun} completes as {f}; if lines are missing between them, the \
+                 verdict may be wrong"
             ));
         }
     }
@@ -190,8 +191,9 @@ impl Loader {
         self.uninvoked.is_some()
     }
 
-    /// Whether an operation is recorded by its completion alone, as in Elle's documentation: an invocation is put before it,
-    /// and when it began is not known. Only transactions may be recorded in both ways in one file; elsewhere a line is missing.
+    /// Whether an operation is recorded by its completion alone, as in Elle's documentation: an invocation is put
+    /// before it, and when it began is not known. Only transactions may be recorded in both ways in one file; elsewhere
+    /// a line is missing.
     #[inline]
     fn is_uninvoked(&mut self, fields: &Fields<'_>, process: Process, kind: Type, f: &str) -> Parse<bool> {
         let is_transaction = || f == "txn" || self.history.arena.raw(fields.value).is_transaction();
@@ -288,8 +290,8 @@ impl Loader {
         }
     }
 
-    /// Other tools take the time before they take the place in the history, so only in our own format is a time that runs
-    /// backwards an error.
+    /// Other tools take the time before they take the place in the history, so only in our own format is a time that
+    /// runs backwards an error.
     #[cold]
     fn judge(&mut self, problem: Problem, fields: &Fields<'_>, line: usize) -> Parse<()> {
         let misread = |expected: String, got: String| Err(Misread::new(fields.at, expected, got));
@@ -330,13 +332,17 @@ impl Loader {
         }
     }
 
-    /// Warns of the fields that were read under another name, and takes back the values of those that mean something else.
+    /// Warns of the fields that were read under another name, and takes back the values of those that mean something
+    /// else.
     fn finish_synonyms(&mut self) {
         let (right, wrong) = std::mem::take(&mut self.synonyms).finish();
         for used in right {
             let (name, usual) = (self.key(&used.name), self.key(used.field.name()));
             self.warnings.push(match used.field {
-                Field::Time => format!("{name} is skipped, so the order of the lines is that of time; nanoseconds go into {usual}"),
+                Field::Time => format!(
+                    "{name} is skipped, so the order of the lines is that of time; nanoseconds go \
+                    into {usual}"
+                ),
                 _ => format!("{name} is read as {usual} where that is missing"),
             });
         }

@@ -27,8 +27,8 @@ impl History {
         self.at(index, DIGITS[0])
     }
 
-    /// The same, with more digits where its process did something else in the same millisecond, and with the number of the event
-    /// where no digits tell the two apart: operations that are named by it have names of their own.
+    /// The same, with more digits where its process did something else in the same millisecond, and with the number of
+    /// the event where no digits tell the two apart: operations that are named by it have names of their own.
     #[doc(hidden)]
     pub fn own_moment(&self, index: usize) -> String {
         match self.digits(index) {

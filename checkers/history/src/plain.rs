@@ -1,5 +1,5 @@
-//! Values as most writers give them: arrays of integers, short names and nulls. They are copied as JSON text, and never become a
-//! [`serde_json::Value`].
+//! Values as most writers give them: arrays of integers, short names and nulls. They are copied as JSON text, and never
+//! become a [`serde_json::Value`].
 
 use super::cursor::DEPTH_MAX;
 use super::json::small_integer;
@@ -12,9 +12,9 @@ pub(super) enum Language {
     Edn,
 }
 
-/// Appends the value at the start of `text`, if it is a plain one, to `out`, as `serde_json` would write it: no white space, ASCII
-/// strings without escapes, integers of at most 17 digits, no objects. Returns the length of what was read; where that is `None`,
-/// the caller takes back what was appended.
+/// Appends the value at the start of `text`, if it is a plain one, to `out`, as `serde_json` would write it: no white
+/// space, ASCII strings without escapes, integers of at most 17 digits, no objects. Returns the length of what was
+/// read; where that is `None`, the caller takes back what was appended.
 ///
 /// The text behind it is not looked at: a value is whole only if it cannot go on there.
 pub(super) fn copy(text: &[u8], language: Language, out: &mut Vec<u8>) -> Option<usize> {

@@ -1,5 +1,5 @@
-//! The text format of Plume and PolySI: `r(KEY,VALUE,SESSION,TXN)` or `w(KEY,VALUE,SESSION,TXN)` a line. The initial value of every
-//! key is 0, and AWDIT writes -1 for a transaction that aborted.
+//! The text format of Plume and PolySI: `r(KEY,VALUE,SESSION,TXN)` or `w(KEY,VALUE,SESSION,TXN)` a line. The initial
+//! value of every key is 0, and AWDIT writes -1 for a transaction that aborted.
 
 use std::collections::{HashMap, HashSet};
 

@@ -8,7 +8,8 @@ use super::{History, Process};
 /// The highest number of a client.
 const LAST: u32 = u32::MAX - 1;
 
-/// The named processes of a file. While it is read they count down from [`LAST`], since its own numbers are not all known yet.
+/// The named processes of a file. While it is read they count down from [`LAST`], since its own numbers are not all
+/// known yet.
 #[derive(Default)]
 pub(super) struct Names {
     numbers: HashMap<String, u32, FastBuild>,

@@ -259,8 +259,9 @@ impl<'a> Iterator for Items<'a> {
     }
 }
 
-/// What `of` makes of the item at the start of a text, and what comes after the item: a comma, a bracket or nothing. Most items
-/// are integers or pairs of them: for these `of` is compiled by itself, so that they do not go through memory.
+/// What `of` makes of the item at the start of a text, and what comes after the item: a comma, a bracket or nothing.
+/// Most items are integers or pairs of them: for these `of` is compiled by itself, so that they do not go through
+/// memory.
 #[inline]
 pub(super) fn item_to<'a, R>(text: &'a [u8], of: impl FnOnce(Raw<'a>) -> R) -> Option<(R, &'a [u8])> {
     match text.first()? {

@@ -54,7 +54,8 @@ impl Parsed {
     }
 }
 
-/// Reads a history in any format, plain or compressed with zstd, gzip or xz, in UTF-8 or UTF-16. `name` is the file's, for messages.
+/// Reads a history in any format, plain or compressed with zstd, gzip or xz, in UTF-8 or UTF-16. `name` is the file's,
+/// for messages.
 pub fn read(bytes: &[u8], name: &str) -> Result<Parsed, ReadError> {
     read_in(bytes, name, None)
 }

@@ -13,8 +13,8 @@ pub const COMPARED_TWICE: &str =
     "it was compared twice, with different results: on two replicas, or because it was sent again";
 
 impl OpRef<'_> {
-    /// Whether it completes a compare-and-set that found another value. The object has answered, whatever its client calls
-    /// that: `cas-mismatch`, `no match`, `did not match` …
+    /// Whether it completes a compare-and-set that found another value. The object has answered, whatever its client
+    /// calls that: `cas-mismatch`, `no match`, `did not match` …
     pub fn is_mismatch(&self) -> bool {
         let says_so = |error: &str| error.to_ascii_lowercase().contains("match");
         self.kind() == Type::Fail && self.f() == "cas" && self.error().is_some_and(says_so)
@@ -31,13 +31,16 @@ impl History {
         errors.into_iter().max_by_key(|&(error, count)| (count, std::cmp::Reverse(error)))
     }
 
-    /// What is to be said where a read in this witness saw what a failed operation wrote, and the history would be valid had
-    /// that operation been recorded as `info`. A cas that was compared is no mistake of the client.
+    /// What is to be said where a read in this witness saw what a failed operation wrote, and the history would be
+    /// valid had that operation been recorded as `info`. A cas that was compared is no mistake of the client.
     #[doc(hidden)]
     pub fn blame(&self, witness: &[usize]) -> String {
         match self.compared(witness) {
-            true => format!("the cas was refused with {CAS_MISMATCH} and took effect all the same; {COMPARED_TWICE}"),
-            false => "recorded as info instead of fail, the history would be valid: does the client know that it failed?"
+            true => format!(
+                "the cas was refused with {CAS_MISMATCH} and took effect all the same; {COMPARED_TWICE}"
+            ),
+            false => "recorded as info instead of fail, the history would be valid: does the client know \
+                that it failed?"
                 .to_owned(),
         }
     }

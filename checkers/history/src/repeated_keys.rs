@@ -3,7 +3,8 @@
 use super::keying::takes_no_argument;
 use super::{History, Kind, OpRef, Raw, Type};
 
-/// Drops the second key from `[key, [key, value]]`, if the invocations or the answers repeat it as a rule. Returns whether it did.
+/// Drops the second key from `[key, [key, value]]`, if the invocations or the answers repeat it as a rule. Returns
+/// whether it did.
 pub(super) fn drop_repeated_keys(history: &mut History) -> bool {
     let (invocations, answers) = repeats(history);
     for at in (0..history.len()).take_while(|_| invocations || answers) {

@@ -24,8 +24,8 @@ impl Does {
 }
 
 impl Raw<'_> {
-    /// Whether it is a list of micro-operations on registers or lists, such as `[["r", 1, null]]`: whatever the operation is
-    /// called, it is a transaction.
+    /// Whether it is a list of micro-operations on registers or lists, such as `[["r", 1, null]]`: whatever the
+    /// operation is called, it is a transaction.
     #[inline]
     #[doc(hidden)]
     pub fn is_transaction(self) -> bool {
@@ -103,7 +103,8 @@ impl<'a> Scan<'a> {
         Some(does)
     }
 
-    /// Steps over the name of an entry of an object, and the colon. A name that is an integer is one, as in [`Raw::entries`].
+    /// Steps over the name of an entry of an object, and the colon. A name that is an integer is one, as in
+    /// [`Raw::entries`].
     #[inline]
     #[doc(hidden)]
     pub fn name(&mut self) -> Option<Raw<'a>> {

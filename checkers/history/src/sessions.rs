@@ -3,9 +3,9 @@
 //! These files have no times. Each session becomes a client, each transaction an invocation with its completion right
 //! behind it, and the history has no real-time order.
 //!
-//! Where a format has no null, a read of an unwritten key shows as 0. PolySI, Plume and dbcop take 0 for the initial value of
-//! every key; AWDIT adds a transaction that writes 0 to all keys, and writes it into what it converts. So a read of 0 is a
-//! read of the initial value, unless somebody in the file writes 0 to that key.
+//! Where a format has no null, a read of an unwritten key shows as 0. PolySI, Plume and dbcop take 0 for the initial
+//! value of every key; AWDIT adds a transaction that writes 0 to all keys, and writes it into what it converts. So a
+//! read of 0 is a read of the initial value, unless somebody in the file writes 0 to that key.
 
 use std::borrow::Cow;
 use std::collections::HashSet;

@@ -1,7 +1,9 @@
-//! The events of one writer have a *shape*: the same fields in the same order, with the same bytes between their values.
+//! The events of one writer have a *shape*: the same fields in the same order, with the same bytes between their
+//! values.
 //!
-//! An event of a known shape is read by comparing these bytes, so that no field is looked up (speculative parsing: Li et al.,
-//! Mison, VLDB 2017). Whatever does not fit is left to the parser of the whole language, which also finds the faults.
+//! An event of a known shape is read by comparing these bytes, so that no field is looked up (speculative parsing: Li
+//! et al., Mison, VLDB 2017). Whatever does not fit is left to the parser of the whole language, which also finds the
+//! faults.
 
 use std::borrow::Cow;
 
@@ -155,8 +157,8 @@ impl Shape {
         }
     }
 
-    /// Reads the event under the cursor, and where it ends. What is in the arena after a `None` is to be taken back. The last events
-    /// of a text are left to the parser: bytes are compared sixteen at a time.
+    /// Reads the event under the cursor, and where it ends. What is in the arena after a `None` is to be taken back.
+    /// The last events of a text are left to the parser: bytes are compared sixteen at a time.
     #[inline]
     fn read<'a>(&self, c: &Cursor<'a>, language: Language, arena: &mut Arena) -> Option<(Fields<'a>, usize)> {
         let mut at = c.at;

@@ -1,7 +1,8 @@
 //! Operations that were recorded whole, with their two times, as events.
 
-/// The events of operations from their first to their last time, in order: the time, the number of the operation, and whether it
-/// was invoked then. Of events at one time completions come first, then operations without length, each whole, then invocations.
+/// The events of operations from their first to their last time, in order: the time, the number of the operation, and
+/// whether it was invoked then. Of events at one time completions come first, then operations without length, each
+/// whole, then invocations.
 pub(super) fn events(
     spans: impl ExactSizeIterator<Item = (u64, u64)>,
 ) -> impl Iterator<Item = (u64, u32, bool)> {

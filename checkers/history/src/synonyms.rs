@@ -82,7 +82,8 @@ impl Synonyms {
         self.0.is_empty()
     }
 
-    /// Fills in the key and the value of an event of a client. `named` has the bits of the fields that it has under their own names.
+    /// Fills in the key and the value of an event of a client. `named` has the bits of the fields that it has under
+    /// their own names.
     pub(super) fn fill(
         mut self,
         fields: &mut Fields<'_>,

@@ -106,7 +106,8 @@ impl Arena {
         Ok(self.encode(&json::value(c, DEPTH_MAX)?))
     }
 
-    /// Reads a plain value at the start of `text`, and how long it is there. After a `None` what was stored is to be taken back.
+    /// Reads a plain value at the start of `text`, and how long it is there. After a `None` what was stored is to be
+    /// taken back.
     #[inline]
     pub(super) fn read_plain(&mut self, text: &[u8], language: Language) -> Option<(PackedValue, usize)> {
         if let Some(found) = inline_word(text, language) {

@@ -124,8 +124,8 @@ impl Anomaly {
 }
 
 impl Verdict {
-    /// Under this name `stats` holds the events at which a checker found what it counts and does not explain: some of their
-    /// indices, separated by spaces.
+    /// Under this name `stats` holds the events at which a checker found what it counts and does not explain: some of
+    /// their indices, separated by spaces.
     pub const ALSO_AT: &str = "also_at";
 
     /// Names in `stats`, each with its spelling in the first release. [`Verdict::stat`] sets both.

@@ -2,9 +2,10 @@
 //!
 //! **Operations.** `read` and `write`, whatever their values. Others may be refused for good reasons and are left out.
 //!
-//! **Failure.** `still-refused`: of those that began in the last two seconds, when faults are healed and little is asked, more than one in
-//! ten were refused or never answered. So ends a system that load or a fault has brought down, and that stays down when the cause is
-//! gone (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS 2021). One pass.
+//! **Failure.** `still-refused`: of those that began in the last two seconds, when faults are healed and little is
+//! asked, more than one in ten were refused or never answered. So ends a system that load or a fault has brought down,
+//! and that stays down when the cause is gone (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS
+//! 2021). One pass.
 
 use super::calls::{Calls, Stop, judged};
 use super::findings::Findings;

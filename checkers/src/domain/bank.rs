@@ -181,7 +181,8 @@ struct Read {
 struct Reads<'a> {
     list: Vec<Read>,
     accounts: Interner,
-    /// The accounts of the last read: the next one nearly always has the same, so that they are compared and not looked up.
+    /// The accounts of the last read: the next one nearly always has the same, so that they are compared and not looked
+    /// up.
     order: Vec<(Raw<'a>, u32)>,
 }
 

@@ -32,7 +32,8 @@ pub(super) fn judged<'a>(
     })
 }
 
-/// An operation: its invocation, and its completion if there is one. Two machine words, so that it is handed over in two registers.
+/// An operation: its invocation, and its completion if there is one. Two machine words, so that it is handed over in
+/// two registers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call<'a> {
     history: &'a History,

@@ -10,8 +10,9 @@
 //! - `lost-update`: a final read is a list that lacks an element that an acknowledged `add` added, and that nobody
 //!   tried to `remove`.
 //!
-//! [`counter`](super::counter) compares final counters with their adds. An update of unknown outcome may show or not, but in
-//! all replicas alike. Unknown if fewer than two processes have a final read. One pass, and one over the final reads.
+//! [`counter`](super::counter) compares final counters with their adds. An update of unknown outcome may show or not,
+//! but in all replicas alike. Unknown if fewer than two processes have a final read. One pass, and one over the final
+//! reads.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -60,8 +61,8 @@ impl Checker for Convergence {
         NAME
     }
 
-    /// Stats: `final_reads` (processes that have one), `updates`, `divergence` (processes that differ) and `lost_update`
-    /// (elements that final reads lack).
+    /// Stats: `final_reads` (processes that have one), `updates`, `divergence` (processes that differ) and
+    /// `lost_update` (elements that final reads lack).
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         let judge = |history: &History| judged(NAME, Order::RealTime, history, budget, judge);
         let is_set = history.initial().is_some_and(Value::is_array)

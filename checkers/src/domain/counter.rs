@@ -1,13 +1,14 @@
 //! Counters: every read is between what was certainly added and what may have been added.
 //!
-//! **Operations** (`jepsen.checker/counter`): `add n` (1 where no number is given) and `read`, which returns the number.
-//! The counter starts at 0. With [`Counter::independent`] every value is `[key, value]`, and each key is a counter of its own.
+//! **Operations** (`jepsen.checker/counter`): `add n` (1 where no number is given) and `read`, which returns the
+//! number. The counter starts at 0. With [`Counter::independent`] every value is `[key, value]`, and each key is a
+//! counter of its own.
 //!
 //! **Failure.** A read is `too-low` if it is below the sum of the adds that it must have seen, and `too-high` if it is
 //! above what could have been added. An acknowledged add that completed before the read began counts in full. One that
-//! failed, or began after the read had ended, does not count. Any other may count or not: one that ran beside the read, or one of unknown
-//! outcome that began before the read ended. Jepsen allows no negative adds; here they widen the bounds
-//! on the other side, and for non-negative ones the bounds are Jepsen's.
+//! failed, or began after the read had ended, does not count. Any other may count or not: one that ran beside the read,
+//! or one of unknown outcome that began before the read ended. Jepsen allows no negative adds; here they widen the
+//! bounds on the other side, and for non-negative ones the bounds are Jepsen's.
 //!
 //! The bounds are necessary, not sufficient: each read is judged alone. `linearizable-counter` judges all together, at
 //! a higher price. This one takes one pass.
@@ -113,7 +114,8 @@ impl Sums {
     }
 }
 
-/// One counter. Every non-failed add is in `possible` when it begins, and moves into `acknowledged` when it is acknowledged.
+/// One counter. Every non-failed add is in `possible` when it begins, and moves into `acknowledged` when it is
+/// acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
 struct Adds {
     acknowledged: Sums,

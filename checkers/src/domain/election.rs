@@ -1,10 +1,11 @@
 //! Leader election: no term has two leaders.
 //!
-//! **Operations.** `read`, which returns the leader that a node knows, and its term: `{"term": 5, "leader": "n2"}`. Terms are
-//! integers; epochs, views and fencing tokens are the same by other names. Other functions are left out. Jepsen has no such checker.
+//! **Operations.** `read`, which returns the leader that a node knows, and its term: `{"term": 5, "leader": "n2"}`.
+//! Terms are integers; epochs, views and fencing tokens are the same by other names. Other functions are left out.
+//! Jepsen has no such checker.
 //!
-//! **Failure.** `two-leaders`: two acknowledged reads name different leaders of one term, whenever they were made. An old
-//! leader that nobody has told is no failure: its term is an older one. One pass.
+//! **Failure.** `two-leaders`: two acknowledged reads name different leaders of one term, whenever they were made. An
+//! old leader that nobody has told is no failure: its term is an older one. One pass.
 
 use std::collections::HashMap;
 

@@ -1,12 +1,13 @@
 //! Exactly once: what was submitted is processed, and not twice.
 //!
 //! **Operations.** `submit id` hands in work. What became of it is seen in two ways, of which a history may have either
-//! or both: `process id` is a worker that says that it did the work, and `read` returns the list of the ids of all that was done, as often
-//! as it was done. An id may be submitted again, as clients do that retry: it is the same work. Jepsen has no such checker.
+//! or both: `process id` is a worker that says that it did the work, and `read` returns the list of the ids of all that
+//! was done, as often as it was done. An id may be submitted again, as clients do that retry: it is the same work.
+//! Jepsen has no such checker.
 //!
 //! **Failures.**
-//! - `lost`: the last read (that began last) lacks an id whose submission was acknowledged, or that another read had, before the
-//!   read began: so read when all is done;
+//! - `lost`: the last read (that began last) lacks an id whose submission was acknowledged, or that another read had,
+//!   before the read began: so read when all is done;
 //! - `duplicate`: two `process` of one id were acknowledged, or a read has it twice;
 //! - `phantom`: an id was processed or read that nobody had begun to submit;
 //! - `aborted`: the same, but a submission of it had failed.

@@ -1,9 +1,10 @@
 //! Locks with fencing tokens: tokens grow, and nothing is written with an old one.
 //!
-//! **Operations.** `acquire` returns a token, an integer or an object with one in the field `token`; `release` gives the lock
-//! back; `write`, with a token or an object that has one, writes to a store that should refuse old tokens. Jepsen has such
-//! locks in its Hazelcast tests (there the field is `fence`) and judges them as a model; the rules here are Kleppmann's, *How to do
-//! distributed locking*, 2016. An `acquire` that returns null has no token and is judged as a plain lock.
+//! **Operations.** `acquire` returns a token, an integer or an object with one in the field `token`; `release` gives
+//! the lock back; `write`, with a token or an object that has one, writes to a store that should refuse old tokens.
+//! Jepsen has such locks in its Hazelcast tests (there the field is `fence`) and judges them as a model; the rules here
+//! are Kleppmann's, *How to do distributed locking*, 2016. An `acquire` that returns null has no token and is judged as
+//! a plain lock.
 //!
 //! **Failures.**
 //! - `duplicate-token`: two acquires got the same token;
@@ -69,8 +70,8 @@ impl Fencing {
         Fencing { field: field.into(), ..self }
     }
 
-    /// A lock that expires: several may believe that they hold it, so only tokens are judged. A lock without tokens has one holder
-    /// all the same, for nothing else protects what it guards.
+    /// A lock that expires: several may believe that they hold it, so only tokens are judged. A lock without tokens has
+    /// one holder all the same, for nothing else protects what it guards.
     pub fn leases(self) -> Fencing {
         Fencing { leases: true, ..self }
     }

@@ -1,11 +1,11 @@
 //! Thundering herds: a value that is cached is not computed more often than its copies grow old.
 //!
-//! **Operations.** `read`, which returns how often the value had been computed when this answer was: an integer that grows.
-//! Other functions are left out. Jepsen has no such checker.
+//! **Operations.** `read`, which returns how often the value had been computed when this answer was: an integer that
+//! grows. Other functions are left out. Jepsen has no such checker.
 //!
-//! **Failure.** `herd`: the value was computed again and again while a copy would have done. If a read that began at *a* returned *m*,
-//! and one that ended at *b* returned *n*, it was computed *n - m* times between *a* and *b*, and all but one of those times lie a
-//! [`lifetime`](Herd::lifetime) apart. One pass.
+//! **Failure.** `herd`: the value was computed again and again while a copy would have done. If a read that began at
+//! *a* returned *m*, and one that ended at *b* returned *n*, it was computed *n - m* times between *a* and *b*, and all
+//! but one of those times lie a [`lifetime`](Herd::lifetime) apart. One pass.
 
 use std::time::Duration;
 
@@ -106,8 +106,8 @@ impl<'a> Pass<'a> for Computed<'a> {
             self.found.add(NAME, None, |calls| {
                 let within = event.time_ns().saturating_sub(calls.call(first).invoke().time_ns());
                 let sentence = format!(
-                    "the value was computed {} times within {}, though a copy is good for {lifetime}: {} returned {before}, and {} \
-                     returned {count}",
+                    "the value was computed {} times within {}, though a copy is good for {lifetime}: {} returned \
+                     {before}, and {} returned {count}",
                     count - before,
                     time(within),
                     calls.did(first),
@@ -137,7 +137,8 @@ mod tests {
     use super::super::testing::{Whole, agree};
     use super::*;
 
-    /// Events are a second apart, and copies are good for two. The first read must have ended before the second one does.
+    /// Events are a second apart, and copies are good for two. The first read must have ended before the second one
+    /// does.
     fn naive(ops: &[Whole]) -> BTreeSet<&'static str> {
         let reads: Vec<(i64, &Whole)> =
             ops.iter().filter(|op| op.ok()).map(|op| (op.told.as_i64().unwrap(), op)).collect();

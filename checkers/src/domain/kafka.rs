@@ -5,8 +5,8 @@
 //! and `["poll"]`, returned as `["poll", {key: [[offset, message], …], …}]`. A message is sent to a key once, and is
 //! no list. `assign` and `subscribe` take the list of keys that a consumer goes on with. All else (`crash`) is left
 //! out. In what a poll returns a key is a name: that of one that is no string is its JSON text. Logs of several keys
-//! of one name are not judged, nor such of a name that no key has where keys are other things than integers and strings:
-//! then the verdict is unknown, unless something else is wrong.
+//! of one name are not judged, nor such of a name that no key has where keys are other things than integers and
+//! strings: then the verdict is unknown, unless something else is wrong.
 //!
 //! **What is known of a log.** A poll shows its messages at their offsets, whatever became of its operation, for
 //! nothing that is not committed is ever polled. So does a send that was acknowledged, or of which an acknowledged

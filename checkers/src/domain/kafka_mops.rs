@@ -42,8 +42,8 @@ const POLL: Failure = Failure::Malformed(
 );
 const OFFSET: Failure = Failure::Malformed("an offset is an integer, or null where it is not known");
 
-/// Reads `[["send", key, value], ["poll", {key: [[offset, value], …], …}], …]`. Where the operation is done, `told`, a value
-/// that was sent is `[offset, value]`.
+/// Reads `[["send", key, value], ["poll", {key: [[offset, value], …], …}],
+/// …]`. Where the operation is done, `told`, a value that was sent is `[offset, value]`.
 pub(super) fn read(text: &[u8], told: bool, sink: &mut impl Sink) -> Result<(), Failure> {
     let mut scan = Scan::new(text);
     eat(&mut scan, b'[', LIST)?;

@@ -311,13 +311,14 @@ fn a_subscriber_may_be_moved_and_another_may_not() {
     assert_eq!(assigned.anomalies[0].kind, "nonmonotonic-poll");
     assert_eq!(
         assigned.anomalies[0].sentence,
-        "key 0: poll by process 1 at event 7 polled 11 at offset 1 last, then poll by process 1 at event 9 10 at offset 0"
+        "key 0: poll by process 1 at event 7 polled 11 at offset 1 last, then poll by process 1 at event 9 \
+         10 at offset 0"
     );
     assert_eq!((subscribed.valid, &subscribed.stats["subscribed_polls"]), (Valid::True, &json!(1)));
 }
 
-/// What was polled of unknown outcome, or by an operation that failed, was skipped: the next poll of the process went on behind
-/// it, and a process that goes on under its name was told to have lost messages.
+/// What was polled of unknown outcome, or by an operation that failed, was skipped: the next poll of the process went
+/// on behind it, and a process that goes on under its name was told to have lost messages.
 #[test]
 fn a_poll_that_did_not_succeed_may_have_got_what_the_next_one_lacks() {
     let sends = (0..4).map(|at| send(json!(at), 10 + at));

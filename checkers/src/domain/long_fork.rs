@@ -1,15 +1,16 @@
 //! Long forks: two readers who disagree on which of two writes came first.
 //!
-//! **Operations** (`jepsen.tests.long-fork`): transactions, either a single write `[["w", k, v]]` or reads `[["r", x, 1], ["r", y, null]]`.
-//! Each key is written once, and reads of the same keys form a *group*. Transactions of another shape are left out.
+//! **Operations** (`jepsen.tests.long-fork`): transactions, either a single write `[["w", k, v]]` or reads
+//! `[["r", x, 1], ["r", y, null]]`. Each key is written once, and reads of the same keys form a *group*. Transactions
+//! of another shape are left out.
 //!
 //! **Failures.** `long-fork`: of two reads of one group, the first has a key that the second lacks, and the second one
 //! that the first lacks. Then no order of the two writes explains both. Snapshot isolation forbids it, parallel
 //! snapshot isolation does not. `aborted-read`: a read has a value whose write failed.
 //!
-//! **Algorithm.** A group has no fork exactly if its reads, in the order of how many keys they have, each have all keys of the
-//! one before. So each read is compared with one other, where Jepsen compares all pairs. A key of which two values
-//! were written or read makes the verdict unknown, as in Jepsen, and so does a value that nobody wrote.
+//! **Algorithm.** A group has no fork exactly if its reads, in the order of how many keys they have, each have all keys
+//! of the one before. So each read is compared with one other, where Jepsen compares all pairs. A key of which two
+//! values were written or read makes the verdict unknown, as in Jepsen, and so does a value that nobody wrote.
 
 use serde_json::Value;
 
@@ -453,7 +454,8 @@ mod tests {
         let ops =
             [70, 99].into_iter().flat_map(|at| [txn(json!([]), Type::Invoke), txn(reads(at), Type::Ok)]);
         let verdict = LongFork::new().check(&ops.collect());
-        let sentence = "txn by process 0 at event 1 has key 99 but not 70, txn by process 0 at event 3 has key 70 but not 99";
+        let sentence = "txn by process 0 at event 1 has key 99 but not 70, txn by process 0 at event 3 has key \
+            70 but not 99";
         assert_eq!(verdict.anomalies[0].sentence, sentence);
     }
 }

@@ -9,8 +9,8 @@
 //! - Where operations name keys, the ready-made checkers judge each key alone.
 //! - An anomaly's witness is whole operations, which fail by themselves. Unless its module says otherwise, no operation
 //!   can be left out.
-//! - The verdict is unknown, with the reason, where nothing was judged: no acknowledged read, no final read. So it is where
-//!   it rests on what ended before what began, and the history's format does not tell.
+//! - The verdict is unknown, with the reason, where nothing was judged: no acknowledged read, no final read. So it is
+//!   where it rests on what ended before what began, and the history's format does not tell.
 //! - An operation that was recorded as failed and was seen all the same is an anomaly. Its sentence says that it should
 //!   have been recorded as `info` if it might have taken effect.
 

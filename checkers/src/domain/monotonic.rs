@@ -1,16 +1,17 @@
 //! Monotonic values: what only grows is never seen to shrink.
 //!
-//! **Operations** (`jepsen.faunadb.monotonic`, and the increment-only registers of `jepsen.tests.monotonic-cycle`): any number
-//! of `inc` and `read`, of which the acknowledged ones return an integer, the value that they saw. Null is skipped, and
-//! other functions are left out. With [`Monotonic::timestamped`] they return FaunaDB's `[timestamp, value]`; then timestamps
-//! must not go back either. With [`Monotonic::independent`] every value is `[key, value]`.
+//! **Operations** (`jepsen.faunadb.monotonic`, and the increment-only registers of `jepsen.tests.monotonic-cycle`): any
+//! number of `inc` and `read`, of which the acknowledged ones return an integer, the value that they saw. Null is
+//! skipped, and other functions are left out. With [`Monotonic::timestamped`] they return FaunaDB's
+//! `[timestamp, value]`; then timestamps must not go back either. With [`Monotonic::independent`] every value is
+//! `[key, value]`.
 //!
 //! **Failures.** `process-regression`: a process saw a lower value than it had seen before. `regression`: an operation
 //! saw a lower value than one that had completed before it began, of another process. Jepsen's checks are of the first
 //! kind; [`Monotonic::per_process`] leaves the second out, for systems that promise no real-time order.
 //!
-//! Only what was acknowledged was seen, so operations of unknown outcome change nothing, but that a process which goes on after
-//! one is another client. One pass.
+//! Only what was acknowledged was seen, so operations of unknown outcome change nothing, but that a process which goes
+//! on after one is another client. One pass.
 
 use std::collections::HashMap;
 

@@ -1,8 +1,8 @@
 //! Queues without an order: what comes out was put in, and, if asked, what was put in comes out.
 //!
-//! **Operations** (`jepsen.checker/queue` and `total-queue`): `enqueue v`; `dequeue`, which returns an element, or null where
-//! the queue was empty; `drain`, which returns the list of all that it dequeued until the queue was empty. A value may be
-//! enqueued several times; then it may come out as often.
+//! **Operations** (`jepsen.checker/queue` and `total-queue`): `enqueue v`; `dequeue`, which returns an element, or null
+//! where the queue was empty; `drain`, which returns the list of all that it dequeued until the queue was empty. A
+//! value may be enqueued several times; then it may come out as often.
 //!
 //! **Failures.**
 //! - `phantom-dequeue`: an element came out that nobody had tried to enqueue by then;
@@ -12,8 +12,8 @@
 //!   acknowledged `drain`, by a `dequeue` that returned null, or by one that failed with an error that has `empty` or
 //!   `exhausted` in it, as Jepsen's clients say.
 //!
-//! [`Queue`] is Jepsen's `queue` with an unordered queue: it judges the first three. [`Queue::total`] is `total-queue`: what goes
-//! in must come out, and, as in Jepsen, may come out twice (that is counted, not called wrong).
+//! [`Queue`] is Jepsen's `queue` with an unordered queue: it judges the first three. [`Queue::total`] is `total-queue`:
+//! what goes in must come out, and, as in Jepsen, may come out twice (that is counted, not called wrong).
 //!
 //! **Where this is more exact than Jepsen.** An element that came out before anybody tried to enqueue it is a phantom
 //! even if it was enqueued later. A dequeue of unknown outcome may have taken one element, and a drain any number: if
@@ -292,7 +292,10 @@ impl<'a> Items<'a> {
                 let witness = before.take(out + 1).chain([emptied.at()]).collect();
                 let (by, end, emptied) = (calls.by(at), calls.end(at), calls.did(emptied.at()));
                 (
-                    format!("{element} was enqueued by {by} at {end} and never dequeued, though {emptied} left nothing"),
+                    format!(
+                        "{element} was enqueued by {by} at {end} and never dequeued, though {emptied} \
+                        left nothing"
+                    ),
                     witness,
                 )
             });

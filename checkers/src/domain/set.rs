@@ -1,6 +1,7 @@
 //! Sets that only grow: what was added must be read.
 //!
-//! **Operations** (`jepsen.checker/set-full`): `add v`, each element once, and `read`, which returns the list of all elements.
+//! **Operations** (`jepsen.checker/set-full`): `add v`, each element once, and `read`, which returns the list of all
+//! elements.
 //!
 //! An element is *known* from its acknowledgement, or from the end of the first read that has it. **Failures:**
 //! - `lost-write`: an element was known, and the read that began last among those that began after that lacks it, as
@@ -14,15 +15,15 @@
 //! Jepsen's `set-full` judges the first two and the last; the others are of the same kind. Never read: an element that
 //! no read has that could have shown it missing.
 //!
-//! **[`SetFull::linearizable`] decides linearizability**, where Jepsen's option only makes stale reads count. If there is none of the above,
-//! two failures are left:
+//! **[`SetFull::linearizable`] decides linearizability**, where Jepsen's option only makes stale reads count. If there
+//! is none of the above, two failures are left:
 //! - `incomparable-reads`: of two reads, each has an element that the other lacks;
 //! - `reordered-adds`: an add was acknowledged before another began, and a read has the second only.
 //!
-//! *Why that is all.* Give each read as its level the number of reads that have strictly fewer elements, and each add the level just below
-//! the first read that has its element (if there is none and it is acknowledged, above all reads; else it is
-//! dropped). Reads form a chain, so a legal order is one that sorts by level. It respects real time unless some
-//! operation ended before another of a lower level began; a cycle of several steps would contain such a pair. The
+//! *Why that is all.* Give each read as its level the number of reads that have strictly fewer elements, and each add
+//! the level just below the first read that has its element (if there is none and it is acknowledged, above all reads;
+//! else it is dropped). Reads form a chain, so a legal order is one that sorts by level. It respects real time unless
+//! some operation ended before another of a lower level began; a cycle of several steps would contain such a pair. The
 //! pairs are: read, read and add, read (stale or lost), read, add (phantom), and add, add (reordered).
 //!
 //! **Cost.** One pass over the elements of all reads, one slot an element.
@@ -135,8 +136,8 @@ impl Checker for SetFull {
         self.linearizable
     }
 
-    /// Stats: counts `attempts`, `acknowledged`, `stable`, `lost`, `stale`, `never_read`, `recovered` (of unknown outcome,
-    /// but read), `unexpected`, `duplicated`, `aborted_reads`; and `visible_ms` and `lost_ms`, each
+    /// Stats: counts `attempts`, `acknowledged`, `stable`, `lost`, `stale`, `never_read`, `recovered` (of unknown
+    /// outcome, but read), `unexpected`, `duplicated`, `aborted_reads`; and `visible_ms` and `lost_ms`, each
     /// `{p50, p95, p99, max}` in milliseconds since the element was known.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         prefilled(self.label(), ("add", self.independent), history, budget, |history| {
@@ -274,7 +275,8 @@ impl Tally<'_> {
     }
 }
 
-/// `process 0 added it and got ok at 1.000 s`: how an element was known before a read began; and the witness with the read.
+/// `process 0 added it and got ok at 1.000 s`: how an element was known before a read began; and the witness with the
+/// read.
 fn known(calls: &Calls<'_>, element: &Element, read: u32) -> (String, Vec<u32>) {
     if element.acknowledged < read {
         let add = element.add(calls);

@@ -137,7 +137,8 @@ impl Element {
         }
         match without(0) {
             Some(_) => {
-                // The reads that began after the last one that has it; the first of them tells most of when it was lost.
+                // The reads that began after the last one that has it; the first of them tells most of when it was
+                // lost.
                 let end = set.reads.len().min(self.last_present as usize);
                 let without = set.reads[..end].partition_point(|read| read.at > known) - 1;
                 let last = set.reads.get(self.last_present as usize);
@@ -305,7 +306,8 @@ pub(super) fn list(read: Call<'_>, independent: bool) -> Result<Raw<'_>, Stop> {
     }
 }
 
-/// The number of items of a list. Most hold numbers only, so that their commas are counted, a vector of bytes at a time.
+/// The number of items of a list. Most hold numbers only, so that their commas are counted, a vector of bytes at a
+/// time.
 fn count(list: Raw<'_>) -> u32 {
     let Raw::Text([b'[', text @ ..]) = list else { return list.items().map_or(0, Iterator::count) as u32 };
     let (mut commas, mut nested) = (0_u32, false);

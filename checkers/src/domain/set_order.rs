@@ -6,7 +6,8 @@ use super::set_elements::{Element, Set, list};
 use crate::gallop::partition_near;
 use crate::intern::Interner;
 
-/// Finds a pair of reads of which each has something that the other lacks, or one of adds whose order a read contradicts.
+/// Finds a pair of reads of which each has something that the other lacks, or one of adds whose order a read
+/// contradicts.
 pub(super) fn judge(
     calls: &Calls<'_>,
     set: &mut Set,
@@ -49,7 +50,8 @@ pub(super) fn judge(
                 let (by, end, did) = (calls.by(add), calls.end(add), calls.did(read));
                 let began = calls.history.moment(second.tried as usize);
                 let sentence = format!(
-                    "{one} was added by {by} at {end}, before the add of {two} began at {began}, but {did} has {two} only"
+                    "{one} was added by {by} at {end}, before the add of {two} began at {began}, but {did} \
+                     has {two} only"
                 );
                 (sentence, vec![add, second.tried, read])
             });

@@ -49,8 +49,8 @@ fn an_acknowledged_element_that_is_gone_for_good_is_lost() {
     assert_eq!(verdict.valid, Valid::False);
     let anomaly = &verdict.anomalies[0];
     assert_eq!((anomaly.kind.as_str(), &anomaly.witness), ("lost-write", &vec![2, 3, 6, 7]));
-    let sentence = "2 is lost: process 1 added it and got ok at 3.000 s, process 2 last read it at 5.000 s, and process 3 read the set \
-         without it at 7.000 s, as did all later reads";
+    let sentence = "2 is lost: process 1 added it and got ok at 3.000 s, process 2 last read it at 5.000 s, and \
+        process 3 read the set without it at 7.000 s, as did all later reads";
     assert_eq!(anomaly.sentence, sentence);
     let witness: History = anomaly.witness.iter().map(|&at| history(&ops).get(at).to_op()).collect();
     assert_eq!(SetFull::new().check(&witness).anomalies[0].kind, "lost-write");

@@ -1,16 +1,17 @@
 //! Staleness: for how long the values that reads return had been overwritten.
 //!
-//! **Operations.** `write v` and `read`, which returns a value, or null before the first write. Each value is written once.
-//! With [`Staleness::independent`] every value is `[key, value]`. Jepsen's `jepsen.tests.kafka` measures its logs' lag in the same way.
+//! **Operations.** `write v` and `read`, which returns a value, or null before the first write. Each value is written
+//! once. With [`Staleness::independent`] every value is `[key, value]`. Jepsen's `jepsen.tests.kafka` measures its
+//! logs' lag in the same way.
 //!
-//! **Age.** A version is *in place* when its write was acknowledged or a read of it had completed, whichever is first; the
-//! initial one is from the start. It is *overwritten* when a version is in place whose write began after
+//! **Age.** A version is *in place* when its write was acknowledged or a read of it had completed, whichever is first;
+//! the initial one is from the start. It is *overwritten* when a version is in place whose write began after
 //! that. The age of a read is how long before its invocation the version was overwritten, or 0: the least that can be
 //! proved. Ages are measured on the clock of the history.
 //!
-//! **Failures.** `stale-read`: a read is older than the bound ([`Staleness::bound`]; without one there is only the distribution).
-//! `phantom-read`: a read returned what nobody had begun to write. `aborted-read`: it returned what only a failed
-//! write wrote. A value that was written twice makes the verdict unknown. O(n log n).
+//! **Failures.** `stale-read`: a read is older than the bound ([`Staleness::bound`]; without one there is only the
+//! distribution). `phantom-read`: a read returned what nobody had begun to write. `aborted-read`: it returned what only
+//! a failed write wrote. A value that was written twice makes the verdict unknown. O(n log n).
 
 use std::collections::HashMap;
 use std::time::Duration;

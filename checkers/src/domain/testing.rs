@@ -72,8 +72,8 @@ pub(super) fn agree(checker: &dyn Checker, naive: Naive, choices: &[Choice], [ti
     }
     let Tally { cases, invalid, unknown, witnesses } = tally;
     println!(
-        "{}: {cases} histories ({exhaustive} are all of up to {tiny} operations), {invalid} invalid, {unknown} unknown, \
-         {witnesses} witnesses",
+        "{}: {cases} histories ({exhaustive} are all of up to {tiny} operations), {invalid} invalid, \
+         {unknown} unknown, {witnesses} witnesses",
         checker.name()
     );
     assert!(invalid * 50 >= cases && (cases - invalid) * 50 >= cases, "too few of one kind");
@@ -188,7 +188,8 @@ fn every(ops: usize, choices: &[Choice], visit: &mut dyn FnMut(&History)) {
     }
 }
 
-/// Every way in which the events of `ops` operations can interleave: the operation of each event, numbered by invocation.
+/// Every way in which the events of `ops` operations can interleave: the operation of each event, numbered by
+/// invocation.
 fn shapes(ops: usize) -> Vec<Vec<usize>> {
     let mut shapes = vec![(Vec::new(), 0, Vec::new())];
     for _ in 0..2 * ops {

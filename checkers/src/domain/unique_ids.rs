@@ -1,10 +1,10 @@
 //! Unique ids: no id is given out twice.
 //!
-//! **Operations** (`jepsen.checker/unique-ids`; the id tests of Hazelcast and of Maelstrom use it): `generate`, which returns
-//! an id, any value but null.
+//! **Operations** (`jepsen.checker/unique-ids`; the id tests of Hazelcast and of Maelstrom use it): `generate`, which
+//! returns an id, any value but null.
 //!
-//! **Failure.** `duplicate-id`: two acknowledged `generate`s returned the same id. An operation of unknown outcome returned
-//! nothing, so it does not count. One pass; integers are sorted, other ids are looked up in a table.
+//! **Failure.** `duplicate-id`: two acknowledged `generate`s returned the same id. An operation of unknown outcome
+//! returned nothing, so it does not count. One pass; integers are sorted, other ids are looked up in a table.
 
 use serde_json::{Value, json};
 
@@ -54,8 +54,8 @@ impl Checker for UniqueIds {
         true
     }
 
-    /// Stats: `attempted`, `acknowledged`, `duplicate_id` (acknowledgements of an id that was given out already), and the
-    /// `range` `[lowest, highest]` of ids that are integers.
+    /// Stats: `attempted`, `acknowledged`, `duplicate_id` (acknowledgements of an id that was given out already), and
+    /// the `range` `[lowest, highest]` of ids that are integers.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         judged(NAME, Order::Sessions, history, budget, judge)
     }

@@ -5,7 +5,8 @@
 //! a revision that grows. Jepsen's `{"revision": r, "log": [value, …]}` is read as its log. A write may return
 //! `[revision, value]` too. A process is a *watcher*: its log is what its acknowledged watches returned, one after
 //! the other, from the first change on. Other functions are left out. An operation of unknown outcome is the last of a
-//! watcher: a process that goes on is another one, and may begin with any change, for nobody knows what it got meanwhile.
+//! watcher: a process that goes on is another one, and may begin with any change, for nobody knows what it got
+//! meanwhile.
 //!
 //! Values may be pairs that begin with an integer. Where such are written, a change `[n, x]` is the value `[n, x]`,
 //! unless only `x` was written. The verdict is unknown if both were.

@@ -73,8 +73,8 @@ pub(super) struct Watches {
     pub(super) resumed: Vec<u32>,
     /// The last operation of unknown outcome of each process.
     crashed: HashMap<Process, u32, FastBuild>,
-    /// The watcher, and its watch: by its invocation, acknowledged or of unknown outcome. Any operation of unknown outcome
-    /// is the last of a watcher.
+    /// The watcher, and its watch: by its invocation, acknowledged or of unknown outcome. Any operation of unknown
+    /// outcome is the last of a watcher.
     pub(super) ops: Vec<(u32, u32)>,
     /// Revisions that writes returned: the revision, the value, the write.
     pub(super) revisions: Vec<(i64, u32, u32)>,
@@ -189,7 +189,8 @@ impl Watches {
         [event.write, event.failed].into_iter().find(|&by| by != NONE)
     }
 
-    /// The last operation of unknown outcome of the process of this one after which it watched again, if that was before.
+    /// The last operation of unknown outcome of the process of this one after which it watched again, if that was
+    /// before.
     pub(super) fn crash(&self, calls: &Calls<'_>, by: u32) -> Option<u32> {
         let process = |at: u32| calls.call(at).invoke().process();
         let before = self.resumed.iter().copied().filter(|&at| at != NONE && at < by);

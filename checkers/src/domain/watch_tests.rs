@@ -256,8 +256,8 @@ fn a_pair_that_was_written_is_seen_as_it_was_written() {
     );
 }
 
-/// A process that went on after a watch of unknown outcome was one watcher: what that watch had got, and nobody recorded, was
-/// missing, so that it diverged from those who saw all; and one that began anew saw all twice.
+/// A process that went on after a watch of unknown outcome was one watcher: what that watch had got, and nobody
+/// recorded, was missing, so that it diverged from those who saw all; and one that began anew saw all twice.
 #[test]
 fn a_process_that_goes_on_after_an_unknown_outcome_is_another_watcher() {
     let op = |process: u32, f: &'static str, kind: Type, value: Value| {
@@ -303,8 +303,8 @@ fn a_write_that_was_overtaken_is_lost_and_one_at_the_end_may_still_come() {
     };
     assert_eq!(
         check(json!(["b"])).anomalies[0].sentence,
-        "write by process 0 at event 1 wrote \"a\" and nobody saw it, though watch by process 1 at event 5 has \"b\", which \
-         was written later"
+        "write by process 0 at event 1 wrote \"a\" and nobody saw it, though watch by process 1 at event 5 has \
+         \"b\", which was written later"
     );
     let behind = check(json!(["a"]));
     assert_eq!((behind.valid, behind.stats["unseen"].as_u64()), (Valid::Unknown, Some(1)));

@@ -8,8 +8,8 @@ const EMPTY: &str = "empty";
 ///
 /// The usual names are known: `enqueue`, `enq`, `push`, `offer`, `put`, `insert`, `add` and `send` insert the value of
 /// the invocation; `dequeue`, `deq`, `pop`, `poll`, `take`, `receive` and `remove` remove the next value and return it;
-/// `peek`, `front`, `top`, `first` and `head` return it. A removal or a peek that returns `null`, or that failed with the
-/// error `empty`, says that there was nothing; other failures say nothing. `null` itself cannot be inserted.
+/// `peek`, `front`, `top`, `first` and `head` return it. A removal or a peek that returns `null`, or that failed with
+/// the error `empty`, says that there was nothing; other failures say nothing. `null` itself cannot be inserted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerOp<V> {
     /// It inserts this.

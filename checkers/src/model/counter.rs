@@ -74,8 +74,8 @@ mod tests {
 
     #[test]
     fn a_counter_goes_beyond_64_bits() {
-        // An add beyond 2^63 was taken for one that cannot happen: the history was called invalid, though nobody had read
-        // the counter.
+        // An add beyond 2^63 was taken for one that cannot happen: the history was called invalid, though nobody had
+        // read the counter.
         let both = |f: &'static str, value: Value| {
             [Op::new(f).value(value.clone()), Op::new(f).value(value).kind(Type::Ok)]
         };

@@ -44,7 +44,8 @@ pub enum KvValue {
 }
 
 impl KvValue {
-    /// The value and its symbol. `null` and the empty string are the same: that of the initial value, if it is one of them.
+    /// The value and its symbol. `null` and the empty string are the same: that of the initial value, if it is one of
+    /// them.
     fn new(value: Raw<'_>, values: &mut Values) -> (KvValue, Symbol) {
         match value.string() {
             _ if value == Raw::Null => (KvValue::Text(Arc::default()), values.missing()),

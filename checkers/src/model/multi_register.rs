@@ -10,8 +10,8 @@ use crate::history::{Does, Kind, Raw, split_input, split_output};
 ///
 /// `read` and `write` carry a map from register to value, as in Knossos; `txn` carries micro-operations
 /// `[["r", register, value], ["w", register, value]]`, as in Jepsen, which take effect one after the other with
-/// nothing in between. Beside them may stand `read`, `write`, `cas` and `delete` of one register, as `[register, value]`.
-/// A read of `null` in a map or a micro-operation that did not return is of no value.
+/// nothing in between. Beside them may stand `read`, `write`, `cas` and `delete` of one register, as
+/// `[register, value]`. A read of `null` in a map or a micro-operation that did not return is of no value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MultiRegister;
 
@@ -102,7 +102,8 @@ impl Operation for MultiRegisterOp {
     }
 }
 
-/// The micro-operations of an operation on one register. A cas of unknown outcome keeps its read, which is its condition.
+/// The micro-operations of an operation on one register. A cas of unknown outcome keeps its read, which is its
+/// condition.
 fn of_one(call: &RawCall<'_>, values: &mut Values) -> Result<Vec<Micro>, String> {
     let wrong =
         || format!("a multi-register takes a map or [register, value], not {}", call.input.to_value());

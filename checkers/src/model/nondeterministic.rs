@@ -64,8 +64,8 @@ pub trait Nondeterministic: Send + Sync {
     }
 }
 
-/// A nondeterministic object as a deterministic one, whose states are the sets of the states that are possible: the power-set
-/// construction of automata (Rabin & Scott 1959).
+/// A nondeterministic object as a deterministic one, whose states are the sets of the states that are possible: the
+/// power-set construction of automata (Rabin & Scott 1959).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PowerSet<N>(pub N);
 

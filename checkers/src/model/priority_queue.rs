@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use super::{CollectionKind, ContainerOp, Model};
 
-/// A priority queue of integers: `insert v` adds `v`, `poll` removes the least value and returns it, or `null` where there
-/// is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
+/// A priority queue of integers: `insert v` adds `v`, `poll` removes the least value and returns it, or `null` where
+/// there is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PriorityQueue {
     greatest_first: bool,

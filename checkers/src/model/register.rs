@@ -6,7 +6,8 @@ use crate::history::{CAS_MISMATCH, Raw};
 /// A read-write register with compare-and-set. Any JSON value; `null` at first, unless something else is said.
 ///
 /// `read` returns the value; `write v` sets it; `cas [old, new]` sets `new` where the value is `old`; `delete` sets
-/// `null`. A cas that failed with the error `cas-mismatch` says that the value was not `old`; other failures say nothing.
+/// `null`. A cas that failed with the error `cas-mismatch` says that the value was not `old`; other failures say
+/// nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 

@@ -7,8 +7,8 @@ use crate::history::Raw;
 /// elements in any order. Empty at first. `insert`, `delete` and `has` are known too,
 /// and `contains_true` and `contains_false`, whose names hold the result.
 ///
-/// An `add` or a `remove` that returned `true` or `false` says whether it changed the set; any other acknowledgement says
-/// only that the element is in it, or out of it, afterwards. A failed operation says nothing.
+/// An `add` or a `remove` that returned `true` or `false` says whether it changed the set; any other acknowledgement
+/// says only that the element is in it, or out of it, afterwards. A failed operation says nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 

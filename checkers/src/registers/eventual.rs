@@ -1,15 +1,16 @@
 //! Eventual consistency, as far as a finite history shows it (Vogels, *Eventually consistent*, CACM 52(1), 2009: if no
 //! new updates are made, eventually all accesses return the last updated value).
 //!
-//! A key is *quiet* once the last acknowledged write to it has ended. Of the reads that begin after that, the last one of each
-//! session counts: they must all return the same value, and somebody must have written it (or it is the initial one). A write of
-//! unknown outcome may take effect later still, so a read of its value contradicts no other. Which of the writes it is, is left
-//! to the store: nobody promised an order. Earlier reads may be stale; for how long some were is the stat `converged_after_ns`.
+//! A key is *quiet* once the last acknowledged write to it has ended. Of the reads that begin after that, the last one
+//! of each session counts: they must all return the same value, and somebody must have written it (or it is the initial
+//! one). A write of unknown outcome may take effect later still, so a read of its value contradicts no other. Which of
+//! the writes it is, is left to the store: nobody promised an order. Earlier reads may be stale; for how long some were
+//! is the stat `converged_after_ns`.
 //!
-//! The definition promises nothing for any given time: end a test with a pause and with final reads by several processes.
-//! A key that fewer than two sessions read when it was quiet says nothing, and if all are such, the verdict is unknown.
-//! Stronger than this for one key at the end is strong eventual consistency (Shapiro, Preguiça, Baquero and Zawirski, SSS
-//! 2011), of which a client sees no more than this. O(operations).
+//! The definition promises nothing for any given time: end a test with a pause and with final reads by several
+//! processes. A key that fewer than two sessions read when it was quiet says nothing, and if all are such, the verdict
+//! is unknown. Stronger than this for one key at the end is strong eventual consistency (Shapiro, Preguiça, Baquero and
+//! Zawirski, SSS 2011), of which a client sees no more than this. O(operations).
 
 use std::collections::BTreeMap;
 
@@ -81,8 +82,8 @@ impl Checker for EventualConsistency {
     }
 }
 
-/// Writes of unknown outcome end nothing: they may take effect at any later time. In a run of squall, reads count from its last
-/// recovery on: those before it need not have seen the last write yet.
+/// Writes of unknown outcome end nothing: they may take effect at any later time. In a run of squall, reads count from
+/// its last recovery on: those before it need not have seen the last write yet.
 fn ends(kv: &Kv) -> Vec<End> {
     let recovered = FinalRecovery::last_event(kv.history).map_or(0, |(event, _)| event as u32);
     let mut ends: Vec<End> = (0..kv.keys).map(|_| End { quiet: recovered, ..End::default() }).collect();
@@ -100,8 +101,8 @@ fn ends(kv: &Kv) -> Vec<End> {
     ends
 }
 
-/// Whether a read returned what was there when the last write had ended: not what one of unknown outcome wrote, perhaps only
-/// then.
+/// Whether a read returned what was there when the last write had ended: not what one of unknown outcome wrote, perhaps
+/// only then.
 fn is_settled(kv: &Kv, read: u32) -> bool {
     match kv.ops[read as usize].source {
         Source::Several => false,
@@ -281,8 +282,8 @@ mod tests {
         let verdict = EventualConsistency.check(&history);
         assert_eq!(
             verdict.summary,
-            "process 0 read 1 from key \"x\" at event 3 and process 1 read the initial value from key \"x\" at event 5, \
-             the last of each, after all writes had ended"
+            "process 0 read 1 from key \"x\" at event 3 and process 1 read the initial value from key \
+             \"x\" at event 5, the last of each, after all writes had ended"
         );
         assert_eq!(verdict.anomalies[0].witness, [1, 3, 5]);
     }

@@ -1,8 +1,8 @@
-//! Histories of registers, as all the checkers of this part of the crate take them: `read`, `write` and `cas`, or `get`,
-//! `put` and `delete`, on one register or on independent keys (`[key, value]`).
+//! Histories of registers, as all the checkers of this part of the crate take them: `read`, `write` and `cas`, or
+//! `get`, `put` and `delete`, on one register or on independent keys (`[key, value]`).
 //!
-//! Registers start as null, and a delete writes null. A successful cas is a read of its old value and a write of its new
-//! one, at one point.
+//! Registers start as null, and a delete writes null. A successful cas is a read of its old value and a write of its
+//! new one, at one point.
 //!
 //! **Sessions.** Each process id is a session: a client thread. An operation of unknown outcome ends its session; the
 //! thread goes on under a new process id, which is a new session, for whatever it does next need not come after that
@@ -12,8 +12,8 @@
 //! unknown outcome and failed operations drop out. A read of what only a failed operation wrote is an anomaly.
 //!
 //! **Which write a read saw** follows from its value where each value is written to a key once. Where several writes
-//! could be the one, or a null that of a delete, the read is left aside. A checker that must know is then `unknown`, unless
-//! the rest fails already, or the history is linearizable, which implies all that these checkers check.
+//! could be the one, or a null that of a delete, the read is left aside. A checker that must know is then `unknown`,
+//! unless the rest fails already, or the history is linearizable, which implies all that these checkers check.
 
 pub mod atomicity;
 pub mod causal;

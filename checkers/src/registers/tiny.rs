@@ -76,8 +76,8 @@ pub(crate) fn partitions(n: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Every history of `n` reads and unique writes of one register with every order of their intervals; with `crashes`, also those
-/// whose last write has no end.
+/// Every history of `n` reads and unique writes of one register with every order of their intervals; with `crashes`,
+/// also those whose last write has no end.
 pub(crate) fn every_timed(n: usize, crashes: bool, visit: &mut impl FnMut(&[Timed], &History)) {
     for intervals in interval_orders(n) {
         every(&vec![0; n], 1, false, &mut |ops| {

@@ -12,8 +12,8 @@ pub fn fitting(facts: &Facts) -> Result<&'static CheckerEntry, String> {
     name_of_fitting(facts).and_then(known).ok_or_else(|| {
         let fs: Vec<&str> = facts.fs.iter().map(String::as_str).collect();
         format!(
-            "no checker is known to fit the operations {}: name one with -c (see squall list checkers), or a model with \
-             --model (see squall list models)",
+            "no checker is known to fit the operations {}: name one with -c (see squall list checkers), or \
+             a model with --model (see squall list models)",
             fs.join(", ")
         )
     })
@@ -128,7 +128,8 @@ mod tests {
         events.collect()
     }
 
-    /// A register that held JSON objects was judged as a bank: what was written was no total, and a stale read was none.
+    /// A register that held JSON objects was judged as a bank: what was written was no total, and a stale read was
+    /// none.
     #[test]
     fn a_register_of_objects_is_no_bank() {
         let write = |value: Value| ("write", value.clone(), value);
@@ -144,7 +145,8 @@ mod tests {
         assert_eq!(judged(&bank).0, "bank");
     }
 
-    /// The model that is of several registers refused the form in which Knossos writes and reads them, which its checker takes.
+    /// The model that is of several registers refused the form in which Knossos writes and reads them, which its
+    /// checker takes.
     #[test]
     fn several_registers_are_written_and_read_as_maps() {
         let write = |value: Value| ("write", value.clone(), value);
@@ -186,8 +188,8 @@ mod tests {
         assert_eq!(judged(&sets(json!([]))), ("set-full", Valid::False));
     }
 
-    /// Keys that are lists were taken for elements of a set of pairs: a set of each key lost what it held and held what nobody
-    /// had added.
+    /// Keys that are lists were taken for elements of a set of pairs: a set of each key lost what it held and held what
+    /// nobody had added.
     #[test]
     fn keys_may_be_lists() {
         let both = |f: &'static str, value: Value| (f, value.clone(), value);

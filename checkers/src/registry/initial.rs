@@ -24,7 +24,8 @@ pub fn begin_with(
     {
         if !initial.is_array() {
             return Err(format!(
-                "--initial of a queue, a stack, a set or a list is a list in the order of insertion, such as '[1, 2]', and not {initial}"
+                "--initial of a queue, a stack, a set or a list is a list in the order of insertion, such as '[1, \
+                 2]', and not {initial}"
             ));
         }
         history.set_initial(initial.clone());
@@ -42,7 +43,9 @@ pub fn begin_with(
     }
     if !counter && !registers && !any(&["acquire", "inc", "transfer"]) {
         return Err(
-            "--initial is for registers, maps, counters, banks, locks, permits, queues, stacks, sets and transactions".to_owned()
+            "--initial is for registers, maps, counters, banks, locks, permits, queues, stacks, sets and \
+             transactions"
+                .to_owned(),
         );
     }
     history.set_initial(initial.clone());
@@ -92,7 +95,8 @@ mod tests {
         }
     }
 
-    /// Models that know no real time were refused: a write was put in front of the others, and need not come before them.
+    /// Models that know no real time were refused: a write was put in front of the others, and need not come before
+    /// them.
     #[test]
     fn every_checker_of_registers_takes_an_initial_value() {
         let own =
@@ -122,8 +126,8 @@ mod tests {
         }
     }
 
-    /// With an initial value of 7, a read of null was taken for a read of the initial value, too, so that a store which lost a key
-    /// was valid. Where the initial value was written again, all reads of it counted as reads of that write.
+    /// With an initial value of 7, a read of null was taken for a read of the initial value, too, so that a store which
+    /// lost a key was valid. Where the initial value was written again, all reads of it counted as reads of that write.
     #[test]
     fn null_and_the_initial_value_of_transactions_are_told_apart() {
         let cases = [
@@ -149,8 +153,8 @@ mod tests {
         assert!(reason.contains("event 1 read 7 of key 1, which event 2 wrote to it"), "{reason}");
     }
 
-    /// Single operations beside transactions kept the initial value, which nobody had written, and a null stayed one that was
-    /// at first.
+    /// Single operations beside transactions kept the initial value, which nobody had written, and a null stayed one
+    /// that was at first.
     #[test]
     fn single_operations_beside_transactions_have_the_same_initial_value() {
         let cases = [

@@ -60,8 +60,8 @@ const OTHERS: &[CheckerEntry] = &[
     },
 ];
 
-/// A verdict as it is, unless it is valid without having judged anything: then unknown, with the reason. Where every operation
-/// failed there is nothing to judge, and it stays valid.
+/// A verdict as it is, unless it is valid without having judged anything: then unknown, with the reason. Where every
+/// operation failed there is nothing to judge, and it stays valid.
 pub fn unless_empty(verdict: Verdict, facts: &Facts) -> Verdict {
     if verdict.valid != Valid::True || !judged_nothing(&verdict) {
         return verdict;
@@ -97,8 +97,8 @@ mod tests {
 
     #[test]
     fn only_checkers_that_need_real_time_ask_for_it() {
-        // The list of them was one of beginnings of names, kept apart from the checkers: eventual-consistency took the order
-        // of lines in a file for time and found disagreement in files that tell no times.
+        // The list of them was one of beginnings of names, kept apart from the checkers: eventual-consistency took the
+        // order of lines in a file for time and found disagreement in files that tell no times.
         let write =
             || [crate::Op::new("write").value(1), crate::Op::new("write").value(1).kind(crate::Type::Ok)];
         let mut history: crate::History = write().into_iter().collect();
@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn a_verdict_on_nothing_is_unknown() {
-        // A history of nothing but a crashed read was called sequentially consistent, and so by all checkers that did not
-        // count their operations under the one name that was looked at.
+        // A history of nothing but a crashed read was called sequentially consistent, and so by all checkers that did
+        // not count their operations under the one name that was looked at.
         let crashed: crate::History = [crate::Op::new("read")].into_iter().collect();
         let judges = |entry: &&CheckerEntry| {
             unless_empty((entry.build)(&Facts::default()).check(&crashed), &Facts::of(&crashed)).valid

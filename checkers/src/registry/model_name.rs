@@ -3,8 +3,8 @@
 use super::{CheckerEntry, Facts, ModelEntry, all, find_model, fitting};
 use crate::{Consistency, Unknown, elle};
 
-/// A name that leads to a checker once the operations are known: that of a model, of a checker, of an isolation level or of a
-/// workload of Maelstrom, or `linearizable`.
+/// A name that leads to a checker once the operations are known: that of a model, of a checker, of an isolation level
+/// or of a workload of Maelstrom, or `linearizable`.
 #[derive(Clone, Debug)]
 pub struct ModelName(Meaning);
 

@@ -1,4 +1,5 @@
-//! The models that a history can be checked against, by the names that users of Porcupine, Knossos, Elle, AWDIT or dbcop know.
+//! The models that a history can be checked against, by the names that users of Porcupine, Knossos, Elle, AWDIT or
+//! dbcop know.
 
 use super::{CheckerEntry, Facts, all};
 use crate::Unknown;
@@ -74,7 +75,8 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "set",
         &["set-full"],
-        "a set: with contains or remove linearizable, else no added element is lost, and reads may be stale (else: linearizable)",
+        "a set: with contains or remove linearizable, else no added element is lost, and reads may be stale (else: \
+         linearizable)",
         &["linearizable-set", "set-full"],
     ),
     model("counter", &[], "a counter with add and read, linearizable", &["linearizable-counter"]),
@@ -95,7 +97,8 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "serializable",
         &["serializability", "ser", "1sr", "pl-3"],
-        "transactions seem to run one after the other, those of a session in any order (else: strong-session-serializable)",
+        "transactions seem to run one after the other, those of a session in any order (else: \
+         strong-session-serializable)",
         &["append-serializable", "rw-register-serializable"],
     ),
     model(
@@ -107,8 +110,8 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "snapshot-isolation",
         &["si", "pl-si"],
-        "transactions read a snapshot, perhaps older than their session's last write (else: strong-session-snapshot-isolation), \
-         and no two that overlap write the same key",
+        "transactions read a snapshot, perhaps older than their session's last write (else: \
+         strong-session-snapshot-isolation), and no two that overlap write the same key",
         &["append-snapshot-isolation", "rw-register-snapshot-isolation"],
     ),
     model(
@@ -132,7 +135,8 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "causal",
         &["cc", "tcc", "causal-consistency"],
-        "what is causally related is seen in that order, by reads and by sessions; transactions also converge, as in causal+",
+        "what is causally related is seen in that order, by reads and by sessions; transactions also converge, \
+         as in causal+",
         &["causal", "append-causal", "txn-causal"],
     ),
     model(
@@ -168,13 +172,15 @@ pub const MODELS: &[ModelEntry] = &[
     model(
         "read-committed",
         &["rc"],
-        "only committed values are read, and none that its transaction overwrote; of registers, own writes too, and no older after newer ones",
+        "only committed values are read, and none that its transaction overwrote; of registers, own writes too, and \
+         no older after newer ones",
         &["append-read-committed", "txn-read-committed"],
     ),
     model(
         "pl-2",
         &[],
-        "Adya's read committed: as read-committed, but a transaction may read older values after newer ones, and miss its own writes",
+        "Adya's read committed: as read-committed, but a transaction may read older values after newer ones, and miss \
+         its own writes",
         &["append-read-committed", "rw-register-read-committed"],
     ),
     model(
@@ -271,8 +277,8 @@ mod tests {
         ops.iter().flat_map(|(f, value)| [Type::Invoke, Type::Ok].map(|kind| told(f, value, kind))).collect()
     }
 
-    /// No history of long forks was taken by the model long-fork, for they are transactions, and no other model than those of
-    /// transactions took any.
+    /// No history of long forks was taken by the model long-fork, for they are transactions, and no other model than
+    /// those of transactions took any.
     #[test]
     fn every_model_takes_a_history_that_its_checkers_are_for_and_decides_it() {
         let registers = || vec![("write", json!(1)), ("read", json!(1))];

@@ -33,9 +33,9 @@ fn verdict(model: &str, history: &History) -> Verdict {
     (entry.build)(&facts).check(history)
 }
 
-/// Registers tell only a part of the order of versions, and checkers that look at no more were chosen for these models, so
-/// that this history was valid. The third transaction read the initial a, so the second came after it and, with its a, not
-/// between it and the fourth; after that it cannot have read 1 of b.
+/// Registers tell only a part of the order of versions, and checkers that look at no more were chosen for these models,
+/// so that this history was valid. The third transaction read the initial a, so the second came after it and, with its
+/// a, not between it and the fourth; after that it cannot have read 1 of b.
 #[test]
 fn what_no_order_of_versions_explains_is_not_valid() {
     let txns = at_once(&[
@@ -273,7 +273,8 @@ fn weaker(txns: &[TinyTxn]) -> Vec<weak::TinyTxn> {
     txns.iter().map(of).collect()
 }
 
-/// Random transactions, where a process ends with an outcome that nobody knows, and now and then a value comes from nowhere.
+/// Random transactions, where a process ends with an outcome that nobody knows, and now and then a value comes from
+/// nowhere.
 fn generate(rng: &mut Random) -> Vec<TinyTxn> {
     let most = [3, 3, 4, 4, 5][rng.below(5)];
     let mut txns = random(rng, most);

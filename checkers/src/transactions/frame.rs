@@ -4,8 +4,8 @@ use super::txn::{Shape, Txns};
 use crate::implied::linearizability;
 use crate::{Budget, History, Valid, Verdict};
 
-/// The verdict of `engine`, which needs to know the write that each read saw. Where deletes or repeated values hide that, a
-/// history that is linearizable is valid for every model, and one that is not is invalid for a strict one.
+/// The verdict of `engine`, which needs to know the write that each read saw. Where deletes or repeated values hide
+/// that, a history that is linearizable is valid for every model, and one that is not is invalid for a strict one.
 pub(super) fn registers(
     name: &str,
     is_strict: bool,

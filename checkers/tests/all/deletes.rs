@@ -29,7 +29,8 @@ fn a_deleted_value_that_comes_back_is_found() {
     assert_eq!(verdict.valid, Valid::False);
     assert_eq!(
         verdict.anomalies[0].sentence,
-        "key 4 is not linearizable: process 2 read the old value 1 at event 5, after process 1 had deleted it and got ok at event 3"
+        "key 4 is not linearizable: process 2 read the old value 1 at event 5, after process 1 had deleted it and got \
+         ok at event 3"
     );
     // A delete of unknown outcome need not have taken effect, and one that failed has not.
     for (kind, gone_is) in [(Type::Fail, Valid::False), (Type::Info, Valid::True)] {

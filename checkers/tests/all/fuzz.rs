@@ -1,5 +1,5 @@
-//! Mutated histories of every format go through every reader and, where they are readable, through every checker under a small
-//! budget: nothing panics, and nothing goes far beyond its caps.
+//! Mutated histories of every format go through every reader and, where they are readable, through every checker under
+//! a small budget: nothing panics, and nothing goes far beyond its caps.
 //!
 //! `SQUALL_FUZZ=5000000 cargo test --test all fuzz -- --nocapture` runs that many inputs, from `SQUALL_FUZZ_SEED` on.
 
@@ -33,8 +33,10 @@ fn seeds() -> Vec<Vec<u8>> {
         include_str!("fuzz/set.edn"),
         include_str!("fuzz/bank.json"),
         include_str!("fuzz/locks.edn"),
-        "INFO  jepsen.util - 0\t:invoke\t:cas\t[3 0]\nINFO  jepsen.util - 0\t:fail\t:cas\t[3 0]\nINFO  jepsen.util - 1\t:invoke\t:read\tnil\n\
-         INFO  jepsen.util - 1\t:ok\t:read\t3\nINFO  jepsen.util - 2\t:invoke\t:write\t4\nINFO  jepsen.util - 2\t:info\t:write\t:timed-out\n",
+        "INFO  jepsen.util - 0\t:invoke\t:cas\t[3 0]\nINFO  jepsen.util - 0\t:fail\t:cas\t[3 0]\nINFO  jepsen.util - \
+         1\t:invoke\t:read\tnil\n\
+         INFO  jepsen.util - 1\t:ok\t:read\t3\nINFO  jepsen.util - 2\t:invoke\t:write\t4\nINFO  jepsen.util - \
+         2\t:info\t:write\t:timed-out\n",
         "w 1 2\nr 3 0\n---\nr 1 2\nw 1 3\n====\nw 3 0\n---\nr 1 3\nr 3 0\n====\nr 1 2\nr 3 5\n",
         "w(1,2,0,0)\nr(3,0,1,1)\nw(3,4,0,2)\nr(1,2,1,-1)\nr(3,4,1,3)\nr(1,0,1,4)\nw(1,5,1,4)\n",
         "// one\n[x:=1 y==?] [y==1]!\n---\n[x==1 y:=2]\n[x==?]\n---\n[y==2 x:=3]\n",
@@ -258,8 +260,8 @@ fn no_input_makes_a_reader_or_a_checker_panic() {
         }
     }
     println!(
-        "{inputs} inputs, {recognised} of a known format, {readable} readable, {witnesses} witnesses judged alone, {unfinished} \
-         of which say that they do not fail so"
+        "{inputs} inputs, {recognised} of a known format, {readable} readable, {witnesses} witnesses judged alone, \
+         {unfinished} of which say that they do not fail so"
     );
     assert!(readable * 20 > inputs, "the mutations destroy too much");
     assert!(unfinished * 20 <= witnesses.max(20), "{unfinished} of {witnesses} witnesses do not stand alone");

@@ -1,5 +1,5 @@
-//! Keys of every kind of object, in every form, under every checker: the form changes no verdict, and a checker of single
-//! objects judges a history with keys as it judges each key alone.
+//! Keys of every kind of object, in every form, under every checker: the form changes no verdict, and a checker of
+//! single objects judges a history with keys as it judges each key alone.
 
 use serde_json::{Value, json};
 use squall_checkers::history::read;

@@ -68,7 +68,8 @@ fn only(ops: &[Op], events: &[usize]) -> Vec<Op> {
     events.iter().map(|&at| ops[at].clone()).collect()
 }
 
-/// Asserts that the verdict convicts `key` with this kind, and that the witness fails alone, holds `reader` and is small.
+/// Asserts that the verdict convicts `key` with this kind, and that the witness fails alone, holds `reader` and is
+/// small.
 fn convicts(
     ops: &[Op],
     verdict: &Verdict,
@@ -250,8 +251,8 @@ fn a_sentence_says_what_was_read_and_what_had_been_acknowledged() {
         op(7, "read", Type::Ok, json!(12), at(14.203)),
     ];
     let anomaly = check(&ops).anomalies.remove(0);
-    let sentence = "key 4 is not linearizable: process 7 read the old value 12 at 14.203 s, after process 2 had written 15 and \
-                    got ok at 13.880 s";
+    let sentence = "key 4 is not linearizable: process 7 read the old value 12 at 14.203 s, after process 2 had \
+        written 15 and got ok at 13.880 s";
     assert_eq!((anomaly.kind.as_str(), anomaly.sentence.as_str()), ("stale-read", sentence));
     assert_eq!(anomaly.witness, [0, 1, 2, 3, 4, 5]);
     assert_eq!(
@@ -273,19 +274,20 @@ fn a_sentence_says_what_was_read_and_what_had_been_acknowledged() {
     lost.insert(4, op(8, "read", Type::Invoke, Value::Null, at(14.0)));
     lost.push(op(8, "read", Type::Ok, json!(12), at(14.3)));
     let anomaly = check(&lost).anomalies.remove(0);
-    let sentence = "key 4 is not linearizable: 15 is lost: process 2 wrote it and got ok at 13.880 s, and no later read returned \
-                    it; process 7 read 12 at 14.203 s";
+    let sentence = "key 4 is not linearizable: 15 is lost: process 2 wrote it and got ok at 13.880 s, and no later \
+        read returned it; process 7 read 12 at 14.203 s";
     assert_eq!((anomaly.kind.as_str(), anomaly.sentence.as_str()), ("lost-write", sentence));
 
     // A write that failed, and shows.
     let mut failed = ops.to_vec();
     failed[1].kind = Type::Fail;
-    let sentence = "key 4 is not linearizable: process 7 read 12 at 14.203 s, but process 1 failed to write it at 13.100 s; if that \
-                    may have taken effect, record it as info";
+    let sentence = "key 4 is not linearizable: process 7 read 12 at 14.203 s, but process 1 failed to write it at \
+        13.100 s; if that may have taken effect, record it as info";
     assert_eq!(check(&failed).anomalies[0].sentence, sentence);
 }
 
-/// What is said of key 4 where each operation follows the one before it, but for those marked as concurrent with the next.
+/// What is said of key 4 where each operation follows the one before it, but for those marked as concurrent with the
+/// next.
 fn said(ops: &[(u32, &'static str, Value, Value, Type, bool)]) -> String {
     let mut events = Vec::new();
     let mut late: Option<Op> = None;
@@ -319,28 +321,28 @@ fn a_contradiction_that_has_a_name_is_told_by_it() {
     };
     assert_eq!(
         said(&[write(0, 42), cas(1, 42, 5, Type::Ok, true), cas(2, 42, 6, Type::Ok, false)]),
-        "two cas from 42 both succeeded: that to 5 by process 1 at 3.000 s, and that to 6 by process 2 at 3.500 s; nothing wrote \
-         42 again"
+        "two cas from 42 both succeeded: that to 5 by process 1 at 3.000 s, and that to 6 by process 2 at 3.500 s; \
+         nothing wrote 42 again"
     );
     // Two writes at once, and then two readers at once that disagree on which was the last.
     let with_next = |op: (u32, &'static str, Value, Value, Type, bool)| (op.0, op.1, op.2, op.3, op.4, true);
     assert_eq!(
         said(&[with_next(write(0, 1)), write(1, 2), with_next(read(2, 1)), read(3, 2)]),
-        "process 2 read 1 at 4.000 s and process 3 read 2 at 4.500 s, but both values had been written by 2.500 s: one had \
-         replaced the other"
+        "process 2 read 1 at 4.000 s and process 3 read 2 at 4.500 s, but both values had been written by \
+         2.500 s: one had replaced the other"
     );
     // A write of unknown outcome may take effect late, but not twice.
     let unknown = (0, "write", json!(1), json!(1), Type::Info, false);
     assert_eq!(
         said(&[unknown, read(1, 1), write(2, 2), read(1, 1)]),
-        "1 came back: process 1 read 1 at 2.500 s, then process 2 wrote 2 at 3.500 s, then process 1 read 1 at 4.500 s; nothing \
-         wrote 1 again"
+        "1 came back: process 1 read 1 at 2.500 s, then process 2 wrote 2 at 3.500 s, then process 1 read 1 at \
+         4.500 s; nothing wrote 1 again"
     );
     // The value is there though the cas to it was refused: the client is not to blame.
     assert_eq!(
         said(&[cas(1, 42, 5, Type::Fail, true), write(0, 42), read(2, 5)]),
-        "process 2 read 5 at 3.500 s, though the cas to it by process 1 was refused with cas-mismatch at 2.000 s; it was \
-         compared twice, with different results: on two replicas, or because it was sent again"
+        "process 2 read 5 at 3.500 s, though the cas to it by process 1 was refused with cas-mismatch at \
+         2.000 s; it was compared twice, with different results: on two replicas, or because it was sent again"
     );
 }
 
@@ -354,7 +356,8 @@ fn a_value_that_may_have_been_there_at_first_is_told_as_that() {
     assert_eq!(said(&[read.clone(), write(0, Type::Fail)]), at_first);
     assert_eq!(
         said(&[read.clone(), write(0, Type::Ok)]),
-        "process 1 read 0 at 1.500 s, but process 2 began to write it only at 2.000 s (if it was there at first: --initial 0)"
+        "process 1 read 0 at 1.500 s, but process 2 began to write it only at 2.000 s (if it was there at \
+         first: --initial 0)"
     );
     assert_eq!(
         said(&[write(5, Type::Ok), read]),

@@ -147,7 +147,8 @@ fn errors_say_where_and_what() {
         ),
         (
             "hello\n".into(),
-            "h:1:1: expected a history in one of the formats jsonl, json, jepsen-edn, porcupine-kv, jepsen-log-2014, awdit-test, plume-text, dbcop, dbcop-json, dbcop-text, fastlin, jepsen-test, csv, got `hello`",
+            "h:1:1: expected a history in one of the formats jsonl, json, jepsen-edn, porcupine-kv, jepsen-log-2014, \
+             awdit-test, plume-text, dbcop, dbcop-json, dbcop-text, fastlin, jepsen-test, csv, got `hello`",
         ),
     ];
     let got: Vec<String> = cases.iter().map(|(text, _)| message(text)).collect();
@@ -190,17 +191,13 @@ fn what_is_odd_but_readable_is_a_warning() {
     let torn = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n{\"proc";
     assert_eq!(
         warnings(torn),
-        [
-            "the file ends in the middle of a record, on line 2, column 7 (expected a closing quote): the 1 whole events \
-          before it were read"
-        ]
+        ["the file ends in the middle of a record, on line 2, column 7 (expected a closing quote): the 1 \
+             whole events before it were read"]
     );
     // There was nothing but "no operation" of a file of which not even the first record was whole.
     assert_eq!(
         warnings("{\"process\":0,"),
-        [
-            "the file ends in the middle of its first record, on line 1, column 14 (expected a key in quotes): there is \
-          nothing to read"
-        ]
+        ["the file ends in the middle of its first record, on line 1, column 14 (expected a key in \
+             quotes): there is nothing to read"]
     );
 }

@@ -29,8 +29,8 @@ fn a_causal_store_passes_in_linear_work() {
         for model in [CausalModel::Cc, model] {
             let verdict = causal(model, &history);
             assert_eq!(verdict.valid, Valid::True, "{conflicts:?} {model:?}: {}", verdict.summary);
-            // Each read looks at one write of each session; CM does so in two rounds and for the cycles, and walks over the
-            // past of each session.
+            // Each read looks at one write of each session; CM does so in two rounds and for the cycles, and walks over
+            // the past of each session.
             assert!(steps(&verdict) <= 5 * ops * SESSIONS, "{model:?}: {} steps", steps(&verdict));
         }
         assert_eq!(Session::default().check(&history).valid, Valid::True);

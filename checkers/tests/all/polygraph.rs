@@ -1,5 +1,5 @@
-//! Large histories of simulated stores keep what the store promises, and an anomaly that is planted in one is found where
-//! it is.
+//! Large histories of simulated stores keep what the store promises, and an anomaly that is planted in one is found
+//! where it is.
 
 use crate::foreign;
 use crate::isolated::{Load, Store, transactions};

@@ -116,8 +116,8 @@ fn menus() -> Vec<Menu> {
     ]
 }
 
-/// A random history of the menu: each operation with an argument is invoked once, and one in ten fails, or is of unknown
-/// outcome.
+/// A random history of the menu: each operation with an argument is invoked once, and one in ten fails, or is of
+/// unknown outcome.
 fn history(random: &mut Random, menu: &Menu) -> History {
     let (ops, clients) = (2 + random.below(4), 1 + random.below(3));
     let mut open: Vec<Option<usize>> = vec![None; clients];
@@ -234,7 +234,8 @@ fn no_beginning_of_a_valid_history_is_invalid() {
     }
     println!("valid and invalid histories: {seen:#?}");
     assert!(seen.len() > 20);
-    // Five random operations seldom violate these. The tests of the workloads try long forks and sessions on long histories.
+    // Five random operations seldom violate these. The tests of the workloads try long forks and sessions on long
+    // histories.
     let is_rare = |name: &str| ["long-fork", "monotonic-reads", "monotonic-writes"].contains(&name);
     assert!(
         seen.iter().all(|(name, [valid, invalid])| *valid > 20 && (*invalid > 20 || is_rare(name))),

@@ -10,7 +10,8 @@ use crate::small::{is, ops, parsed, timed};
 /// The read of a named process was dropped, so that the log was valid; other layouts and unquoted errors were refused.
 #[test]
 fn every_layout_of_a_log_has_the_same_operations() {
-    let lines = "0|:invoke|:write|[:x 1];0|:ok|:write|[:x 1];0|:invoke|:cas|[:x 1 2];0|:ok|:cas|[:x 1 2];:clock|:info|:bump|nil;\
+    let lines = "0|:invoke|:write|[:x 1];0|:ok|:write|[:x 1];0|:invoke|:cas|[:x 1 2];0|:ok|:cas|[:x 1 \
+        2];:clock|:info|:bump|nil;\
                  1|:invoke|:write|[:x 3];1|:info|:write|[:x 3]|indeterminate: Read [timed out;\
                  :final|:invoke|:read|[:x nil];:final|:ok|:read|[:x 1]";
     for layout in [
@@ -72,7 +73,8 @@ fn events_become_the_operations_that_were_recorded() {
     for (early, late) in [(":key 1", ""), ("", ":key 1")] {
         let op = |(f, input, output)| {
             format!(
-                "{{:process 0 :type :invoke :f :{f} {early} :value {input}}} {{:process 0 :type :ok :f :{f} {late} :value {output}}}"
+                "{{:process 0 :type :invoke :f :{f} {early} :value {input}}} {{:process 0 :type :ok :f :{f} {late} \
+                 :value {output}}}"
             )
         };
         is(True, "", &[("write", "[1 2]", "[1 2]"), ("read", "nil", "[1 2]")].map(op).concat());
@@ -209,7 +211,8 @@ fn keys_may_be_named_alone_and_left_out_of_answers() {
     for (key, valid) in [(":a", False), (":b", True)] {
         is(valid, "", &ops(&format!("txn|[:a [[:w :x 1]]];txn|[{key} [[:r :x nil]]]")));
     }
-    let repeated = "{:process 0 :type :invoke :f :write :key :x :value 1} {:process 0 :type :ok :f :write :key :x :value 1}
+    let repeated = "{:process 0 :type :invoke :f :write :key :x :value 1} {:process 0 :type :ok :f :write \
+        :key :x :value 1}
                     {:process 0 :type :invoke :f :read :key :x} {:process 0 :type :ok :f :read :key :x :value [:x 1]}";
     is(True, "", repeated);
 }

@@ -43,8 +43,8 @@ struct Running {
     crashes: bool,
 }
 
-/// A history of clients on one collection: each operation takes effect at a random moment of its interval, and every value is
-/// inserted once.
+/// A history of clients on one collection: each operation takes effect at a random moment of its interval, and every
+/// value is inserted once.
 pub(crate) fn collection(with: Use, seed: u64) -> History {
     let mut random = Random(seed);
     let mut held = Held::default();

@@ -14,7 +14,8 @@ pub(crate) enum Store {
     Serial,
     /// Each reads a snapshot, and starts again when another has meanwhile written a key that it writes.
     Snapshot,
-    /// The same, with one node a client: what others committed arrives there late, but nothing before what it depends on.
+    /// The same, with one node a client: what others committed arrives there late, but nothing before what it depends
+    /// on.
     Parallel,
 }
 

@@ -12,7 +12,8 @@ pub(crate) struct Load {
     pub(crate) mops: usize,
     pub(crate) sessions: usize,
     pub(crate) keys: usize,
-    /// How many transactions a snapshot may be behind. With 0 the store is serializable; else it is causally consistent.
+    /// How many transactions a snapshot may be behind. With 0 the store is serializable; else it is causally
+    /// consistent.
     pub(crate) lag: usize,
 }
 
@@ -24,8 +25,8 @@ pub(crate) struct Mop {
     pub(crate) value: usize,
 }
 
-/// The transactions in commit order, each with its session. A transaction reads a snapshot that holds all that its session did, and
-/// what itself wrote.
+/// The transactions in commit order, each with its session. A transaction reads a snapshot that holds all that its
+/// session did, and what itself wrote.
 pub(crate) fn registers(rng: &mut Random, load: Load) -> Vec<(usize, Vec<Mop>)> {
     let mut versions: Vec<Vec<(usize, usize)>> = vec![Vec::new(); load.keys];
     let mut seen = vec![0; load.sessions];

@@ -52,8 +52,8 @@ fn apply_text(mut command: Command, text: &str) -> Result<Command, clap::Error> 
     Ok(command)
 }
 
-/// The ids of the flags of the sub-command that say something else than the built-in default: on the command line, in the
-/// environment or in `squall.toml`.
+/// The ids of the flags of the sub-command that say something else than the built-in default: on the command line, in
+/// the environment or in `squall.toml`.
 pub(super) fn given(matches: &ArgMatches) -> Vec<String> {
     let Some((name, given)) = matches.subcommand() else { return Vec::new() };
     let built_in = Cli::command();
@@ -69,8 +69,8 @@ pub(super) fn given(matches: &ArgMatches) -> Vec<String> {
     known.filter(is_given).map(|arg| arg.get_id().to_string()).collect()
 }
 
-/// The command with the flags of a stored run as defaults of `test`, and with its seed: what its replay begins from. Neither
-/// the environment nor `squall.toml` has a say in it. With it comes the run as it is found again later.
+/// The command with the flags of a stored run as defaults of `test`, and with its seed: what its replay begins from.
+/// Neither the environment nor `squall.toml` has a say in it. With it comes the run as it is found again later.
 pub(super) fn of_run(store: &Store, wanted: &str) -> Result<(Command, String), clap::Error> {
     let wrong = |message: String| clap::Error::raw(ErrorKind::InvalidValue, format!("{message}\n"));
     let find = || {
@@ -105,8 +105,8 @@ pub(super) fn of_run(store: &Store, wanted: &str) -> Result<(Command, String), c
     Ok((command, run))
 }
 
-/// The arguments of a stored run, wherever they came from then. What chose its faults by the seed is told by the schedule that
-/// came of it, so that a run with another seed has the same kinds of fault.
+/// The arguments of a stored run, wherever they came from then. What chose its faults by the seed is told by the
+/// schedule that came of it, so that a run with another seed has the same kinds of fault.
 pub(super) fn args_of(run: &Run) -> anyhow::Result<TestArgs> {
     let config = run.config()?;
     let mut command = Cli::command();

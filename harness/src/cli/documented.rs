@@ -167,7 +167,8 @@ fn every_example_of_the_help_is_a_command() {
 
 #[test]
 fn a_command_is_found_by_its_look() {
-    let text = "Use `squall list bugs`, not `bash`.\n```toml\nsquall = 1\n```\n```console\n$ squall test -o 'a b' \\\n    -n kill  # why\n\
+    let text = "Use `squall list bugs`, not `bash`.\n```toml\nsquall = 1\n```\n```console\n$ squall test -o 'a b' \
+        \\\n    -n kill  # why\n\
                 made\n$ cat x | squall check - > y; squall runs\n```\n";
     let words: Vec<String> = pages::commands_of("P.md", text)
         .iter()

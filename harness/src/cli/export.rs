@@ -124,7 +124,8 @@ fn warn_of_losses(form: Exported, history: &History) {
     }
     if let Some(initial) = history.initial().filter(|initial| !initial.is_null()) {
         eprintln!(
-            "warning  {form} cannot hold the initial value {initial}: name it (squall check --initial), or export --to jsonl"
+            "warning  {form} cannot hold the initial value {initial}: name it (squall check --initial), or \
+             export --to jsonl"
         );
     }
 }
@@ -194,8 +195,8 @@ fn keep_logs(args: &ExportArgs, logs: &[(String, String)]) -> Result<Exit> {
     let Some(folder) = &args.output else {
         let keys: Vec<&str> = logs.iter().take(8).map(|(key, _)| key.as_str()).collect();
         let what = format!(
-            "--to porcupine: a log holds one register, and this history has {} keys: --output FOLDER writes a log for each, \
-             --key prints that of one ({}{})",
+            "--to porcupine: a log holds one register, and this history has {} keys: --output FOLDER writes a \
+             log for each, --key prints that of one ({}{})",
             logs.len(),
             keys.join(", "),
             if logs.len() > keys.len() { ", …" } else { "" }

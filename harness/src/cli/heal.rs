@@ -20,9 +20,9 @@ use crate::run_log::RunLog;
 use crate::say::RESULTS;
 use crate::say::count;
 
-/// Cleans up after runs that were killed. Their keys are removed from clusters that they did not start. Faults that were never
-/// healed are closed in the journals: a local cluster is gone with its controller, and a controller that still lives is left
-/// alone. On ssh nodes, where they are named, all that runs have left is removed.
+/// Cleans up after runs that were killed. Their keys are removed from clusters that they did not start. Faults that
+/// were never healed are closed in the journals: a local cluster is gone with its controller, and a controller that
+/// still lives is left alone. On ssh nodes, where they are named, all that runs have left is removed.
 pub(super) fn heal(squall: &Squall, args: &EnvironmentArgs, store: &Store) -> Result<Exit> {
     // Before the first run there is none by default, but whoever names one has runs there.
     let dir = store.dir();
@@ -95,7 +95,10 @@ fn heal_keys(squall: &Squall, run: &Run) -> Result<Option<String>> {
     };
     let is_clean = remove().with_context(|| {
         let file = file.path().display();
-        format!("its keys are still on {places}; run this again when the cluster answers, or remove {file} if it is gone")
+        format!(
+            "its keys are still on {places}; run this again when the cluster answers, or remove {file} \
+            if it is gone"
+        )
     })?;
     file.delete();
     Ok(Some(match is_clean {

@@ -115,8 +115,8 @@ pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
     let Some((part, op_sets)) = PARTS.iter().find(|(_, op_sets)| op_sets.contains(&op_set)) else {
         let known: Vec<&str> = PARTS.iter().flat_map(|(_, op_sets)| *op_sets).copied().collect();
         bail!(BadArgument(format!(
-            "there is no template for workload {} (op set {op_set}), only for the op sets {}: begin with one of these, and add the \
-             operations that `squall explain {}` lists",
+            "there is no template for workload {} (op set {op_set}), only for the op sets {}: begin with one of \
+             these, and add the operations that `squall explain {}` lists",
             args.workload,
             known.join(", "),
             args.workload

@@ -48,8 +48,8 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     }
 }
 
-/// Which of a list, a schedule and a replay is meant: the one from the command line, else the one from the environment, else
-/// the one from `squall.toml`.
+/// Which of a list, a schedule and a replay is meant: the one from the command line, else the one from the environment,
+/// else the one from `squall.toml`.
 fn one_of(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), clap::Error> {
     let from = |id| match given.value_source(id) {
         Some(ValueSource::CommandLine) => 3,

@@ -127,7 +127,8 @@ fn trend(store: &Store, html: bool, json: bool) -> Result<Exit> {
         trends.iter().for_each(print_trend);
     }
     if trends.is_empty() {
-        let what = "no test has two results yet: each pass through squall suite adds one, and so does each repeated run";
+        let what = "no test has two results yet: each pass through squall suite adds one, and so does each \
+            repeated run";
         return Err(NothingRan(what.to_owned()).into());
     }
     Ok(Exit::Valid)

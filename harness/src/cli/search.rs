@@ -32,7 +32,8 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
         return Err(BadArgument(what.to_owned()).into());
     }
     if matches!(base.place()?, Environment::Running(_)) {
-        let what = "hunt starts clusters of its own; for one that runs already, repeat squall test --running, or squall rerun";
+        let what = "hunt starts clusters of its own; for one that runs already, repeat squall test --running, or \
+            squall rerun";
         return Err(BadArgument(what.to_owned()).into());
     }
     let seed = base.seed.take().unwrap_or_else(seed::fresh);

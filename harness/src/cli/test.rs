@@ -128,7 +128,8 @@ fn perform(squall: &Squall, args: &TestArgs, store: &Store, json: bool, quiet: b
         && store.find(run)?.config()?.schedule.contains("leader")
     {
         eprintln!(
-            "warning  a replay strikes the same nodes, and another one may lead now: squall rerun {run} follows the leader"
+            "warning  a replay strikes the same nodes, and another one may lead now: squall rerun {run} \
+             follows the leader"
         );
     }
     let wants_primaries = args.nemesis.contains("primaries") || plan.config.schedule.contains("primaries");

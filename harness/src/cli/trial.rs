@@ -1,5 +1,5 @@
-//! `squall client`: tries a client by hand. It is asked one operation of each kind, or what the user types, and each answer is
-//! compared with that of a store that is correct.
+//! `squall client`: tries a client by hand. It is asked one operation of each kind, or what the user types, and each
+//! answer is compared with that of a store that is correct.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _, stdin};
 use std::path::Path;
@@ -53,8 +53,8 @@ impl TrialArgs {
         let (file, address) = (&self.target, &spec.clients[0]);
         if !says_more {
             bail!(BadArgument(format!(
-                "{file} does not say which system runs there: name it, as in squall client etcd --running {address}, or add \
-                 [client]"
+                "{file} does not say which system runs there: name it, as in squall client etcd --running \
+                 {address}, or add [client]"
             )));
         }
         if self.running.is_none() {
@@ -105,8 +105,8 @@ const SAMPLES: &[(&str, &str)] = &[
 /// Op sets whose values the system chooses itself.
 const CHOSEN: [&str; 6] = ["unique-ids", "lock", "log", "watch", "leader", "cached"];
 
-/// Tries the client of a target for an op set. A system that is to be started is started in the cell in which this runs; its logs
-/// go to this folder.
+/// Tries the client of a target for an op set. A system that is to be started is started in the cell in which this
+/// runs; its logs go to this folder.
 pub(super) async fn run(
     target: &dyn Target,
     op_set: &str,

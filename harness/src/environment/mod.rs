@@ -40,8 +40,8 @@ pub(crate) struct EnvironmentArgs {
     /// Environment of the nodes: namespaces on this machine, or machines reached through ssh.
     #[arg(long, help_heading = NODES, env = "SQUALL_ENV", value_name = "KIND", default_value = "local")]
     pub(crate) env: Kind,
-    /// Number of local nodes (1 to 9, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip], with the ip under
-    /// which the other nodes reach it if that is not ssh's. They are called n1, n2 …
+    /// Number of local nodes (1 to 9, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip], with the ip
+    /// under which the other nodes reach it if that is not ssh's. They are called n1, n2 …
     #[arg(long, help_heading = NODES, env = "SQUALL_NODES", value_name = "N|HOST,..")]
     pub(crate) nodes: Option<String>,
     /// Command that reaches a node instead of ssh, such as 'docker exec -i {node}' or 'kubectl exec -i {node} --'.
@@ -117,8 +117,8 @@ impl EnvironmentArgs {
         }
     }
 
-    /// The flags of a command line that only ssh nodes know what to do with, where nodes are local. What the environment or
-    /// `squall.toml` say may be meant for other runs.
+    /// The flags of a command line that only ssh nodes know what to do with, where nodes are local. What the
+    /// environment or `squall.toml` say may be meant for other runs.
     pub(crate) fn ssh_only_flags(given: &ArgMatches) -> Vec<String> {
         let is_elsewhere = ["via", "running"]
             .iter()

@@ -1,7 +1,7 @@
 //! The number of runs side by side that this machine has room for.
 //!
-//! A cluster under faults mostly waits, and one that does not recover waits for half a minute. So a search adds runs while
-//! processors are idle and memory is free.
+//! A cluster under faults mostly waits, and one that does not recover waits for half a minute. So a search adds runs
+//! while processors are idle and memory is free.
 
 use std::fs::read_to_string;
 use std::ops::RangeInclusive;

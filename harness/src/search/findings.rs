@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::children::Outcome;
 
-/// Violations that the same checker found under the same workload: one bug shows as a stale read here and as a lost write
-/// there.
+/// Violations that the same checker found under the same workload: one bug shows as a stale read here and as a lost
+/// write there.
 pub(crate) struct Finding {
     /// The checker.
     pub(crate) judge: String,
@@ -45,8 +45,8 @@ impl Findings {
         self.0.is_empty()
     }
 
-    /// Takes note of an invalid run that ended so long after the search began. The folders of longer runs that show the same
-    /// are removed.
+    /// Takes note of an invalid run that ended so long after the search began. The folders of longer runs that show the
+    /// same are removed.
     pub(crate) fn add(&mut self, mut outcome: Outcome, after: Duration) {
         let (Some(judge), Some(anomaly)) = (outcome.judge(), outcome.anomaly()) else { return };
         let same = |finding: &&mut Finding| {

@@ -18,8 +18,8 @@ use crate::exit::Exit;
 /// How often the table is drawn and the machine is measured.
 const TICK: Duration = Duration::from_millis(200);
 
-/// The search ends after so many runs in a row that never came to a verdict: something is wrong with the machine, or with
-/// what was asked for.
+/// The search ends after so many runs in a row that never came to a verdict: something is wrong with the machine, or
+/// with what was asked for.
 const TROUBLE_MAX: usize = 5;
 
 /// What a search is told.

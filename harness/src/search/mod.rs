@@ -1,4 +1,5 @@
-//! Many short runs instead of one long one: `hunt` looks for violations, `rerun` repeats one, `shrink` makes it smaller.
+//! Many short runs instead of one long one: `hunt` looks for violations, `rerun` repeats one, `shrink` makes it
+//! smaller.
 
 mod behaviour;
 mod candidate;

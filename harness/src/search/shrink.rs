@@ -21,8 +21,8 @@ const HITS: usize = 3;
 /// Runs in which a violation must show again before there is anything to shrink.
 const FIRST_RUNS: usize = 40;
 
-/// Invalid runs that a smaller candidate must have. With one, a candidate that shows the violation ten times as rarely would
-/// often pass.
+/// Invalid runs that a smaller candidate must have. With one, a candidate that shows the violation ten times as rarely
+/// would often pass.
 const HITS_TO_KEEP: usize = 2;
 
 /// A smaller candidate has so many runs at most.
@@ -150,7 +150,8 @@ impl Shrink<'_> {
     }
 }
 
-/// Runs in which a candidate has to show the violation [`HITS_TO_KEEP`] times, where it showed in `hits` of `runs` before.
+/// Runs in which a candidate has to show the violation [`HITS_TO_KEEP`] times, where it showed in `hits` of `runs`
+/// before.
 fn runs_allowed(hits: usize, runs: usize) -> usize {
     let rate = hits as f64 / runs as f64;
     let enough = |&allowed: &usize| {

@@ -31,7 +31,8 @@ pub(crate) struct Space {
     themes: Deck<Theme>,
 }
 
-/// Deals each item once, in random order, before it deals any again. Dice take some four times as long to show all themes.
+/// Deals each item once, in random order, before it deals any again. Dice take some four times as long to show all
+/// themes.
 struct Deck<T> {
     all: Vec<T>,
     left: Vec<T>,

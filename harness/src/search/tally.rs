@@ -29,8 +29,8 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Takes the outcome of a run, so long after the beginning, and removes the folder of one without a finding unless it is to
-    /// be kept.
+    /// Takes the outcome of a run, so long after the beginning, and removes the folder of one without a finding unless
+    /// it is to be kept.
     pub(super) fn add(&mut self, outcome: Outcome, after: Duration, keep: bool) {
         if outcome.verdict.as_ref().is_err_and(|why| why == STOPPED) {
             return outcome.forget();

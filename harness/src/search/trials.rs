@@ -47,8 +47,8 @@ pub(crate) struct Trials {
 
 /// Repeats a run with fresh seeds. A violation that this checker finds counts, or any if none is given.
 ///
-/// Runs count in the order in which they began: an invalid run ends early, and would otherwise count more often than a valid
-/// one that began with it.
+/// Runs count in the order in which they began: an invalid run ends early, and would otherwise count more often than a
+/// valid one that began with it.
 pub(crate) async fn trials(
     args: &TestArgs,
     judge: Option<&str>,
@@ -163,7 +163,8 @@ impl Trials {
     }
 }
 
-/// The number of clean runs after which a violation that showed in `hits` of `runs` is gone, with a doubt of at most 5 %.
+/// The number of clean runs after which a violation that showed in `hits` of `runs` is gone, with a doubt of at most 5
+/// %.
 ///
 /// Its probability is not known but estimated (Beta(hits + 1, runs - hits + 1), from a uniform prior), so that few runs
 /// before ask for more runs after.

@@ -12,7 +12,8 @@ pub(super) struct Case {
     pub(super) name: String,
     /// The words after `squall test`. Without `--seed` among them each run gets its own.
     pub(super) words: Vec<String>,
-    /// Anomalies one of which must be found in one run at least; `any` stands for all. Without any, every run must be valid.
+    /// Anomalies one of which must be found in one run at least; `any` stands for all. Without any, every run must be
+    /// valid.
     pub(super) finds: Vec<String>,
     /// The number of runs at most.
     pub(super) runs: u32,

@@ -1,7 +1,7 @@
 //! `squall suite`: tests with the verdicts that they must come to. A wrong verdict, either way, is a failure.
 //!
-//! Suites come from three places: the designs and bugs of the reference KV ([`reference_kv`]), what is known of real systems
-//! ([`track_record`]), and files of the user's ([`file`]). All are run here, and told in the same ways.
+//! Suites come from three places: the designs and bugs of the reference KV ([`reference_kv`]), what is known of real
+//! systems ([`track_record`]), and files of the user's ([`file`]). All are run here, and told in the same ways.
 
 mod case;
 mod file;

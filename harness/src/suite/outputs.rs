@@ -91,8 +91,8 @@ pub(super) fn end(done: &[TestRecord]) -> String {
     text
 }
 
-/// Writes a page in Markdown: changes since the last time, wrong verdicts, then the whole table. To the summary of a GitHub step it
-/// is added.
+/// Writes a page in Markdown: changes since the last time, wrong verdicts, then the whole table. To the summary of a
+/// GitHub step it is added.
 ///
 /// # Errors
 /// [`BadArgument`], where the file cannot be written.

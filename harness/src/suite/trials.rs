@@ -141,8 +141,8 @@ fn kinds(verdict: Verdict) -> Vec<String> {
     kinds.into_iter().collect()
 }
 
-/// Tries rows, so many side by side, and tells each as soon as it is done. Returns the results in the order of the rows; a row
-/// without one is left out.
+/// Tries rows, so many side by side, and tells each as soon as it is done. Returns the results in the order of the
+/// rows; a row without one is left out.
 pub(super) fn side_by_side<T: Sync, R: Send>(
     rows: &[T],
     jobs: u32,

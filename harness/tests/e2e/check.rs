@@ -22,8 +22,8 @@ fn read(folder: &Folder, name: &str) -> String {
     std::fs::read_to_string(folder.path().join(name)).unwrap()
 }
 
-/// `squall check bad.jsonl --witness small.jsonl` left four lines of a history of a thousand if the two were one file: it was
-/// emptied and became its own witness.
+/// `squall check bad.jsonl --witness small.jsonl` left four lines of a history of a thousand if the two were one file:
+/// it was emptied and became its own witness.
 #[test]
 fn a_witness_never_overwrites_the_history() {
     let folder = folder();
@@ -137,7 +137,8 @@ fn a_folder_is_that_of_a_run_or_its_files_are_to_be_named() {
     refused(&folder, &witness, &["overwritten"]);
 }
 
-/// `--initial foo` was the string `foo`, and so was `--initial [1,`; and a counter that was only read was judged as a register.
+/// `--initial foo` was the string `foo`, and so was `--initial [1,`; and a counter that was only read was judged as a
+/// register.
 #[test]
 fn an_initial_value_is_json_and_a_counters_is_a_number() {
     let folder = Folder::new();
@@ -285,7 +286,8 @@ fn a_profile_says_which_models_hold_and_what_refutes_the_others() {
     refused(&folder, "check --profile stale.jsonl --model causal", &["--profile", "--model"]);
 }
 
-/// A check that reached its cap replaced a stored INVALID with UNKNOWN, and `--initial` and `--key` were ignored for runs.
+/// A check that reached its cap replaced a stored INVALID with UNKNOWN, and `--initial` and `--key` were ignored for
+/// runs.
 #[test]
 fn flags_apply_to_a_run_and_leave_its_verdict() {
     let folder = Folder::new();
@@ -325,7 +327,8 @@ fn another_reading_of_the_history_is_named() {
     }
 }
 
-/// The sample of format 2 is of workload `queue`, whose elements may come twice. Taken for a linearizable queue, it is invalid.
+/// The sample of format 2 is of workload `queue`, whose elements may come twice. Taken for a linearizable queue, it is
+/// invalid.
 #[test]
 fn runs_of_every_format_open_and_a_header_chooses_the_checkers() {
     let folder = Folder::new();

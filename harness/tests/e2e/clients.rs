@@ -121,7 +121,8 @@ fn a_hundred_clients_that_give_up_soon_tell_the_truth() {
     for workload in ["append", "register", "set"] {
         let folder = Folder::new();
         let said = folder.squall(&format!(
-            "test -w {workload} --nodes 3 -c 100 --rate 500 --time-limit 6s -n partition,kill,pause --interval 1s --op-timeout 1s"
+            "test -w {workload} --nodes 3 -c 100 --rate 500 --time-limit 6s -n partition,kill,pause --interval 1s \
+             --op-timeout 1s"
         ));
         let run = folder.run();
         assert!(said.code(0).stdout.starts_with("VALID  "));

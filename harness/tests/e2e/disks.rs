@@ -9,8 +9,8 @@ use squall_checkers::{FaultEvent, Phase};
 
 use super::squall::{Folder, RunDir, Said, ended};
 
-/// Asserts that faults of one kind were injected, the first with proof or to be proven at its end, and some proven to their
-/// end. (A later one may meet a node where nothing runs.)
+/// Asserts that faults of one kind were injected, the first with proof or to be proven at its end, and some proven to
+/// their end. (A later one may meet a node where nothing runs.)
 fn injected(run: &RunDir, fault: &str) {
     let of_kind = |event: &FaultEvent| event.fault == fault && event.phase == Phase::Injected;
     let first = run.faults().into_iter().find(of_kind).unwrap_or_else(|| panic!("no {fault} was injected"));

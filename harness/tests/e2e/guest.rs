@@ -85,8 +85,8 @@ fn the_clock_of_a_machine_is_right_again_after_everything_is_killed() {
     ];
     again::in_guest(TEST, &programs, || {
         let machines = Machines::start(1);
-        // The machines of the rig share a kernel with their controller, whose clock a fault would leave alone: it is given
-        // the boot id of another.
+        // The machines of the rig share a kernel with their controller, whose clock a fault would leave alone: it is
+        // given the boot id of another.
         let other = "/run/boot_id";
         fs::write(other, "00000000-0000-4000-8000-000000000000\n").unwrap();
         let elsewhere = |args: &str| {

@@ -56,7 +56,8 @@ fn in_shell(folder: &Folder, line: &str) -> Said {
     ended(folder.command("sh").args(["-c", line]).env("PATH", path))
 }
 
-/// Follows the transcripts of a page in one folder. An answer must have the lines of the page in their order, each as far as `…`.
+/// Follows the transcripts of a page in one folder. An answer must have the lines of the page in their order, each as
+/// far as `…`.
 fn follow(name: &str) {
     let (folder, page) = (Folder::new(), page(name));
     let steps = transcripts(&page);

@@ -204,7 +204,8 @@ fn kill_after(moment: Duration, seed: u64, controller: bool) {
     }
 }
 
-/// At random moments from the start until well into a run, two at a time; the outer process is killed, and the controller.
+/// At random moments from the start until well into a run, two at a time; the outer process is killed, and the
+/// controller.
 #[test]
 fn nothing_is_left_whenever_the_controller_is_killed() {
     let kills = kills(24);

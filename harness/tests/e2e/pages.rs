@@ -1,5 +1,5 @@
-//! The commands of squall that the documentation names, found by their look: lines of code blocks, and `code` in the text, that
-//! begin with `squall`.
+//! The commands of squall that the documentation names, found by their look: lines of code blocks, and `code` in the
+//! text, that begin with `squall`.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -65,8 +65,8 @@ fn a_cluster_in_which_nothing_can_be_written_has_not_recovered() {
     let folder = Folder::new();
     system(&folder, "exec sleep 1000", 10);
     let said = run(&folder, "-n pause:n1").code(1);
-    let told = "no operation that changes data has succeeded for 30 s since the last fault was healed; the last error was: \
-                no quorum";
+    let told = "no operation that changes data has succeeded for 30 s since the last fault was healed; the \
+        last error was: no quorum";
     assert!(said.stdout.contains(told), "{said:#?}");
     assert!(
         said.stdout.contains("; not recovered\n"),

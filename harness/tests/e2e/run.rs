@@ -153,8 +153,8 @@ fn every_fault_has_an_intent_first_and_a_receipt_for_what_it_did_and_for_its_hea
     assert!(acts.count() >= faults.len());
 }
 
-/// Runs this until the bug is found by the anomaly that shows it best, as the nightly suite does: whether a schedule bites,
-/// and what it shows first, depends on the machine.
+/// Runs this until the bug is found by the anomaly that shows it best, as the nightly suite does: whether a schedule
+/// bites, and what it shows first, depends on the machine.
 fn find_bug(folder: &Folder, args: &str, anomaly: &str) -> Said {
     let next = format!("squall explain {anomaly}");
     [3, 3, 3, 6, 12, 24, 48]

@@ -162,8 +162,8 @@ fn everything_is_gone_whoever_is_killed() {
     });
 }
 
-/// A run under faults that its seed chooses, killed at one moment after another, from when it is started or from when its
-/// faults may begin.
+/// A run under faults that its seed chooses, killed at one moment after another, from when it is started or from when
+/// its faults may begin.
 #[test]
 fn nothing_is_left_whenever_the_controller_is_killed() {
     in_namespaces("ssh::nothing_is_left_whenever_the_controller_is_killed", || {
@@ -523,8 +523,8 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
     });
 }
 
-/// With the real sudo, and a rule for it that is there inside the namespaces only. `SQUALL_SUDO=FILE` takes another one, such
-/// as that of sudo-rs (owned by root, mode 4755).
+/// With the real sudo, and a rule for it that is there inside the namespaces only. `SQUALL_SUDO=FILE` takes another
+/// one, such as that of sudo-rs (owned by root, mode 4755).
 #[test]
 fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
     in_namespaces("ssh::an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little", || {

@@ -1,5 +1,5 @@
-//! Machines to reach through ssh: network namespaces with a real sshd in each, on a bridge, inside scratch namespaces that
-//! end with the test. They share this machine's files, and have their own network.
+//! Machines to reach through ssh: network namespaces with a real sshd in each, on a bridge, inside scratch namespaces
+//! that end with the test. They share this machine's files, and have their own network.
 
 use std::fs;
 use std::path::{Path, PathBuf};

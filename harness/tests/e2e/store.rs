@@ -48,7 +48,8 @@ fn a_run_says_whether_it_is_running_or_was_refused() {
     said(child);
     assert_ne!(status(), "running");
 
-    let target = "nodes = 1\n[[process]]\nname = \"db\"\nargv = [\"false\"]\n[client]\nop-sets = [\"register\"]\nargv = [\"cat\"]\n";
+    let target = "nodes = 1\n[[process]]\nname = \"db\"\nargv = [\"false\"]\n[client]\nop-sets = [\"register\"]\nargv \
+        = [\"cat\"]\n";
     folder.write("db.toml", target);
     let refused = folder.squall("test -t db.toml --time-limit 1s");
     assert_ne!(refused.code, 0);

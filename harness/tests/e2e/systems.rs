@@ -1,5 +1,5 @@
-//! Real systems, as Debian packages them: those that are built in, and one with a client of the user's. Where a program is
-//! missing, these tests say so and do nothing.
+//! Real systems, as Debian packages them: those that are built in, and one with a client of the user's. Where a program
+//! is missing, these tests say so and do nothing.
 
 use std::fs;
 use std::net::TcpStream;
@@ -119,7 +119,8 @@ fn redis_loses_a_second_in_a_power_failure_unless_each_write_is_synced() {
     }
 }
 
-/// Final reads went to the old primary, through connections that were still open: 3,619 lost writes, and the run was valid.
+/// Final reads went to the old primary, through connections that were still open: 3,619 lost writes, and the run was
+/// valid.
 #[test]
 fn redis_with_sentinel_loses_what_its_old_primary_acknowledged() {
     if !is_there("redis-server") || !is_there("redis-cli") {
@@ -133,8 +134,8 @@ fn redis_with_sentinel_loses_what_its_old_primary_acknowledged() {
     assert!(said.stdout.starts_with("INVALID  set: ") && said.stdout.contains("is lost"), "{said:#?}");
 }
 
-/// A server that runs already, behind a process that only stands for it: the second run read what the first had written, and
-/// kills of that process were confirmed.
+/// A server that runs already, behind a process that only stands for it: the second run read what the first had
+/// written, and kills of that process were confirmed.
 #[test]
 fn a_server_that_squall_did_not_start_serves_run_after_run_and_is_not_killed_by_name() {
     const NAME: &str =
@@ -209,7 +210,8 @@ fn postgres_keeps_what_each_isolation_level_promises_and_no_more() {
     }
 }
 
-/// What is known of a system is compared with what it does; one that is not there is skipped, with the command that installs it.
+/// What is known of a system is compared with what it does; one that is not there is skipped, with the command that
+/// installs it.
 #[test]
 fn the_track_record_of_a_system_is_run_again() {
     let folder = Folder::new();

@@ -1,4 +1,5 @@
-//! Clients that `squall new client` writes: each works at once, and `squall client` tells what is wrong with one that does not.
+//! Clients that `squall new client` writes: each works at once, and `squall client` tells what is wrong with one that
+//! does not.
 
 use std::fs;
 
@@ -92,7 +93,8 @@ fn after_times_out_by_its_own_limit() {
     assert!(said.stderr.contains("`after` of process toy timed out"), "{said:#?}");
 }
 
-/// Only registers had the run in their keys, so a second run was invalid; and `[ready]` probed port 7000 instead of the given one.
+/// Only registers had the run in their keys, so a second run was invalid; and `[ready]` probed port 7000 instead of the
+/// given one.
 #[test]
 fn runs_on_one_store_have_their_own_keys_and_remove_them() {
     let all = ["set", "register", "counter", "queue", "append"];

@@ -1,7 +1,8 @@
 //! Modules that use each other in a circle cannot be read, tested or moved one by one.
 //!
-//! The paths in the code tell who uses whom: those that begin with `crate`, `super`, `self` or the name of a child. What a
-//! module imports from another is that one's. Test code does not count, and a module may use what its own parents define.
+//! The paths in the code tell who uses whom: those that begin with `crate`, `super`, `self` or the name of a child.
+//! What a module imports from another is that one's. Test code does not count, and a module may use what its own
+//! parents define.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -23,8 +24,8 @@ const KNOWN: &[(&str, &str, &str)] = &[
     (
         "squall-refkv",
         "each is a part of what `Node` does",
-        "designs::raft::client designs::raft::lease designs::raft::membership designs::raft::milestone designs::raft::node designs::raft::read_index designs::raft::replication \
-         designs::raft::transfer",
+        "designs::raft::client designs::raft::lease designs::raft::membership designs::raft::milestone \
+         designs::raft::node designs::raft::read_index designs::raft::replication designs::raft::transfer",
     ),
     (
         "squall-results",

@@ -1,7 +1,7 @@
 //! The library of each release keeps working.
 //!
-//! The files in `ed465d2/` use every public path, signature, field, variant and trait of that release, so this test stops
-//! compiling when one changes. The tests below try the old names that forward to new ones.
+//! The files in `ed465d2/` use every public path, signature, field, variant and trait of that release, so this test
+//! stops compiling when one changes. The tests below try the old names that forward to new ones.
 #![expect(deprecated)]
 
 #[expect(unused, clippy::all, reason = "generated code that only has to compile")]

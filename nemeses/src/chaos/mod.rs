@@ -242,8 +242,8 @@ impl State {
         Ok(Strike { at, plan, intent, down })
     }
 
-    /// Injects what was prepared, all at the same moment: some faults take seconds, and what comes after that meets another
-    /// cluster. Each is of a kind of its own. Tells how each went, in their order.
+    /// Injects what was prepared, all at the same moment: some faults take seconds, and what comes after that meets
+    /// another cluster. Each is of a kind of its own. Tells how each went, in their order.
     async fn strike(&mut self, strikes: &[Strike]) -> Vec<Result<Value>> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
         let mut under_way: FuturesUnordered<_> =
@@ -294,8 +294,8 @@ impl State {
         }
     }
 
-    /// Injects several faults at the same moment, on the same nodes if it names some; those of one kind one after the other.
-    /// One that cannot be injected does not keep the others from it.
+    /// Injects several faults at the same moment, on the same nodes if it names some; those of one kind one after the
+    /// other. One that cannot be injected does not keep the others from it.
     async fn together(&mut self, value: &Value) -> Result<Value> {
         let Together { nodes, faults, after } = Together::deserialize(value).context("faults together")?;
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };

@@ -9,8 +9,8 @@ pub(super) const VERSIONS: [(&str, bool); 2] = [("iptables", true), ("ip6tables"
 
 /// A chain of our own in the filter tables of IPv4 and IPv6, with a rule that leads to it. Both go when it is dropped.
 ///
-/// Neighbour discovery passes, as ARP does: else a fault in one direction of IPv6 would soon be one in both. So does what
-/// the controller says to this agent.
+/// Neighbour discovery passes, as ARP does: else a fault in one direction of IPv6 would soon be one in both. So does
+/// what the controller says to this agent.
 pub(super) struct Chain {
     name: &'static str,
     /// The built-in chain and the matches of the packets that come here.
@@ -45,8 +45,8 @@ impl Chain {
         was_there
     }
 
-    /// Replaces its rules, in one transaction for each IP version: what follows `-A chain` in each rule, given whether it
-    /// is for IPv4.
+    /// Replaces its rules, in one transaction for each IP version: what follows `-A chain` in each rule, given whether
+    /// it is for IPv4.
     pub(super) fn set(&self, rules: impl Fn(bool) -> Vec<String>) -> Result<()> {
         let name = self.name;
         for (program, v4) in VERSIONS {

@@ -43,8 +43,8 @@ impl fmt::Display for Headroom {
     }
 }
 
-/// Limits the data of each process of a node (RLIMIT_DATA: private memory that it can write to) to what it has now and a
-/// [`Headroom`]. Its next allocation beyond that fails. What starts meanwhile may take the headroom and no more than
+/// Limits the data of each process of a node (RLIMIT_DATA: private memory that it can write to) to what it has now and
+/// a [`Headroom`]. Its next allocation beyond that fails. What starts meanwhile may take the headroom and no more than
 /// the largest of those before.
 ///
 /// Why data and not the address space: most runtimes reserve far more addresses than they use, and would never notice.

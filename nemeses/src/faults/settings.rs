@@ -5,12 +5,12 @@ use squall_history::Unknown;
 
 use crate::entry::Named;
 
-/// Hands the name and the value of each setting in a text to `set`. `known` are the names that there are, each with what
-/// its value means.
+/// Hands the name and the value of each setting in a text to `set`. `known` are the names that there are, each with
+/// what its value means.
 ///
 /// # Errors
-/// Those of `set`, and about what is no `NAME=VALUE`, has an unknown name or is there twice; each with the setting that is
-/// wrong.
+/// Those of `set`, and about what is no `NAME=VALUE`, has an unknown name or is there twice; each with the setting that
+/// is wrong.
 pub(crate) fn each(
     text: &str,
     known: &[Named],

@@ -22,8 +22,8 @@ pub(crate) fn in_namespaces(test: &str, body: impl FnOnce()) {
     again::in_namespaces(test, ways, body);
 }
 
-/// Measures until what is measured is as it should be, and panics with the last reason why not. Other tests keep the machine
-/// busy, and then one measurement tells little; a fault that is wrong is wrong each time.
+/// Measures until what is measured is as it should be, and panics with the last reason why not. Other tests keep the
+/// machine busy, and then one measurement tells little; a fault that is wrong is wrong each time.
 pub(crate) fn measured(mut measure: impl FnMut() -> Result<(), String>) {
     const TRIES: u32 = 6;
     for n in 1.. {

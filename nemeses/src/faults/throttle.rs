@@ -62,9 +62,9 @@ impl fmt::Display for Share {
 enum When {
     /// For the rest of each period, whatever it does: everything takes longer.
     Always,
-    /// When all of the node together have used their share of one processor in this period, until the next begins, and for
-    /// as many more as pay for what they used beyond it: as the kernel's own quota does (cgroup `cpu.max`), and without
-    /// rights to it.
+    /// When all of the node together have used their share of one processor in this period, until the next begins, and
+    /// for as many more as pay for what they used beyond it: as the kernel's own quota does (cgroup `cpu.max`), and
+    /// without rights to it.
     Used,
 }
 
@@ -88,7 +88,8 @@ struct Shared {
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     lasted: Duration,
-    /// How long were the periods beside, in which another fault was first to stop something: they prove nothing of this one.
+    /// How long were the periods beside, in which another fault was first to stop something: they prove nothing of this
+    /// one.
     others: Duration,
     /// How long processes stood, by their state.
     stood: Duration,

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::nodes::{NodeChoice, SPECS, unknown};
 
-/// What an injection does, and to which nodes. As text it follows the name of a nemesis in a list or a schedule, and is the
-/// value of the operation that injects: `loss=5%@one`. Without settings the `@` may be missing too: `one`.
+/// What an injection does, and to which nodes. As text it follows the name of a nemesis in a list or a schedule, and is
+/// the value of the operation that injects: `loss=5%@one`. Without settings the `@` may be missing too: `one`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Injection<S, N = NodeChoice> {
     /// `None` lets the nemesis choose, as with the nodes.

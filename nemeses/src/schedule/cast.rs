@@ -69,8 +69,8 @@ impl<'a> Cast<'a> {
         }
     }
 
-    /// The place of the fault of this text, such as `kill:one`; `None` if it breaks nothing. It strikes these nodes, if its
-    /// step names any.
+    /// The place of the fault of this text, such as `kill:one`; `None` if it breaks nothing. It strikes these nodes, if
+    /// its step names any.
     pub(super) fn fault(
         &mut self,
         text: &str,

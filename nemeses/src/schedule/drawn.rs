@@ -1,11 +1,11 @@
 //! The schedule of `-n swarm`: few kinds of fault, which the seed chooses, as the text of a schedule file.
 //!
-//! A run with few kinds of fault finds what others hide in a run with all (Groce et al., "Swarm Testing", ISSTA 2012). What
-//! violates consistency most often needs a partition or a crash, so one of them is always there. Random faults rarely meet in
-//! the order in which some bugs need them. So some schedules go through an [`ordeal`](super::ordeals) again and again; some strike
-//! one leader after the other as soon as it is elected, when what it has just promised, or what its predecessor had not, is in
-//! few logs; and some repeat a random sequence on nodes that are chosen once, half of them with a last fault that waits for an
-//! event.
+//! A run with few kinds of fault finds what others hide in a run with all (Groce et al., "Swarm Testing", ISSTA 2012).
+//! What violates consistency most often needs a partition or a crash, so one of them is always there. Random faults
+//! rarely meet in the order in which some bugs need them. So some schedules go through an [`ordeal`](super::ordeals)
+//! again and again; some strike one leader after the other as soon as it is elected, when what it has just promised, or
+//! what its predecessor had not, is in few logs; and some repeat a random sequence on nodes that are chosen once, half
+//! of them with a last fault that waits for an event.
 
 use std::fmt::Write as _;
 
@@ -33,8 +33,8 @@ const MAIN: [(&str, u32); 11] = [
     ("rolling", 1),
 ];
 
-/// Faults that may come beside it, with their weights. Damage to files is rare: it lasts, and a cluster bears little of it.
-/// `replace` is left out: few systems bear that a node comes back empty under its old name.
+/// Faults that may come beside it, with their weights. Damage to files is rare: it lasts, and a cluster bears little of
+/// it. `replace` is left out: few systems bear that a node comes back empty under its old name.
 const BESIDE: [(&str, u32); 15] = [
     ("partition", 4),
     ("kill", 3),

@@ -13,8 +13,8 @@ use crate::nemesis::Plan;
 use crate::words::count;
 
 impl Schedule {
-    /// The schedule that does exactly what a journal says: at the same times the same faults, on the same nodes, with the
-    /// same arguments. Nothing is drawn, and nobody is asked who leads.
+    /// The schedule that does exactly what a journal says: at the same times the same faults, on the same nodes, with
+    /// the same arguments. Nothing is drawn, and nobody is asked who leads.
     ///
     /// # Errors
     /// If there is a kind of fault in it that none of these nemeses has, or that the cluster or the target cannot bear.

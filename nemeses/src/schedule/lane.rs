@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::trigger::{EVENT, Seen};
 use super::{Plot, Step};
 
-/// One line of acts within a phase. Nothing is drawn before it is needed, and all of it from randomness of its own, so that
-/// what it does is a function of the seed alone.
+/// One line of acts within a phase. Nothing is drawn before it is needed, and all of it from randomness of its own, so
+/// that what it does is a function of the seed alone.
 pub(super) enum Lane {
     /// A fault that comes and goes.
     Mix(Mix),
@@ -34,8 +34,9 @@ pub(super) enum Act {
     Heal(Vec<usize>),
 }
 
-/// Injects and heals in turns, at intervals from half to one and a half times the mean, the first included. Each is counted
-/// from the completion of the act before: a fault always lasts for a while, and there is always a while without.
+/// Injects and heals in turns, at intervals from half to one and a half times the mean, the first included. Each is
+/// counted from the completion of the act before: a fault always lasts for a while, and there is always a while
+/// without.
 pub(super) struct Mix {
     fault: usize,
     interval_ns: u64,
@@ -77,7 +78,8 @@ impl Lane {
         Lane::Step(Stepping { step, due_ns, struck_ns, struck: 0, open, waits_ns, seen: None, rng })
     }
 
-    /// When it acts next, from the beginning of its phase; `u64::MAX` is never, or not known before its last act is completed.
+    /// When it acts next, from the beginning of its phase; `u64::MAX` is never, or not known before its last act is
+    /// completed.
     pub(super) fn due_ns(&self) -> u64 {
         match self {
             Lane::Mix(mix) => mix.due_ns,

@@ -1,7 +1,7 @@
 //! Schedules: when which fault strikes, as a function of the seed alone.
 //!
-//! A schedule is a list of [`Phase`]s. A `-n` list is one of a single phase without end in which each fault comes and goes
-//! at random intervals; a file ([`Schedule::of_file`]) can say everything.
+//! A schedule is a list of [`Phase`]s. A `-n` list is one of a single phase without end in which each fault comes and
+//! goes at random intervals; a file ([`Schedule::of_file`]) can say everything.
 
 mod cast;
 mod drawn;
@@ -136,8 +136,8 @@ pub struct Composition {
 
 impl Schedule {
     /// The schedule of a list such as `partition:halves,kill,pause:one`, of these nemeses: those of
-    /// [`registry::ALL`](crate::registry::ALL) and perhaps some of one's own. Each injects and heals in turns for ever, at
-    /// random intervals. `none` is no fault at all, and `swarm` some of all that there are, which the seed chooses.
+    /// [`registry::ALL`](crate::registry::ALL) and perhaps some of one's own. Each injects and heals in turns for ever,
+    /// at random intervals. `none` is no fault at all, and `swarm` some of all that there are, which the seed chooses.
     ///
     /// # Errors
     /// If a name or a parameter is unknown (says which there are), or the cluster is too small for it.
@@ -168,9 +168,9 @@ impl Schedule {
         Ok(cast.finish(vec![phase], Some(1)))
     }
 
-    /// The text of the schedule file that `-n swarm` stands for in a run with this seed: few kinds of fault, a partition or a
-    /// crash always among them, and sometimes a sequence of faults. Some sequences wait for an event, which may be a log line
-    /// that contains one of `log_events`.
+    /// The text of the schedule file that `-n swarm` stands for in a run with this seed: few kinds of fault, a
+    /// partition or a crash always among them, and sometimes a sequence of faults. Some sequences wait for an event,
+    /// which may be a log line that contains one of `log_events`.
     pub fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> String {
         drawn::drawn(seed, setting, known, log_events)
     }
@@ -188,8 +188,8 @@ impl Schedule {
         needs.into_iter().map(str::to_owned).collect()
     }
 
-    /// Tries whether each fault of a run with this seed can be made here at all. One that only swarms name is left out where
-    /// it cannot, unless nothing else is left: it returns why, one sentence for each.
+    /// Tries whether each fault of a run with this seed can be made here at all. One that only swarms name is left out
+    /// where it cannot, unless nothing else is left: it returns why, one sentence for each.
     ///
     /// # Errors
     /// [`Unavailable`] with the first that cannot.

@@ -49,8 +49,8 @@ struct Begun {
 }
 
 impl Plot {
-    /// What a run with this seed, or a phase, is too short for, a sentence each: phases, steps, and faults that come and go and
-    /// never come. Waits for recovery are taken to be over at once.
+    /// What a run with this seed, or a phase, is too short for, a sentence each: phases, steps, and faults that come
+    /// and go and never come. Waits for recovery are taken to be over at once.
     pub(super) fn never(&self, seed: u64, limit: Duration) -> Vec<String> {
         let mut never = Vec::new();
         let mut mixed = Mixed::new();

@@ -14,7 +14,8 @@ use crate::nodes::names;
 /// A time between so many mean intervals.
 pub(super) type Span = (f64, f64);
 
-/// Longest wait for recovery after a round, in mean intervals. The next round would free a node that is stuck, and hide that.
+/// Longest wait for recovery after a round, in mean intervals. The next round would free a node that is stuck, and hide
+/// that.
 const RECOVERY: f64 = 5.0;
 
 /// Faults in an order.
@@ -33,8 +34,8 @@ pub(super) struct Beat {
     pub(super) from: From,
     /// To the end of the round if it does not say.
     pub(super) lasts: Option<Span>,
-    /// One of these strikes; several with ` & ` between them at the same moment. `n1` is the leader at the beginning of the
-    /// round, `rest` all other nodes.
+    /// One of these strikes; several with ` & ` between them at the same moment. `n1` is the leader at the beginning of
+    /// the round, `rest` all other nodes.
     pub(super) faults: &'static [&'static str],
     /// How soon it comes again within the round.
     pub(super) again: Option<Span>,

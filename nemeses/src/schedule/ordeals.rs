@@ -1,8 +1,8 @@
 //! Orders of faults that replicated systems are known to stumble over.
 //!
-//! Random faults seldom meet like that. Each ordeal is about one promise that a protocol must keep across a change: a node that
-//! was replaced, restarted, removed or late must not go on as if nothing had happened. Times are in mean intervals, of which an
-//! election is expected to take less than one.
+//! Random faults seldom meet like that. Each ordeal is about one promise that a protocol must keep across a change: a
+//! node that was replaced, restarted, removed or late must not go on as if nothing had happened. Times are in mean
+//! intervals, of which an election is expected to take less than one.
 
 use super::load::Load::{Busy, Crowd, Impatient, Light};
 use super::load::Symptom::{LostWrite, StaleRead};

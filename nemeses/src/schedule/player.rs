@@ -20,9 +20,9 @@ const LOOK_EVERY_NS: u64 = 5_000_000;
 
 /// Plays a schedule: the generator of a run's nemesis.
 ///
-/// Steps strike at planned times from the beginning of their phase, however long the acts before them take. How long a fault
-/// lasts is counted from the completion of its injection. A phase begins when the one before was planned to end; after a wait
-/// for recovery or for a leader, when that is over.
+/// Steps strike at planned times from the beginning of their phase, however long the acts before them take. How long a
+/// fault lasts is counted from the completion of its injection. A phase begins when the one before was planned to end;
+/// after a wait for recovery or for a leader, when that is over.
 pub(super) struct Player {
     plot: Arc<Plot>,
     seed: u64,

@@ -13,7 +13,8 @@ use crate::streams::stream;
 /// schedule, each octave as likely as the other.
 pub(super) struct Swarm {
     pub(super) of: Vec<usize>,
-    /// The faults that cannot strike here, whatever the seed says. The choice and the times of all others stay the same.
+    /// The faults that cannot strike here, whatever the seed says. The choice and the times of all others stay the
+    /// same.
     pub(super) cannot: BTreeSet<usize>,
     /// Whether the choice is made once for the run, rather than each time that a phase begins.
     pub(super) once: bool,

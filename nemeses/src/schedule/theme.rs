@@ -1,4 +1,5 @@
-//! The kinds of schedule that `-n swarm` draws. The seed names one, so that a search can go through all before it repeats any.
+//! The kinds of schedule that `-n swarm` draws. The seed names one, so that a search can go through all before it
+//! repeats any.
 
 use super::load::{Load, Symptom};
 use super::ordeal::Ordeal;

@@ -83,8 +83,8 @@ impl Seen {
     }
 }
 
-/// The events that the steps of a schedule wait for. Clones share them: one watches the nodes and reports what happens, and
-/// the schedule's generator looks here each time that it is asked.
+/// The events that the steps of a schedule wait for. Clones share them: one watches the nodes and reports what happens,
+/// and the schedule's generator looks here each time that it is asked.
 #[derive(Clone, Debug, Default)]
 pub struct Triggers(Arc<Board>);
 

@@ -51,7 +51,8 @@ impl Generator for Watched {
     }
 }
 
-/// What a schedule does in a minute in which this is reported: tenths of a second, operation, value. And what it misses.
+/// What a schedule does in a minute in which this is reported: tenths of a second, operation, value. And what it
+/// misses.
 fn played(text: &str, reports: &[Report]) -> (Vec<(u64, String, Value)>, Vec<String>) {
     let schedule = read(text).unwrap();
     let triggers = schedule.triggers();

@@ -17,8 +17,8 @@ use squall_targets::agent::Spawn;
 use squall_targets::cluster::local::LocalCluster;
 use squall_targets::{Client, Cluster, NodeHandle, Target};
 
-/// The target's process: appends numbers to a file that it saves each time and to one that it never saves, and prints what
-/// is saved.
+/// The target's process: appends numbers to a file that it saves each time and to one that it never saves, and prints
+/// what is saved.
 pub(crate) fn write() -> Result<()> {
     let open = |name| OpenOptions::new().create(true).append(true).open(name);
     let (mut saved, mut unsaved) = (open("saved")?, open("unsaved")?);

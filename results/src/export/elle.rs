@@ -17,7 +17,8 @@ pub struct Elle {
     pub model: &'static str,
 }
 
-/// Writes the operations of clients as elle-cli reads them. Reads, writes and compare-and-sets of several keys become transactions.
+/// Writes the operations of clients as elle-cli reads them. Reads, writes and compare-and-sets of several keys become
+/// transactions.
 ///
 /// # Errors
 /// A sentence, where it has no model for them.
@@ -43,8 +44,8 @@ pub fn elle(history: &History) -> Result<Elle, String> {
         _ => {
             let hint = if keyed { "; --key exports the operations on one key" } else { "" };
             return Err(format!(
-                "elle-cli has no model for {}: it knows transactions over lists and registers, registers, sets, counters, locks \
-                 and banks{hint}",
+                "elle-cli has no model for {}: it knows transactions over lists and registers, registers, sets, \
+                 counters, locks and banks{hint}",
                 functions.join(", ")
             ));
         }
@@ -73,8 +74,8 @@ fn transactions(history: &History) -> Result<History, String> {
         if !written.insert(format!("{} {new}", value[0])) {
             let key = keys(history).first().map(Value::to_string).unwrap_or_default();
             return Err(format!(
-                "{new} is written to key {} more than once, and Elle tells writes by their values: --key {key} exports one key, as \
-                 a cas-register",
+                "{new} is written to key {} more than once, and Elle tells writes by their values: --key {key} \
+                 exports one key, as a cas-register",
                 value[0]
             ));
         }

@@ -1,4 +1,5 @@
-//! Trace events, which ui.perfetto.dev and chrome://tracing open: a track for each process, and others for faults and anomalies.
+//! Trace events, which ui.perfetto.dev and chrome://tracing open: a track for each process, and others for faults and
+//! anomalies.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

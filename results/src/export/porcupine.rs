@@ -1,4 +1,5 @@
-//! The logs that Porcupine's own tests read: a register under Jepsen's logger of 2014, or puts and gets of several keys.
+//! The logs that Porcupine's own tests read: a register under Jepsen's logger of 2014, or puts and gets of several
+//! keys.
 
 use squall_history::{History, Raw, Type, Value, split_input, split_output};
 
@@ -14,7 +15,8 @@ pub enum Porcupine {
     Logs(Vec<(String, String)>),
 }
 
-/// Writes reads, writes, deletes and compare-and-sets as Porcupine's tests read them. What certainly did not happen is left out.
+/// Writes reads, writes, deletes and compare-and-sets as Porcupine's tests read them. What certainly did not happen is
+/// left out.
 ///
 /// # Errors
 /// A sentence, where the logs cannot say what happened.
@@ -31,7 +33,8 @@ pub fn porcupine(history: &History) -> Result<Porcupine, String> {
     }
     if let Some(other) = functions.iter().find(|f| !["read", "write", "cas"].contains(f)) {
         return Err(format!(
-            "Porcupine's logs hold read, write and cas, or get, put and append of strings by key, and this history has {other}: --to jsonl holds everything"
+            "Porcupine's logs hold read, write and cas, or get, put and append of strings by key, and this history \
+             has {other}: --to jsonl holds everything"
         ));
     }
     if functions.is_empty() {
@@ -62,8 +65,8 @@ fn lines(
     lines.into_iter().fold(String::new(), |text, (_, line)| text + &line + "\n")
 }
 
-/// Whether an operation says anything: a read that returned nothing does not, nor what was refused. That a compare-and-set found
-/// another value is an observation.
+/// Whether an operation says anything: a read that returned nothing does not, nor what was refused. That a
+/// compare-and-set found another value is an observation.
 fn is_told(span: &Span<'_>) -> bool {
     match span.outcome() {
         Type::Ok | Type::Invoke => true,

@@ -43,7 +43,8 @@ pub(super) fn is_numeric(history: &History) -> bool {
     history.initial().is_none() && history.iter().filter(|event| event.is_client()).all(fits)
 }
 
-/// The same history of one register with a number for each value, from 0 for the first one, which a client of its own writes.
+/// The same history of one register with a number for each value, from 0 for the first one, which a client of its own
+/// writes.
 pub(super) fn numbered(history: &History) -> History {
     let initial = history.initial().cloned().unwrap_or_default();
     let mut numbers = HashMap::from([(initial.to_string(), 0)]);

@@ -27,7 +27,8 @@ pub(crate) enum When {
 }
 
 impl Near<'_> {
-    /// `during partition {n1} | {n2}`, `200 ms after kill n1 was healed` or `in between: kill n1`, where the operations were.
+    /// `during partition {n1} | {n2}`, `200 ms after kill n1 was healed` or `in between: kill n1`, where the operations
+    /// were.
     pub(crate) fn name(&self) -> String {
         let [before, after] = self.around();
         format!("{before} {} {}{after}", self.fault.fault, self.fault.what)
@@ -43,8 +44,8 @@ impl Near<'_> {
     }
 }
 
-/// The faults that were in force while any of these operations ran, those of the last operation first; if there are none, the
-/// nearest that ended just before one of them, or came between two.
+/// The faults that were in force while any of these operations ran, those of the last operation first; if there are
+/// none, the nearest that ended just before one of them, or came between two.
 pub(crate) fn faults<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>> {
     let mut met: Vec<(u64, &Fault)> = Vec::new();
     for fault in bands {

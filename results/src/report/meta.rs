@@ -127,7 +127,8 @@ impl<'a> AnomalyMeta<'a> {
     }
 }
 
-/// What reads of the anomaly's object returned until its end, as far as it changed from one at the same node to the next.
+/// What reads of the anomaly's object returned until its end, as far as it changed from one at the same node to the
+/// next.
 fn seen(data: &RunData, ops: &Ops, found: &Found<'_>, words: &Words<'_>) -> Vec<(usize, u64, String)> {
     let Some((start_ns, end_ns)) = found.extent() else { return Vec::new() };
     let from = ops.rows.partition_point(|row| row.start_ns < start_ns);

@@ -1,7 +1,8 @@
 //! The report of a run: one HTML file that needs nothing else, neither a network nor its neighbours.
 //!
 //! Rust writes the text, the tables and the pictures of the proofs, so that they are there without a script. The
-//! operations go along as binary columns (see [`columns`]), from which `report.js` and its parts draw the shared time axis.
+//! operations go along as binary columns (see [`columns`]), from which `report.js` and its parts draw the shared time
+//! axis.
 
 mod anomaly;
 mod bands;
@@ -81,8 +82,8 @@ pub struct Outline {
 /// What clients met in one state of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Availability {
-    /// `normal`, or a kind of fault: an operation counts for each one that was in force while it ran. After `partition` there
-    /// may be `partition, majority side` and `partition, minority side`, by the node that was asked.
+    /// `normal`, or a kind of fault: an operation counts for each one that was in force while it ran. After `partition`
+    /// there may be `partition, majority side` and `partition, minority side`, by the node that was asked.
     pub state: String,
     /// Operations of clients.
     pub ops: u64,
@@ -110,7 +111,8 @@ impl<'a> Report<'a> {
         self.outline_and_nearest_fault().0
     }
 
-    /// The outline, and the fault nearest to the worst anomaly if none was in force: `0.2 s after kill n1 was healed (receipt: …)`.
+    /// The outline, and the fault nearest to the worst anomaly if none was in force:
+    /// `0.2 s after kill n1 was healed (receipt: …)`.
     pub fn outline_and_nearest_fault(&self) -> (Outline, Option<String>) {
         let data = self.data;
         let bands = self.bands();
@@ -160,8 +162,8 @@ impl<'a> Report<'a> {
         scorecard.scores.into_iter().map(availability).collect()
     }
 
-    /// The longest time from any healing until the nodes answered again, to clients or to the final probe. `None` without a
-    /// healing, or if the cluster never recovered.
+    /// The longest time from any healing until the nodes answered again, to clients or to the final probe. `None`
+    /// without a healing, or if the cluster never recovered.
     pub fn worst_recovery_ns(&self) -> Option<u64> {
         let (data, bands) = (self.data, self.bands());
         let probed = match FinalRecovery::last(&data.history) {

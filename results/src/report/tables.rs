@@ -12,9 +12,9 @@ pub(crate) fn scorecard(card: &Scorecard) -> Markup {
             section.card #scorecard {
                 h2 { "What the system gave up" }
                 p.quiet {
-                    "An operation counts under every kind of fault in force while it ran. Available is the share of operations \
-                     that the system answered: with ok, or that a compare-and-set found another value. An answer that had to wait \
-                     for the healing does not count. Latency is that of ok \
+                    "An operation counts under every kind of fault in force while it ran. Available is the share \
+                     of operations that the system answered: with ok, or that a compare-and-set found another value. \
+                     An answer that had to wait for the healing does not count. Latency is that of ok \
                      operations. Recovered is the time from a healing until every node it concerned answered ok again."
                     @if reads { " A read is stale if its value had been overwritten before it began." }
                     @if writes {
@@ -110,7 +110,8 @@ fn outages(outages: &[Outage]) -> Markup {
                             (units::span(outage.end_ns - outage.start_ns))
                         }
                         " from " (units::moment(outage.start_ns)) ", "
-                        @if outage.faults.is_empty() { "no fault in force" } @else { "during " (outage.faults.join(", ")) }
+                        @if outage.faults.is_empty() { "no fault in \
+                            force" } @else { "during " (outage.faults.join(", ")) }
                         "; " (units::counted(outage.invoked, "op")) " invoked meanwhile"
                     }
                 }

@@ -327,7 +327,8 @@ mod tests {
         assert_eq!(lost.concat(), ["add 7", "add 700", "read → [… 98 99] without 700 with 7"]);
     }
 
-    /// The boxes of a cycle showed other keys than its edges, an empty read had no result, and harmless reads lacked values.
+    /// The boxes of a cycle showed other keys than its edges, an empty read had no result, and harmless reads lacked
+    /// values.
     #[test]
     fn a_cycle_shows_the_steps_of_its_edges() {
         let mut long: Vec<Value> = (1..=6).map(|key| json!(["append", key, 1])).collect();

@@ -40,8 +40,9 @@ fn with_links(mut page: Vec<u8>, id: &str) -> Vec<u8> {
     let end = begin.and_then(|at| Some(at + page[at..].iter().position(|&byte| byte == b'>')? + 1));
     if let Some(at) = end {
         let links = format!(
-            "\n<nav aria-label=\"Run browser\" style=\"display: flex; gap: 1.25rem; padding: .4rem max(1rem, calc(50vw - 620px)); \
-             font-size: 13px\"><a href=\"/\">← All runs</a><a href=\"/run/{}\">Notes, files, download</a></nav>",
+            "\n<nav aria-label=\"Run browser\" style=\"display: flex; gap: 1.25rem; padding: .4rem max(1rem, \
+             calc(50vw - 620px)); font-size: 13px\"><a href=\"/\">← All runs</a><a href=\"/run/{}\">Notes, files, \
+             download</a></nav>",
             percent_encoded(id)
         );
         page.splice(at..at, links.into_bytes());

@@ -1,8 +1,9 @@
 //! `squall serve`: the runs of a store in a browser.
 //!
-//! It listens on the loopback interface unless told otherwise, and then answers only requests that name it so: a page elsewhere
-//! that points its own host name at 127.0.0.1 gets nothing. Only there are runs deleted and labelled, and only by its own pages; on
-//! other addresses the server reads, except that a report which is missing or older than its run is rendered again.
+//! It listens on the loopback interface unless told otherwise, and then answers only requests that name it so: a page
+//! elsewhere that points its own host name at 127.0.0.1 gets nothing. Only there are runs deleted and labelled, and
+//! only by its own pages; on other addresses the server reads, except that a report which is missing or older than its
+//! run is rendered again.
 
 mod api;
 mod files;
@@ -58,8 +59,8 @@ async fn serve_until(
     axum::serve(listener, app).with_graceful_shutdown(stop).await.context("the web server stopped")
 }
 
-/// The pages of a store, for servers of one's own: `/`, `/trend`, `/compare`, `/run/<id>`, `/api/runs`, and `/runs/<id>/` with the
-/// files of the run below it. They change nothing.
+/// The pages of a store, for servers of one's own: `/`, `/trend`, `/compare`, `/run/<id>`, `/api/runs`, and
+/// `/runs/<id>/` with the files of the run below it. They change nothing.
 pub fn router(store: Store) -> Router {
     site(reading(), store, Place::ReadOnly)
 }

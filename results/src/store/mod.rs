@@ -93,8 +93,8 @@ impl Store {
         &self.dir
     }
 
-    /// Makes the directory of a new run with its `run.toml`. Making the directory is what claims the id, so two runs that
-    /// start in the same second get two: the later one ends in `-2`.
+    /// Makes the directory of a new run with its `run.toml`. Making the directory is what claims the id, so two runs
+    /// that start in the same second get two: the later one ends in `-2`.
     pub fn create(&self, config: &RunConfig) -> Result<Run> {
         fs::create_dir_all(&self.dir).with_context(|| format!("cannot create {}", self.dir.display()))?;
         let id = config.run_id();
@@ -160,8 +160,8 @@ impl Store {
         fs::remove_dir_all(own.dir()).with_context(|| format!("cannot remove {}", own.dir().display()))
     }
 
-    /// The runs that began before this time, oldest first. Labelled runs and runs under way are left out. So are folders
-    /// that may be no runs, or may have a label: `warn` gets the reason for each.
+    /// The runs that began before this time, oldest first. Labelled runs and runs under way are left out. So are
+    /// folders that may be no runs, or may have a label: `warn` gets the reason for each.
     ///
     /// # Errors
     /// The store cannot be read.
@@ -181,8 +181,8 @@ impl Store {
         Ok(older)
     }
 
-    /// A run by `latest`, by a path to it or to a file in it, by its id or the start of it, or by the start of any part of
-    /// its id (`7f3a`, `083012`), as long as it is the only one.
+    /// A run by `latest`, by a path to it or to a file in it, by its id or the start of it, or by the start of any part
+    /// of its id (`7f3a`, `083012`), as long as it is the only one.
     pub fn find(&self, wanted: &str) -> Result<Run> {
         let path = Path::new(wanted);
         let names_a_place = wanted.contains(std::path::MAIN_SEPARATOR);

@@ -26,8 +26,8 @@ pub(crate) fn find_or_skip() -> Option<PathBuf> {
     found
 }
 
-/// The document at an address as it is in the end. With a budget the page's clock runs as fast as it can; without one the document is
-/// that of its load event.
+/// The document at an address as it is in the end. With a budget the page's clock runs as fast as it can; without one
+/// the document is that of its load event.
 pub(crate) fn dump(browser: &Path, address: &str, width: u32, budget_ms: Option<u32>) -> String {
     let profile = tempfile::tempdir().unwrap();
     let mut command = Command::new("timeout");

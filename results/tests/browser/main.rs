@@ -1,5 +1,5 @@
-//! Reports and the run browser in a browser, and readers who act on them: each script does what its test says, and fails on what it
-//! did not expect.
+//! Reports and the run browser in a browser, and readers who act on them: each script does what its test says, and
+//! fails on what it did not expect.
 
 mod chromium;
 #[path = "../../../.ci/ports.rs"]

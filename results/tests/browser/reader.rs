@@ -19,8 +19,8 @@ pub(crate) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Runs a script on the page, with the functions of `act.js`. It fails on whatever the script did not expect, and on
-    /// anything that the page complained of.
+    /// Runs a script on the page, with the functions of `act.js`. It fails on whatever the script did not expect, and
+    /// on anything that the page complained of.
     pub(crate) fn acts(&self, script: &str) {
         let Some(browser) = chromium::find_or_skip() else { return };
         let folder = tempfile::tempdir().unwrap();

@@ -8,7 +8,8 @@ use squall_results::{RunConfig, RunData};
 const MS: u64 = 1_000_000;
 const CLIENTS: usize = 5;
 
-/// Registers of several keys, with an operation each millisecond. Under a partition `stale` reads miss a write of their key.
+/// Registers of several keys, with an operation each millisecond. Under a partition `stale` reads miss a write of their
+/// key.
 pub(crate) fn registers(ops: usize, stale: usize) -> RunData {
     let mut values = vec![Vec::new(); 40];
     let mut events = Vec::new();

@@ -1,4 +1,5 @@
-//! The run browser: lists, labels, comparisons and trends of a store, acted on through a server that adds a script to each page.
+//! The run browser: lists, labels, comparisons and trends of a store, acted on through a server that adds a script to
+//! each page.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -119,7 +120,8 @@ fn a_trend_tells_what_has_changed() {
 
 #[test]
 fn the_run_browser_fits_a_phone() {
-    let why = "expect('an invalid run says why', $$('.narrow').some(why => visible(why) && why.textContent.includes('old value')));";
+    let why = "expect('an invalid run says why', $$('.narrow').some(why => visible(why) && \
+        why.textContent.includes('old value')));";
     let names = "expect('names have a line', $$('.differs th').every(name => name.offsetWidth > 250));";
     for (path, more) in [
         ("/", why),
@@ -127,7 +129,8 @@ fn the_run_browser_fits_a_phone() {
         (&format!("/run/{INVALID}"), ""),
         (&format!("/compare?a={VALID}&b={INVALID}"), names),
     ] {
-        let fits = "const page = document.documentElement; expect('what is too wide', page.scrollWidth - page.clientWidth, 0);";
+        let fits = "const page = document.documentElement; expect('what is too wide', page.scrollWidth - \
+            page.clientWidth, 0);";
         acts(path, 390, &format!("{fits}{more}"));
     }
 }

@@ -29,7 +29,8 @@ fn main() {
                 latencies[((latencies.len() - 1) as f64 * share) as usize].as_secs_f64() * 1000.0
             };
             println!(
-                "{method} clients {clients:>2}: {:>6.0} ops/s, p50 {:.2} ms, p99 {:.2} ms, {:.0} fsyncs/s at the leader of {:.2} ms",
+                "{method} clients {clients:>2}: {:>6.0} ops/s, p50 {:.2} ms, p99 {:.2} ms, {:.0} fsyncs/s at the \
+                 leader of {:.2} ms",
                 latencies.len() as f64 / seconds as f64,
                 at(0.5),
                 at(0.99),

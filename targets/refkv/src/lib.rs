@@ -4,8 +4,8 @@
 //! pass under every fault, and each bug must be found. It is also meant to be read: each protocol is a pure state
 //! machine, and each bug stands beside the correct line.
 //!
-//! Begin with [`designs::raft`]. [`protocol`] is the interface between the [`designs`] and the [`runtime`], [`state`] is
-//! the data that they replicate, and the [`catalog`] describes each design and bug.
+//! Begin with [`designs::raft`]. [`protocol`] is the interface between the [`designs`] and the [`runtime`], [`state`]
+//! is the data that they replicate, and the [`catalog`] describes each design and bug.
 
 pub mod catalog;
 pub mod designs;

@@ -1,9 +1,9 @@
 //! The interface between a design and the runtime.
 //!
-//! A design is a pure state machine: it has no socket, no disk, no clock and no randomness but the seed that it was given.
-//! The runtime ([`crate::runtime::server`]) or a simulator hands in each [`Input`] with the time, then asks for the [`Output`] and
-//! carries it out in this order: records to disk, then messages and answers. Messages may be lost, doubled, delayed and
-//! reordered. Many inputs may come between two outputs.
+//! A design is a pure state machine: it has no socket, no disk, no clock and no randomness but the seed that it was
+//! given. The runtime ([`crate::runtime::server`]) or a simulator hands in each [`Input`] with the time, then asks for
+//! the [`Output`] and carries it out in this order: records to disk, then messages and answers. Messages may be lost,
+//! doubled, delayed and reordered. Many inputs may come between two outputs.
 
 use crate::catalog::Bugs;
 use crate::error::ErrorCode;

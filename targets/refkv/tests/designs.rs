@@ -1,5 +1,5 @@
-//! Every design but those on Raft's log, whose own tests look deeper, under random faults: the correct one keeps its promise to clients, and each
-//! bug breaks it with one of its anomalies.
+//! Every design but those on Raft's log, whose own tests look deeper, under random faults: the correct one keeps its
+//! promise to clients, and each bug breaks it with one of its anomalies.
 
 mod family;
 

@@ -63,8 +63,8 @@ fn a_leader_hands_over_at_once() {
     }
 }
 
-/// A node that had missed a removal told its own members when it was asked who they are. So a node that had been removed
-/// was taken for a member, and not added again: it stayed outside, sound as it was.
+/// A node that had missed a removal told its own members when it was asked who they are. So a node that had been
+/// removed was taken for a member, and not added again: it stayed outside, sound as it was.
 #[test]
 fn a_node_that_missed_a_change_tells_the_members_in_force() {
     let mut removed = 0;

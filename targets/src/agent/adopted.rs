@@ -1,7 +1,7 @@
 //! A system that runs on the node already: which processes it has, and who ends and starts it.
 //!
-//! Nothing of it is the agent's. What the agent stopped goes on and what it ended is started again when the agent ends, in
-//! whatever way: see [`Guard`](super::Guard).
+//! Nothing of it is the agent's. What the agent stopped goes on and what it ended is started again when the agent ends,
+//! in whatever way: see [`Guard`](super::Guard).
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -168,8 +168,8 @@ pub(super) fn goes_down() -> Result<()> {
     Ok(())
 }
 
-/// Has the manager of the adopted system end it and leave it down, and waits for that at most so long. Whether there is a
-/// command for it.
+/// Has the manager of the adopted system end it and leave it down, and waits for that at most so long. Whether there is
+/// a command for it.
 pub(super) fn stop(within: Duration) -> Result<bool> {
     let service = adopted().as_ref().map(|adopted| adopted.service.clone()).unwrap_or_default();
     let stop = &service.stop;

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 /// In the environment of an agent behind ssh: what sshd puts into `SSH_CONNECTION`.
 pub(crate) const VARIABLE: &str = "SQUALL_CONTROL";
 
-/// The connection by which the controller reaches this machine, seen from here. Faults leave it alone: a controller may run
-/// on one of the nodes, or come by way of one.
+/// The connection by which the controller reaches this machine, seen from here. Faults leave it alone: a controller may
+/// run on one of the nodes, or come by way of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ControlPath {
     /// Where it comes from.

@@ -55,8 +55,8 @@ impl Node {
         Ok(Receipt::confirmed(evidence).with("pids", killed))
     }
 
-    /// Asks the target to end, as a service manager does: SIGTERM goes to the processes that it was started with, not to
-    /// their children. What is left when they have ended, or after the grace time, is killed.
+    /// Asks the target to end, as a service manager does: SIGTERM goes to the processes that it was started with, not
+    /// to their children. What is left when they have ended, or after the grace time, is killed.
     pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
         self.ended.clear();
         let own = getpid().as_raw();
@@ -108,7 +108,8 @@ impl Node {
             .with("killed", killed))
     }
 
-    /// Sends SIGKILL to every process of the target, and tells to which. A manager that would start them again is told not to.
+    /// Sends SIGKILL to every process of the target, and tells to which. A manager that would start them again is told
+    /// not to.
     fn kill_all(&mut self) -> Result<Vec<i32>> {
         adopted::goes_down()?;
         let mut killed = self.kill_live()?;

@@ -22,8 +22,8 @@ pub trait NodeFault: Send {
     fn kind(&self) -> &'static str;
 
     /// Called once, in the node, before any process of the target: `data` is the node's data directory. If the run is
-    /// going to need this fault ([`Setup::prepare`](super::Setup)) it makes what must be there before the target, such as
-    /// a file system under its data.
+    /// going to need this fault ([`Setup::prepare`](super::Setup)) it makes what must be there before the target, such
+    /// as a file system under its data.
     fn settle(&mut self, _data: &Path, _needed: bool) -> anyhow::Result<()> {
         Ok(())
     }
@@ -57,7 +57,8 @@ pub trait NodeFault: Send {
         Ok(())
     }
 
-    /// What can be seen of what it acts on, whether it is in force or not: `null` if there is nothing to see. `pids` as above.
+    /// What can be seen of what it acts on, whether it is in force or not: `null` if there is nothing to see. `pids` as
+    /// above.
     fn observe(&mut self, _pids: &[i32]) -> anyhow::Result<Value> {
         Ok(Value::Null)
     }

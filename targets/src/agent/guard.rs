@@ -27,18 +27,21 @@ use crate::cluster::Unavailable;
 use crate::cluster::local::{attend, mounts};
 use crate::sys;
 
-/// Held by the agent and its guard: a network has one agent at a time. The kernel keeps such names by network namespace.
+/// Held by the agent and its guard: a network has one agent at a time. The kernel keeps such names by network
+/// namespace.
 const CLAIM: &[u8] = b"squall-agent";
 /// How long to wait for an agent that is just ending, as one does whose controller was killed.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long processes may take to be gone after SIGKILL.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What is beside an agent on a machine that is not ours alone, and outlives it: there nothing else removes what it leaves.
+/// What is beside an agent on a machine that is not ours alone, and outlives it: there nothing else removes what it
+/// leaves.
 ///
 /// Where it may (as root), the agent becomes the init of a pid namespace, with its own mounts, so that the kernel ends
-/// every process and mount with it. Elsewhere orphans come to the *guard*, its parent, who ends them. The agent ends with
-/// its guard. When it has ended, in whatever way, the *executor*, a process in a group of its own, [sweeps](NodeFault::sweep) after each fault and removes the scratch directory.
+/// every process and mount with it. Elsewhere orphans come to the *guard*, its parent, who ends them. The agent ends
+/// with its guard. When it has ended, in whatever way, the *executor*, a process in a group of its own,
+/// [sweeps](NodeFault::sweep) after each fault and removes the scratch directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guard {
     /// Removed with all that is in it, logs and data of the node among that.
@@ -158,8 +161,8 @@ fn sweep(faults: &mut [Box<dyn NodeFault>]) {
     }
 }
 
-/// Makes sure that no other agent acts on this machine's network, or on that of a container on it; or on this node, where several
-/// share a network.
+/// Makes sure that no other agent acts on this machine's network, or on that of a container on it; or on this node,
+/// where several share a network.
 fn claim(service: Option<&Adopted>) -> Result<UnixListener> {
     let own = match (service.and_then(Adopted::own_name), service.and_then(Adopted::network)) {
         (Some(name), _) => format!("-node-{name}"),

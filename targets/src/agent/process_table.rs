@@ -53,7 +53,8 @@ pub(super) fn is_adopted() -> bool {
     ADOPTED.get().is_some()
 }
 
-/// The processes that faults act on: those that were [`started`], without the spared ones, or those of an adopted system.
+/// The processes that faults act on: those that were [`started`], without the spared ones, or those of an adopted
+/// system.
 pub(super) fn target() -> Vec<Entry> {
     if let Some(roots) = ADOPTED.get() {
         return family(&roots());
@@ -107,8 +108,8 @@ pub(super) fn above(pid: i32) -> BTreeSet<i32> {
 /// The process that is being started; 0 is none.
 static STARTING: AtomicI32 = AtomicI32::new(0);
 
-/// A process that is being started, from its fork until this is dropped. Faults that watch the target do not see it: one that
-/// stopped it before its program runs would wait for the agent, and the agent for the program.
+/// A process that is being started, from its fork until this is dropped. Faults that watch the target do not see it:
+/// one that stopped it before its program runs would wait for the agent, and the agent for the program.
 pub(super) struct Starting;
 
 impl Starting {

@@ -110,8 +110,8 @@ pub enum Request {
     Spawn(Spawn),
     /// Kill every process of the node with SIGKILL and wait until they are gone. Reply: `Receipt`, naming the pids.
     Kill,
-    /// Ask the node's processes to end, with SIGTERM, and kill what is left after a time. Reply: `Receipt`, with how each
-    /// ended and how long that took.
+    /// Ask the node's processes to end, with SIGTERM, and kill what is left after a time. Reply: `Receipt`, with how
+    /// each ended and how long that took.
     Terminate {
         /// How long they may take, in milliseconds.
         grace_ms: u64,
@@ -155,8 +155,8 @@ pub enum Request {
 #[serde(tag = "do", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Message {
-    /// Settle in beside a system that runs already, in place of `Setup`. Then `spawn` starts that system again, whatever it
-    /// names, and nothing is prepared or wiped. Reply: `Done`.
+    /// Settle in beside a system that runs already, in place of `Setup`. Then `spawn` starts that system again,
+    /// whatever it names, and nothing is prepared or wiped. Reply: `Done`.
     Adopt {
         /// The node.
         #[serde(flatten)]

@@ -21,9 +21,9 @@ use crate::sys;
 /// How long a request may take. The controller has given up on it long before, or is gone itself.
 const BUSY_MAX: Duration = Duration::from_secs(60);
 
-/// Runs the agent: settles in, serves requests, and returns when its input closes, its lease runs out, or SIGTERM, SIGHUP
-/// or SIGINT asks it to end, with everything healed and every process of the target gone. The process must have one
-/// thread.
+/// Runs the agent: settles in, serves requests, and returns when its input closes, its lease runs out, or SIGTERM,
+/// SIGHUP or SIGINT asks it to end, with everything healed and every process of the target gone. The process must have
+/// one thread.
 pub fn run(mut faults: Vec<Box<dyn NodeFault>>) -> Result<()> {
     if let Some(helped) = helper::help(&mut faults) {
         return helped;

@@ -24,9 +24,9 @@ const LOOK: Duration = Duration::from_millis(100);
 /// What acts on a process while it stands before the first instruction of its program.
 pub(super) type BeforeFirst<'a> = Box<dyn FnMut(i32) + Send + 'a>;
 
-/// The start of a process. `Command::spawn` returns when the program runs, and until then nobody could do anything for a process
-/// that was stopped, least of all its tracer if that is the thread that waits. So a second thread attends to the process: it
-/// knows its pid before anybody else does, and traces it if something is to act on it.
+/// The start of a process. `Command::spawn` returns when the program runs, and until then nobody could do anything for
+/// a process that was stopped, least of all its tracer if that is the thread that waits. So a second thread attends to
+/// the process: it knows its pid before anybody else does, and traces it if something is to act on it.
 pub(super) struct Start {
     command: Command,
     line: UnixStream,

@@ -16,7 +16,8 @@ use crate::sys::{self, Resume};
 const AT_ONCE: Duration = Duration::from_micros(500);
 const LOOK: Duration = Duration::from_micros(200);
 
-/// Signals that a thread causes itself, as a mask. The kernel takes away the handler of one that comes while it is blocked.
+/// Signals that a thread causes itself, as a mask. The kernel takes away the handler of one that comes while it is
+/// blocked.
 const OWN_FAULTS: u64 = {
     let [trap, segv, bus, ill, fpe, sys] =
         [libc::SIGTRAP, libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGSYS];
@@ -38,8 +39,8 @@ pub enum Stop {
 
 /// A thread of a process, traced by the calling thread until this is dropped.
 ///
-/// Only a thread that stands can be let go. Use this in a thread that ends soon: the kernel lets go of whatever a thread
-/// traces when that thread ends.
+/// Only a thread that stands can be let go. Use this in a thread that ends soon: the kernel lets go of whatever a
+/// thread traces when that thread ends.
 #[derive(Debug)]
 pub struct Tracee(Pid);
 
@@ -113,8 +114,8 @@ impl Tracee {
         gone_is_fine(sys::resume(self.0.as_raw(), Resume::Run, signal))
     }
 
-    /// Lets it do one instruction, and waits until it is done: [without signals](Tracee::without_signals). One that stops the
-    /// process takes effect when it is no longer traced.
+    /// Lets it do one instruction, and waits until it is done: [without signals](Tracee::without_signals). One that
+    /// stops the process takes effect when it is no longer traced.
     pub fn step(&self, within: Duration) -> Result<()> {
         let mut signal = 0;
         loop {

@@ -9,8 +9,8 @@ use anyhow::{Context as _, Result};
 /// How many times a limit is looked at before it is over. Time in which the agent itself was stopped does not count.
 const LOOKS: u32 = 60;
 
-/// Notices that one act has lasted too long. An agent that hangs neither hears its controller nor misses it: it would never end,
-/// nor what it started.
+/// Notices that one act has lasted too long. An agent that hangs neither hears its controller nor misses it: it would
+/// never end, nor what it started.
 pub(super) struct Watchdog(Arc<Mutex<Option<Act>>>);
 
 struct Act {

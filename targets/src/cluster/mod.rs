@@ -128,8 +128,8 @@ impl NodeHandle {
         }
     }
 
-    /// From now on `by` holds the target down here: [`bring_up`](crate::interface::bring_up) leaves it so until that one, and
-    /// each other that does, [lets it run](NodeHandle::let_run). Ends nothing.
+    /// From now on `by` holds the target down here: [`bring_up`](crate::interface::bring_up) leaves it so until that
+    /// one, and each other that does, [lets it run](NodeHandle::let_run). Ends nothing.
     pub fn hold_down(&self, by: &str) {
         self.wanted().hold(Some(by));
     }
@@ -139,7 +139,8 @@ impl NodeHandle {
         self.wanted().release(by);
     }
 
-    /// Nothing holds the target down any more: all faults are healed, or another machine has taken the place of this one.
+    /// Nothing holds the target down any more: all faults are healed, or another machine has taken the place of this
+    /// one.
     pub fn let_run_for_all(&self) {
         self.wanted().release_all();
     }
@@ -181,8 +182,8 @@ impl NodeHandle {
         self.receipt("kill", Request::Kill).await
     }
 
-    /// Asks the node's processes to end, with SIGTERM; what is left after the grace time is killed. Whether they should run
-    /// stays as it was.
+    /// Asks the node's processes to end, with SIGTERM; what is left after the grace time is killed. Whether they should
+    /// run stays as it was.
     pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
         let grace_ms = grace.as_millis() as u64;
         self.receipt("terminate", Request::Terminate { grace_ms }).await
@@ -204,8 +205,8 @@ impl NodeHandle {
         !self.held_down_by().is_empty()
     }
 
-    /// Asks the node's processes to end, as [`end_processes`](NodeHandle::end_processes) does, and holds it down until a process
-    /// is started there by hand.
+    /// Asks the node's processes to end, as [`end_processes`](NodeHandle::end_processes) does, and holds it down until
+    /// a process is started there by hand.
     pub async fn terminate(&self, grace: Duration) -> Result<Receipt> {
         self.wanted().hold(None);
         self.end_processes(grace).await

@@ -21,7 +21,8 @@ use crate::agent::{Message, Numbered, Reply, Request};
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// An agent that has not answered a request for so long hangs. Killing may take 20 s.
 const HANGS: Duration = Duration::from_secs(25);
-/// How long a call waits for an agent that hangs: healing goes through many calls, and each would wait as long as the first.
+/// How long a call waits for an agent that hangs: healing goes through many calls, and each would wait as long as the
+/// first.
 const HANGING_MAX: Duration = Duration::from_secs(2);
 /// How often it looks whether the agent has answered.
 const LOOK: Duration = Duration::from_millis(50);

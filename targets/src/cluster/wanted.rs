@@ -58,7 +58,8 @@ impl Wanted {
         self.standing = self.spawned.iter().filter_map(lives).collect();
     }
 
-    /// Whether all that should run is among these processes: something at least, and whatever ran when the node was well.
+    /// Whether all that should run is among these processes: something at least, and whatever ran when the node was
+    /// well.
     pub(super) fn is_whole(&self, pids: &[i32]) -> bool {
         let lives = |name: &String| self.spawned.get(name).is_some_and(|pid| pids.contains(pid));
         !pids.is_empty() && self.standing.iter().all(lives)

@@ -14,8 +14,8 @@ pub enum BroughtUp {
     HeldDown(Vec<String>),
 }
 
-/// Starts the target on a node if it should run there and does not, with the flags that it should have there. The only way in
-/// which faults start anything, so that none of them undoes what another one does.
+/// Starts the target on a node if it should run there and does not, with the flags that it should have there. The only
+/// way in which faults start anything, so that none of them undoes what another one does.
 ///
 /// Where only some of its processes have ended, the others end too: a target is started as a whole.
 pub async fn bring_up(target: &dyn Target, cluster: &Cluster, node: &NodeHandle) -> Result<BroughtUp> {

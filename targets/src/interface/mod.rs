@@ -24,8 +24,9 @@ pub trait Target: Send + Sync {
     /// The op sets that its clients know: see [`squall_workloads::Workload`].
     fn op_sets(&self) -> &[&str];
 
-    /// What it promises for an op set: a model of `squall list models`, or a checker where no model says it. Its runs are judged by
-    /// that. `None` promises what workloads check by themselves: linearizability, or strict serializability.
+    /// What it promises for an op set: a model of `squall list models`, or a checker where no model says it. Its runs
+    /// are judged by that. `None` promises what workloads check by themselves: linearizability, or strict
+    /// serializability.
     fn promises(&self, _op_set: &str) -> Option<&str> {
         None
     }
@@ -41,7 +42,8 @@ pub trait Target: Send + Sync {
     /// Starts it on a node, whose data may be fresh or left from before. Returns once the process is spawned.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> anyhow::Result<()>;
 
-    /// Makes one cluster of the nodes, for systems that have to be told. Called once, when it was started on all of them.
+    /// Makes one cluster of the nodes, for systems that have to be told. Called once, when it was started on all of
+    /// them.
     async fn unite(&self, _cluster: &Cluster) -> anyhow::Result<()> {
         Ok(())
     }
@@ -51,11 +53,12 @@ pub trait Target: Send + Sync {
         Duration::from_secs(60)
     }
 
-    /// Whether the node answers clients; `Err` says why not (yet). Polled until it is `Ok` or the start-up time is over.
+    /// Whether the node answers clients; `Err` says why not (yet). Polled until it is `Ok` or the start-up time is
+    /// over.
     async fn ready(&self, node: &NodeHandle) -> anyhow::Result<()>;
 
-    /// What answers clients on a node where the target was not started yet, such as `port 2379`: a system of somebody else's.
-    /// Clients would talk to that one.
+    /// What answers clients on a node where the target was not started yet, such as `port 2379`: a system of somebody
+    /// else's. Clients would talk to that one.
     async fn occupied(&self, _node: &NodeHandle) -> Option<String> {
         None
     }
@@ -90,14 +93,14 @@ pub trait Target: Send + Sync {
         self.client(op_set)
     }
 
-    /// The same for a run of this name. On a cluster that outlives runs, clients put the name into the keys that they use: else a
-    /// run would read what an earlier one wrote.
+    /// The same for a run of this name. On a cluster that outlives runs, clients put the name into the keys that they
+    /// use: else a run would read what an earlier one wrote.
     fn client_of_run(&self, op_set: &str, _run: &str, logs: &Path) -> anyhow::Result<Box<dyn Client>> {
         self.client_with_logs(op_set, logs)
     }
 
-    /// Options (`KEY=VALUE`) that change how it works and not what it promises, those of one run each: a search for bugs
-    /// draws from them.
+    /// Options (`KEY=VALUE`) that change how it works and not what it promises, those of one run each: a search for
+    /// bugs draws from them.
     fn variations(&self) -> &[&[&str]] {
         &[]
     }
@@ -107,8 +110,8 @@ pub trait Target: Send + Sync {
         false
     }
 
-    /// Parts of the lines that its nodes log after rare events, such as a snapshot: a search for bugs has faults strike right
-    /// after them.
+    /// Parts of the lines that its nodes log after rare events, such as a snapshot: a search for bugs has faults strike
+    /// right after them.
     fn log_events(&self) -> &[&str] {
         &[]
     }
@@ -146,8 +149,8 @@ pub trait Primaries: Send + Sync {
     async fn primaries(&self, cluster: &Cluster) -> Vec<String>;
 }
 
-/// The capability to tell when a cluster has settled. Nodes may answer clients while a failover is still to come, which loses
-/// what was written: final reads wait until it is over.
+/// The capability to tell when a cluster has settled. Nodes may answer clients while a failover is still to come, which
+/// loses what was written: final reads wait until it is over.
 #[async_trait]
 pub trait Settling: Send + Sync {
     /// `Err` says what is still under way.

@@ -6,7 +6,8 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use squall_workloads::Node;
 
-/// Addresses by the names of nodes. A node that has none answers at its own address and the usual port. Clones share them.
+/// Addresses by the names of nodes. A node that has none answers at its own address and the usual port. Clones share
+/// them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Endpoints(Arc<RwLock<Places>>);
 

@@ -1,6 +1,6 @@
-//! How built-in clients log in, and whether they encrypt. A target file says it under `[client]` as `login = { … }`, and `-o` of
-//! every target with a built-in client overrides that. Passwords come from the environment or from files, so that no run, report
-//! or list of processes shows them.
+//! How built-in clients log in, and whether they encrypt. A target file says it under `[client]` as `login = { … }`,
+//! and `-o` of every target with a built-in client overrides that. Passwords come from the environment or from files,
+//! so that no run, report or list of processes shows them.
 
 use std::fmt;
 use std::fs::{self, File};

@@ -1,5 +1,5 @@
-//! Connections, plain or encrypted. openssl(1) does the encryption, one process for each connection: a library for it would add a
-//! tenth to the time in which squall is built, for clusters that few test.
+//! Connections, plain or encrypted. openssl(1) does the encryption, one process for each connection: a library for it
+//! would add a tenth to the time in which squall is built, for clusters that few test.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;

@@ -270,7 +270,8 @@ fn nothing_survives_a_sigkill_at_any_moment(stage: &Stage) -> Result<()> {
 
 /// In a user namespace that may have no further namespaces.
 fn forbidden_namespaces_are_exit_code_3(stage: &Stage) -> Result<()> {
-    let script = "echo 0 > /proc/sys/user/max_net_namespaces && echo 0 > /proc/sys/user/max_user_namespaces && exec \"$@\"";
+    let script = "echo 0 > /proc/sys/user/max_net_namespaces && echo 0 > /proc/sys/user/max_user_namespaces \
+        && exec \"$@\"";
     unavailable_after(stage, script, "sudo sysctl user.max_user_namespaces=")
 }
 

@@ -25,8 +25,9 @@ const KIND: &str = "signal-at-start";
 /// The real-time signals have no names in `nix`.
 const REAL_TIME: i32 = 40;
 
-/// Sends a signal to each process that is started, exactly between its fork and its exec: the first `execve` of the search
-/// through PATH waits for an answer, which is that there is no such file, and the signal comes before the second.
+/// Sends a signal to each process that is started, exactly between its fork and its exec: the first `execve` of the
+/// search through PATH waits for an answer, which is that there is no such file, and the signal comes before the
+/// second.
 #[derive(Default)]
 pub(crate) struct AtStart {
     sender: Option<Arc<Sender>>,
@@ -89,8 +90,8 @@ impl NodeFault for AtStart {
     }
 }
 
-/// One run in four hundred hung for ever: a fault's thread stopped a process that was traced and had no program yet, the agent
-/// waited for the program, and only the agent could have let it go on.
+/// One run in four hundred hung for ever: a fault's thread stopped a process that was traced and had no program yet,
+/// the agent waited for the program, and only the agent could have let it go on.
 pub(crate) async fn scenario(logs: &Path) -> Result<()> {
     let cluster = LocalCluster::start(1, logs, &[KIND.to_owned()]).await?;
     for traces in [true, false] {

@@ -90,8 +90,8 @@ pub trait Client: Send + Sync {
         Ok(())
     }
 
-    /// Returns once the client can take an operation: a program may need seconds to load. Asked before the clock of a run
-    /// starts.
+    /// Returns once the client can take an operation: a program may need seconds to load. Asked before the clock of a
+    /// run starts.
     ///
     /// # Errors
     /// If it never will.
@@ -102,14 +102,14 @@ pub trait Client: Send + Sync {
     /// Performs an operation. `Err` counts as `info`: only a client that knows better may say `fail`.
     async fn invoke(&mut self, op: &Op) -> anyhow::Result<Completion>;
 
-    /// Talks to this node from now on and goes on with its session: takes along what the session may rely on, such as a causal
-    /// token. Asked of clients of the op set `register-session` only.
+    /// Talks to this node from now on and goes on with its session: takes along what the session may rely on, such as a
+    /// causal token. Asked of clients of the op set `register-session` only.
     async fn move_to(&mut self, node: &Node) -> anyhow::Result<()> {
         anyhow::bail!("this client cannot move to {}", node.name)
     }
 
-    /// Whether the last operation found no node: the connection was refused, or no answer came. The process then ends as
-    /// after an `info`, even if the operation is known to have failed, and its thread goes on at the next node.
+    /// Whether the last operation found no node: the connection was refused, or no answer came. The process then ends
+    /// as after an `info`, even if the operation is known to have failed, and its thread goes on at the next node.
     fn lost_node(&self) -> bool {
         false
     }

@@ -12,7 +12,8 @@ const STAY: usize = 3;
 /// Pause after an operation that found no node.
 const LOST: Duration = Duration::from_millis(100);
 
-/// A client that moves to the next node every few operations and takes its session along, as one behind a load balancer does.
+/// A client that moves to the next node every few operations and takes its session along, as one behind a load balancer
+/// does.
 pub struct MovingClient {
     client: Box<dyn Client>,
     nodes: Vec<Node>,

@@ -9,8 +9,8 @@ use crate::op_set::OpSet;
 /// A client whose completions are checked. What is wrong with one is an [`InvalidCompletion`] error, so the operation
 /// is `info` and the history says why.
 ///
-/// It knows the operations of the op sets in [`Workload`](crate::Workload); of others it checks the type only. Without an op
-/// set it takes transactions for those of `txn`.
+/// It knows the operations of the op sets in [`Workload`](crate::Workload); of others it checks the type only. Without
+/// an op set it takes transactions for those of `txn`.
 pub struct ValidatedClient {
     client: Box<dyn Client>,
     op_set: Option<&'static OpSet>,

@@ -18,8 +18,8 @@ pub struct Any<G> {
 
 /// Whichever generator has an operation first; done when all are.
 ///
-/// They share the threads. Those that are ready at the same time take turns. Each has its own randomness, so what one of
-/// them does is not changed by how often the others were asked. Every generator sees every event.
+/// They share the threads. Those that are ready at the same time take turns. Each has its own randomness, so what one
+/// of them does is not changed by how often the others were asked. Every generator sees every event.
 pub fn any<G: Generator>(generators: impl IntoIterator<Item = G>) -> Any<G> {
     Any { generators: generators.into_iter().collect(), rngs: Vec::new(), first: 0 }
 }

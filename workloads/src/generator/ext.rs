@@ -63,7 +63,8 @@ pub trait GeneratorExt: Generator + Sized {
         Paced::mean(self, Duration::try_from_secs_f64(ops_per_s.recip()).unwrap_or_default())
     }
 
-    /// Its operations exactly this far apart, over all threads together; otherwise as [`stagger`](GeneratorExt::stagger).
+    /// Its operations exactly this far apart, over all threads together; otherwise as
+    /// [`stagger`](GeneratorExt::stagger).
     fn delay(self, interval: Duration) -> Paced<Self> {
         Paced::exact(self, interval)
     }

@@ -79,7 +79,8 @@ pub struct Cycle<G, F> {
 /// What the function makes, made anew whenever it is done; `rounds` times, or without end.
 ///
 /// Use it where a generator cannot be cloned; else see [`cycle`](super::GeneratorExt::cycle) and
-/// [`repeat`](super::GeneratorExt::repeat). It is done when a round has nothing at all, for so would be all that follow.
+/// [`repeat`](super::GeneratorExt::repeat). It is done when a round has nothing at all, for so would be all that
+/// follow.
 pub fn cycle_with<G, F>(rounds: impl Into<Option<usize>>, make: F) -> Cycle<G, F>
 where
     G: Generator,

@@ -8,23 +8,24 @@
 //!
 //! # Why lists
 //!
-//! Elle's insight (Kingsbury and Alvaro, VLDB 2020): a register forgets, a list does not. Whoever reads `[3, 1, 2]` knows
-//! which appends came before, and in which order. So the version order of each key is read off the results, and with it
-//! all dependencies between transactions: who overwrote whom, who read from whom, who read before whom wrote. A
+//! Elle's insight (Kingsbury and Alvaro, VLDB 2020): a register forgets, a list does not. Whoever reads `[3, 1, 2]`
+//! knows which appends came before, and in which order. So the version order of each key is read off the results, and
+//! with it all dependencies between transactions: who overwrote whom, who read from whom, who read before whom wrote. A
 //! cycle among them is an anomaly, and its kinds of edges tell which one; that takes linear time where a search over
 //! serial orders takes exponential time.
 //!
 //! # Which keys
 //!
 //! A window of ten keys is active. A transaction draws its keys from it with probabilities 1, 2, 4, … 512 in 1023: the
-//! hot ones make conflicts, which show anomalies, and the cold ones live long, which ties distant transactions together.
-//! A key that was appended to often enough (half of [`Options::ops_per_key`], at most 256) makes way for a fresh one, so
-//! that lists stay short and reads cheap.
+//! hot ones make conflicts, which show anomalies, and the cold ones live long, which ties distant transactions
+//! together. A key that was appended to often enough (half of [`Options::ops_per_key`], at most 256) makes way for a
+//! fresh one, so that lists stay short and reads cheap.
 //!
 //! # The end
 //!
 //! When the cluster is healed, two threads for each node read the 32 youngest keys in one transaction, until that
-//! succeeds, at most ten times each. So appends that were acknowledged late and lost are missed, and nodes that disagree are found.
+//! succeeds, at most ten times each. So appends that were acknowledged late and lost are missed, and nodes that
+//! disagree are found.
 
 use super::transactions::transactions;
 use super::{Options, Workload};

@@ -1,11 +1,11 @@
 //! `bank`: move money between accounts and add it up.
 //!
-//! **Promise.** A transfer happens as a whole or not at all, and a read sees all accounts at one moment: snapshot isolation and all
-//! that is stronger, and sagas whose reads hide unfinished transfers.
+//! **Promise.** A transfer happens as a whole or not at all, and a read sees all accounts at one moment: snapshot
+//! isolation and all that is stronger, and sagas whose reads hide unfinished transfers.
 //!
-//! **How.** Half of the operations read all eight accounts, half move 1 to 5 from one to another. The total never changes, so any
-//! read that shows another one has seen half a transfer. A balance below 0 shows two transfers that each believed the
-//! money to be there.
+//! **How.** Half of the operations read all eight accounts, half move 1 to 5 from one to another. The total never
+//! changes, so any read that shows another one has seen half a transfer. A balance below 0 shows two transfers that
+//! each believed the money to be there.
 //!
 //! **The end.** When the cluster is healed, every node is read.
 //!

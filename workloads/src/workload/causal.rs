@@ -1,4 +1,5 @@
-//! `causal`, `sequential`, `session` and `staleness`: reads and writes of a few registers, for stores that promise less than linearizability.
+//! `causal`, `sequential`, `session` and `staleness`: reads and writes of a few registers, for stores that promise less
+//! than linearizability.
 //!
 //! | workload | promise | judged by |
 //! |---|---|---|
@@ -7,12 +8,12 @@
 //! | `session` | A client reads its own writes and nothing older than before, also after it moved to another node | `session` |
 //! | `staleness` | No read is older than five seconds, whatever happens | `staleness` |
 //!
-//! **How.** Four registers are used at a time, so that each client soon reads one key after it wrote or read another: that
-//! makes chains of causes across keys. After its share of operations each makes way for a fresh one. Every value is written once, so
-//! a read tells which write it saw.
+//! **How.** Four registers are used at a time, so that each client soon reads one key after it wrote or read another:
+//! that makes chains of causes across keys. After its share of operations each makes way for a fresh one. Every value
+//! is written once, so a read tells which write it saw.
 //!
-//! Clients of `session` go to the next node every three operations, as behind a load balancer, and take their session along
-//! ([`Client::move_to`](crate::Client::move_to)).
+//! Clients of `session` go to the next node every three operations, as behind a load balancer, and take their session
+//! along ([`Client::move_to`](crate::Client::move_to)).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -56,7 +57,8 @@ pub fn staleness(options: &Options) -> Workload {
         .judged_by(&["stats"])
 }
 
-/// Operations of which this share are writes, and final reads: a store that promises only to converge is judged by those.
+/// Operations of which this share are writes, and final reads: a store that promises only to converge is judged by
+/// those.
 fn workload(name: &str, options: &Options, writes: f64) -> Workload {
     let keys = Arc::new(AtomicU64::new(0));
     let last = last_reads(keys.clone());

@@ -1,13 +1,15 @@
-//! `convergence`, `convergence-counter` and `convergence-register`: let replicas drift apart, and see whether they meet again.
+//! `convergence`, `convergence-counter` and `convergence-register`: let replicas drift apart, and see whether they meet
+//! again.
 //!
-//! **Promise.** Once all is healed and nobody writes, all replicas say the same, and nothing that was acknowledged is missing:
-//! eventual consistency, and that of replicated data types.
+//! **Promise.** Once all is healed and nobody writes, all replicas say the same, and nothing that was acknowledged is
+//! missing: eventual consistency, and that of replicated data types.
 //!
-//! **How.** Clients change data on all nodes, during partitions on both sides, and nobody reads. Elements of the set are added once, and
-//! one in four is removed later. Counters are added to. Registers are few and written often, so that writes collide.
+//! **How.** Clients change data on all nodes, during partitions on both sides, and nobody reads. Elements of the set
+//! are added once, and one in four is removed later. Counters are added to. Registers are few and written often, so
+//! that writes collide.
 //!
-//! **The end.** When the cluster is healed, nothing happens for three seconds, in which replicas may exchange what they lack.
-//! Then every node is read.
+//! **The end.** When the cluster is healed, nothing happens for three seconds, in which replicas may exchange what they
+//! lack. Then every node is read.
 //!
 //! **Judged by** `convergence` (sets), `counter` and `convergence` (counters), `eventual-consistency` (registers).
 

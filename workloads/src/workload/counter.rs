@@ -2,10 +2,10 @@
 //!
 //! **Promise.** Every acknowledged addition counts, once, and every read shows those that ended before it began.
 //!
-//! **How.** Half of the operations add 1 to 5, half read. Where the client knows `counter-negative`, additions may be below 0 too:
-//! a counter that goes up and down needs more than one that only grows (a PN-counter is two of them). Additions commute, so
-//! judging takes one pass: each read must lie between what surely was and what may have been added by then. So a lost update, a
-//! retry that counts twice and a stale replica show, whatever the order.
+//! **How.** Half of the operations add 1 to 5, half read. Where the client knows `counter-negative`, additions may be
+//! below 0 too: a counter that goes up and down needs more than one that only grows (a PN-counter is two of them).
+//! Additions commute, so judging takes one pass: each read must lie between what surely was and what may have been
+//! added by then. So a lost update, a retry that counts twice and a stale replica show, whatever the order.
 //!
 //! **The end.** When the cluster is healed, every node is read.
 //!

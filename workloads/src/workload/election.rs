@@ -1,9 +1,10 @@
 //! `election`: ask every node who leads.
 //!
-//! **Promise.** No term has two leaders. An old leader may not know that it was replaced: then it is the leader of an older term.
+//! **Promise.** No term has two leaders. An old leader may not know that it was replaced: then it is the leader of an
+//! older term.
 //!
-//! **How.** Every client asks its node for the leader that it knows, and the term. Two answers of one term must agree, whenever
-//! they were given: so it is enough that each of two leaders was seen once.
+//! **How.** Every client asks its node for the leader that it knows, and the term. Two answers of one term must agree,
+//! whenever they were given: so it is enough that each of two leaders was seen once.
 //!
 //! **Judged by** `election`.
 

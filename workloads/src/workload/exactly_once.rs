@@ -1,12 +1,13 @@
 //! `exactly-once`: hand in work, sometimes twice, and count what was done.
 //!
-//! **Promise.** Work that was acknowledged is done, and done once, though clients retry and messages are delivered again. That takes ids
-//! by which repetitions are known, and an outbox that is written with the data it tells of.
+//! **Promise.** Work that was acknowledged is done, and done once, though clients retry and messages are delivered
+//! again. That takes ids by which repetitions are known, and an outbox that is written with the data it tells of.
 //!
-//! **How.** Clients hand in work with ids 0, 1, 2, … One in four submissions repeats one of the last ten ids, whatever became of
-//! it: so does a client that got no answer. Now and then somebody reads what was done.
+//! **How.** Clients hand in work with ids 0, 1, 2, … One in four submissions repeats one of the last ten ids, whatever
+//! became of it: so does a client that got no answer. Now and then somebody reads what was done.
 //!
-//! **The end.** When the cluster is healed, work that is under way has three seconds to be done. Then every node is read.
+//! **The end.** When the cluster is healed, work that is under way has three seconds to be done. Then every node is
+//! read.
 //!
 //! **Judged by** `exactly-once`.
 

@@ -1,12 +1,14 @@
 //! `idempotent-retry`: hand work in again and again until somebody says that it has come.
 //!
-//! **Promise.** A client that got no answer may ask again, at any node, and the work is done once. Since it asks until it is answered,
-//! nothing stays unknown: each piece of work that was answered is done, and each is done once at most.
+//! **Promise.** A client that got no answer may ask again, at any node, and the work is done once. Since it asks until
+//! it is answered, nothing stays unknown: each piece of work that was answered is done, and each is done once at most.
 //!
-//! **How.** Each client hands in work of its own. If it is refused or hears nothing, it sends the same id again, after an unknown outcome
-//! to the next node. Now and then somebody reads what was done. The workload `exactly-once` repeats work that was answered, too.
+//! **How.** Each client hands in work of its own. If it is refused or hears nothing, it sends the same id again, after
+//! an unknown outcome to the next node. Now and then somebody reads what was done. The workload `exactly-once` repeats
+//! work that was answered, too.
 //!
-//! **The end.** When the cluster is healed, work that is under way has three seconds to be done. Then every node is read.
+//! **The end.** When the cluster is healed, work that is under way has three seconds to be done. Then every node is
+//! read.
 //!
 //! **Judged by** `exactly-once`.
 

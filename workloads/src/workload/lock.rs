@@ -1,11 +1,12 @@
 //! `lock`: take a lock, write to what it guards, give it back.
 //!
-//! **Promise.** Nothing is written under a lock that somebody else has got since. A lock that expires cannot keep two clients from
-//! holding it, since one may sleep through its end. So each acquisition returns a *fencing token*, a number above all
-//! earlier ones, and the store refuses writes with an old one (Kleppmann, *How to do distributed locking*, 2016).
+//! **Promise.** Nothing is written under a lock that somebody else has got since. A lock that expires cannot keep two
+//! clients from holding it, since one may sleep through its end. So each acquisition returns a *fencing token*, a
+//! number above all earlier ones, and the store refuses writes with an old one (Kleppmann, *How to do distributed
+//! locking*, 2016).
 //!
-//! **How.** Each client acquires the lock, writes with its token a few times and releases it, over and over, and asks again a tenth of a
-//! second after it was refused. Paused nodes and
+//! **How.** Each client acquires the lock, writes with its token a few times and releases it, over and over, and asks
+//! again a tenth of a second after it was refused. Paused nodes and
 //! clocks that jump make leases end while their holders go on.
 //!
 //! **Judged by** `fencing`, by its tokens alone.

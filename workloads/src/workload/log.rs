@@ -1,13 +1,13 @@
 //! `log`: send messages to logs and poll them, as with Kafka.
 //!
-//! **Promise.** A message that was acknowledged stays at its offset, and every consumer gets all messages of a log, each once, in
-//! the order of their offsets.
+//! **Promise.** A message that was acknowledged stays at its offset, and every consumer gets all messages of a log,
+//! each once, in the order of their offsets.
 //!
-//! **How.** There are four logs. Each client sends messages, each with a value of its own, and polls some of the logs; now and then it
-//! goes on with others. A client that was replaced begins anew, for its position is gone.
+//! **How.** There are four logs. Each client sends messages, each with a value of its own, and polls some of the logs;
+//! now and then it goes on with others. A client that was replaced begins anew, for its position is gone.
 //!
-//! **The end.** When the cluster is healed, two threads for each node poll all logs until nothing comes: a message that is then missing
-//! before one that was read is lost.
+//! **The end.** When the cluster is healed, two threads for each node poll all logs until nothing comes: a message that
+//! is then missing before one that was read is lost.
 //!
 //! **Judged by** `kafka`.
 

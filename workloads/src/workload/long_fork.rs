@@ -1,11 +1,11 @@
 //! `long-fork`: two writes, and readers who may see them in opposite orders.
 //!
-//! **Promise.** All see writes in one order. Snapshot isolation keeps it; parallel snapshot isolation does not, where replicas apply
-//! transactions that do not conflict in the order in which they arrive.
+//! **Promise.** All see writes in one order. Snapshot isolation keeps it; parallel snapshot isolation does not, where
+//! replicas apply transactions that do not conflict in the order in which they arrive.
 //!
 //! **How.** Keys come in pairs, and each is written once. A third of the operations write the next key; the others read
-//! both keys of a recent pair in one transaction. If one reader has the first key without the second and another the second
-//! without the first, no order of the two writes explains both.
+//! both keys of a recent pair in one transaction. If one reader has the first key without the second and another the
+//! second without the first, no order of the two writes explains both.
 //!
 //! **Judged by** `long-fork`.
 

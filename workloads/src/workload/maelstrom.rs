@@ -1,15 +1,15 @@
-//! The workloads of Maelstrom, by its names: `echo`, `unique-ids` (which has that name here, too), `broadcast`, `g-set`, `g-counter`,
-//! `pn-counter`, `lin-kv`, `txn-list-append`, `txn-rw-register` and `kafka`.
+//! The workloads of Maelstrom, by its names: `echo`, `unique-ids` (which has that name here, too), `broadcast`,
+//! `g-set`, `g-counter`, `pn-counter`, `lin-kv`, `txn-list-append`, `txn-rw-register` and `kafka`.
 //!
 //! **Promise.** That of the workload that is the same here: `lin-kv` is `register`, `txn-list-append` is `append`,
-//! `txn-rw-register` is `rw-register`, and `kafka` is `log`. What is broadcast, or added to a set or a counter, may reach other
-//! nodes late, but is on all of them in the end. `echo` returns what it was sent.
+//! `txn-rw-register` is `rw-register`, and `kafka` is `log`. What is broadcast, or added to a set or a counter, may
+//! reach other nodes late, but is on all of them in the end. `echo` returns what it was sent.
 //!
-//! **The end.** When the cluster is healed, nothing happens for ten seconds, as in Maelstrom: nodes that are written for it tell each
-//! other what is new every few seconds. Then every node is read.
+//! **The end.** When the cluster is healed, nothing happens for ten seconds, as in Maelstrom: nodes that are written
+//! for it tell each other what is new every few seconds. Then every node is read.
 //!
-//! **Judged by** `convergence` with `set-full` (`broadcast`, `g-set`) or `pn-counter` (counters), `echo`, and a checker of the
-//! committed offsets of `kafka`.
+//! **Judged by** `convergence` with `set-full` (`broadcast`, `g-set`) or `pn-counter` (counters), `echo`, and a checker
+//! of the committed offsets of `kafka`.
 
 use std::time::Duration;
 
@@ -108,8 +108,8 @@ fn echo(_: &Options) -> Workload {
     Workload::new("echo", echo).judged_by(&["echo", "stats"])
 }
 
-/// Checks that no committed offset is ahead of all requested commits: a consumer that resumed there would skip messages. One
-/// that is behind only repeats messages, which is allowed.
+/// Checks that no committed offset is ahead of all requested commits: a consumer that resumed there would skip
+/// messages. One that is behind only repeats messages, which is allowed.
 struct Commits;
 
 impl Checker for Commits {
@@ -130,7 +130,8 @@ impl Checker for Commits {
                 // A node may list the next offset to read, as Kafka does.
                 if listed.as_u64().is_some_and(|listed| listed > requested.saturating_add(1)) {
                     let sentence = format!(
-                        "{} got {listed} as the committed offset of log {key}, but no client had committed beyond {requested}",
+                        "{} got {listed} as the committed offset of log {key}, but no client had committed \
+                         beyond {requested}",
                         event.actor()
                     );
                     wrong.push(Anomaly::new("uncommitted-offset", sentence, [event.index()]));

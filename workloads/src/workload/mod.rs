@@ -154,7 +154,8 @@ impl Workload {
         self
     }
 
-    /// The same workload, judged by the ready-made checkers of these names too (`squall list checkers`). Name the op set first.
+    /// The same workload, judged by the ready-made checkers of these names too (`squall list checkers`). Name the op
+    /// set first.
     ///
     /// # Panics
     /// If there is none of such a name.

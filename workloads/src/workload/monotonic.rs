@@ -2,8 +2,8 @@
 //!
 //! **Promise.** Who has seen a value never sees a lower one later, and neither does anybody who asks after that.
 //!
-//! **How.** A third of the operations add 1 and return the sum, the others read. A node that was cut off and still answers, or one that
-//! lost its last writes in a restart, shows a number that was passed already.
+//! **How.** A third of the operations add 1 and return the sum, the others read. A node that was cut off and still
+//! answers, or one that lost its last writes in a restart, shows a number that was passed already.
 //!
 //! **The end.** When the cluster is healed, every node is read.
 //!

@@ -1,12 +1,13 @@
 //! `multi-register`: write several registers at once, and read them all at once.
 //!
-//! **Promise.** A transaction over several keys is one atomic step, in the order of real time. A store that is linearizable for each
-//! key alone, or that spreads keys over shards without a common order, does not keep it.
+//! **Promise.** A transaction over several keys is one atomic step, in the order of real time. A store that is
+//! linearizable for each key alone, or that spreads keys over shards without a common order, does not keep it.
 //!
-//! **How.** Keys come in groups of three. Half of the transactions write some of a group, half read all of it. After its
-//! share of operations a group makes way for a fresh one.
+//! **How.** Keys come in groups of three. Half of the transactions write some of a group, half read all of it. After
+//! its share of operations a group makes way for a fresh one.
 //!
-//! **Judged by** `rw-register`, which decides the same as a search over the orders of a single object and takes long histories.
+//! **Judged by** `rw-register`, which decides the same as a search over the orders of a single object and takes long
+//! histories.
 
 use rand::Rng as _;
 

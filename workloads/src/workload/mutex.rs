@@ -2,9 +2,9 @@
 //!
 //! **Promise.** A client has the lock until it gives it back: no other gets it before.
 //!
-//! **How.** Each client acquires the lock and releases it, over and over, and asks again half a second after it was refused. One time
-//! in ten it holds the lock for up to ten seconds: long enough for a cluster to give up on a node that is paused
-//! or cut off, and on its clients.
+//! **How.** Each client acquires the lock and releases it, over and over, and asks again half a second after it was
+//! refused. One time in ten it holds the lock for up to ten seconds: long enough for a cluster to give up on a node
+//! that is paused or cut off, and on its clients.
 //!
 //! **Judged by** `fencing`, which looks for two holders where there are no tokens.
 

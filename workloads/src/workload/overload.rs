@@ -1,11 +1,12 @@
 //! `overload`: more load than the system can take, then little, again and again.
 //!
-//! **Promise.** A system that is asked too much refuses what it cannot do, and when the load is gone it serves as before. Systems that do
-//! not come back (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS 2021) have lost something on the way: places in a queue
-//! or a pool of connections that nobody gives back, or their time, with which they serve clients that have long gone.
+//! **Promise.** A system that is asked too much refuses what it cannot do, and when the load is gone it serves as
+//! before. Systems that do not come back (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS 2021)
+//! have lost something on the way: places in a queue or a pool of connections that nobody gives back, or their time,
+//! with which they serve clients that have long gone.
 //!
-//! **How.** For two seconds clients read and write as often as they can and `--rate` allows. Then, for one second, they ask fifty
-//! times together.
+//! **How.** For two seconds clients read and write as often as they can and `--rate` allows. Then, for one second, they
+//! ask fifty times together.
 //!
 //! **The end.** When the cluster is healed, three seconds of little load, which must be answered.
 //!
@@ -62,7 +63,8 @@ impl<G: Generator> Generator for Surges<G> {
 /// Reads and writes in surges; op set `register`.
 pub fn overload(options: &Options) -> Workload {
     let (surges, calm) = (registers(options, KEYS, 0.5), registers(options, KEYS, 0.5));
-    // Writes go to keys below 0: values are unique in each part alone, and replicas may differ on a key that is still written.
+    // Writes go to keys below 0: values are unique in each part alone, and replicas may differ on a key that is still
+    // written.
     let calm = calm.map(|mut op| {
         if op.f == "write" {
             op.value[0] = json!(-1 - op.value[0].as_i64().unwrap_or(0));

@@ -27,7 +27,8 @@ pub(super) fn last(options: &Options, op: Op) -> impl Generator + 'static {
     last.on_threads(options.final_readers())
 }
 
-/// The same operation on a thread until it finds nothing more. After a failure it waits, and after ten in a row it ends.
+/// The same operation on a thread until it finds nothing more. After a failure it waits, and after ten in a row it
+/// ends.
 #[derive(Clone, Debug)]
 pub(super) struct UntilEmpty {
     op: Op,

@@ -1,17 +1,17 @@
 //! `queue` and `queue-fifo`: put elements in and take them out.
 //!
-//! **Promise.** What was acknowledged comes out: at least once and in any order (`queue`), or once and in the order in which it
-//! went in (`queue-fifo`).
+//! **Promise.** What was acknowledged comes out: at least once and in any order (`queue`), or once and in the order in
+//! which it went in (`queue-fifo`).
 //!
-//! **How.** Half of the operations enqueue 0, 1, 2, …, half dequeue, so that the queue is now short and now empty, where mistakes
-//! are likely.
+//! **How.** Half of the operations enqueue 0, 1, 2, …, half dequeue, so that the queue is now short and now empty,
+//! where mistakes are likely.
 //!
-//! **The end.** When the cluster is healed, two threads for each node dequeue until nothing comes out: only then is an element that is
-//! missing lost.
+//! **The end.** When the cluster is healed, two threads for each node dequeue until nothing comes out: only then is an
+//! element that is missing lost.
 //!
 //! **A dequeue without an answer** may have taken an element along. Clients of `queue` avoid that: they receive an
-//! element and then acknowledge it, and where nothing was received the operation failed, for the element comes again. In a FIFO
-//! queue it would come too late, so there an unknown dequeue is one that may have taken the next element.
+//! element and then acknowledge it, and where nothing was received the operation failed, for the element comes again.
+//! In a FIFO queue it would come too late, so there an unknown dequeue is one that may have taken the next element.
 //!
 //! **Judged by** `total-queue`, and `linearizable-queue` for `queue-fifo`.
 

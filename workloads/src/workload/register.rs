@@ -6,7 +6,8 @@
 //! each work on one key: so every node is asked for the same key at the same time, by a reader and by a writer. Half of
 //! a group only read; the others write and compare-and-set. The halves are kept apart because a cluster without a
 //! leader holds writers for seconds, while it is just then that a node which has been deposed and does not know it
-//! answers reads. With a single node all do everything. After [`Options::ops_per_key`] operations the group goes on with a fresh key.
+//! answers reads. With a single node all do everything. After [`Options::ops_per_key`] operations the group goes on
+//! with a fresh key.
 //!
 //! Keys bound the cost of judging: checking linearizability is exponential in the number of concurrent operations at
 //! worst, and unknown outcomes stay concurrent for ever. On a fresh key they are forgotten.
@@ -20,19 +21,19 @@
 //! causal consistency and session guarantees, which need to know who read from whom.
 //!
 //! A `cas` must still succeed often enough to matter. So it expects a value that the key was seen to have recently: one
-//! of the last three that an acknowledged read, write or `cas` told of, most often the last. With several writers that is
-//! sometimes the present value and sometimes not, and both outcomes are tested.
+//! of the last three that an acknowledged read, write or `cas` told of, most often the last. With several writers that
+//! is sometimes the present value and sometimes not, and both outcomes are tested.
 //!
 //! # The end
 //!
-//! When the cluster is healed, every key (of more than 1,000 the youngest) is read by two clients more, so that writes which were
-//! lost when nobody was looking are missed, and replicas that do not agree are seen.
+//! When the cluster is healed, every key (of more than 1,000 the youngest) is read by two clients more, so that writes
+//! which were lost when nobody was looking are missed, and replicas that do not agree are seen.
 //!
 //! # Deletes
 //!
-//! For targets whose clients know them ([`register_with_deletes`]), one in nine changes is a `delete`, so that a deleted
-//! value that comes back is found: some keys end deleted. A deleted key reads as `null`, as one that was never written
-//! does, and a `cas` may expect `null` too. Which delete a `null` came from is left to the checkers.
+//! For targets whose clients know them ([`register_with_deletes`]), one in nine changes is a `delete`, so that a
+//! deleted value that comes back is found: some keys end deleted. A deleted key reads as `null`, as one that was never
+//! written does, and a `cas` may expect `null` too. Which delete a `null` came from is left to the checkers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -110,7 +111,8 @@ impl Register {
     }
 }
 
-/// Reads on half of the threads, writes, cas and, where it has them, deletes on the others; or everything on all threads.
+/// Reads on half of the threads, writes, cas and, where it has them, deletes on the others; or everything on all
+/// threads.
 fn one_key(threads: usize, apart: bool, deletes: bool) -> impl Generator {
     let register = Arc::new(Mutex::new(Register { deletes, ..Register::default() }));
     let change = |make: fn(&mut Register, &mut Context<'_>) -> Op| {

@@ -9,13 +9,13 @@
 //!
 //! It is the plainest question to a store: is what you acknowledged still there? An element is *lost* when its `add`
 //! was acknowledged and reads that began later lack it for good; *stale* when one that began later lacks it and another
-//! has it, as where one replica has diverged and the rest have not. Neither is allowed. Adds commute, so there is nothing
-//! to order and judging takes one pass, however long the run and however many outcomes are unknown.
+//! has it, as where one replica has diverged and the rest have not. Neither is allowed. Adds commute, so there is
+//! nothing to order and judging takes one pass, however long the run and however many outcomes are unknown.
 //!
 //! The final reads show what is lost. The reads in between show when: an element that was there and vanished points to
 //! a moment, often the end of a partition, where the losing side is truncated. They are rare because each returns all
-//! elements so far, and a history of them grows with the square of the run. Every node is read at the end because it may
-//! disagree with the others.
+//! elements so far, and a history of them grows with the square of the run. Every node is read at the end because it
+//! may disagree with the others.
 
 use std::time::Duration;
 

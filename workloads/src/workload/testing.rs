@@ -47,8 +47,8 @@ pub(super) fn simulate(
     (schedule, check_all(&workload.name, &workload.checkers, &history, &Budget::default()))
 }
 
-/// What each workload finds in a store with a fault: an anomaly of this kind, perhaps among others. Variants that find something
-/// else are here by their op set.
+/// What each workload finds in a store with a fault: an anomaly of this kind, perhaps among others. Variants that find
+/// something else are here by their op set.
 const FOUND: &[(&str, Fault, &str)] = &[
     ("append", Fault::StaleRead(50), "G-single-realtime"),
     ("bank", Fault::LostWrite(50), "wrong-total"),
@@ -108,8 +108,8 @@ fn each_workload_passes_a_right_store_and_finds_what_breaks_its_promise() {
     }
 }
 
-/// Runs may end at their first violation: so what is wrong in the beginning of a history must be wrong in all of it, with
-/// every checker that says so of itself.
+/// Runs may end at their first violation: so what is wrong in the beginning of a history must be wrong in all of it,
+/// with every checker that says so of itself.
 #[test]
 fn no_beginning_of_a_valid_history_is_invalid() {
     let options = test_options(10, 5, 50);

@@ -1,11 +1,11 @@
 //! `write-skew`: two transactions read the same two keys, and each writes another one of them.
 //!
-//! **Promise.** Transactions are serializable. Snapshot isolation is not enough: neither transaction writes what the other writes, so
-//! both commit, though each has read what the other changed. That breaks rules over several rows, such as *one doctor
-//! is always on call*.
+//! **Promise.** Transactions are serializable. Snapshot isolation is not enough: neither transaction writes what the
+//! other writes, so both commit, though each has read what the other changed. That breaks rules over several rows, such
+//! as *one doctor is always on call*.
 //!
-//! **How.** Each transaction reads both keys of a pair and writes one of them, with a value that nobody else writes. All clients work
-//! on the same pair until it had its share of operations, so that transactions overlap.
+//! **How.** Each transaction reads both keys of a pair and writes one of them, with a value that nobody else writes.
+//! All clients work on the same pair until it had its share of operations, so that transactions overlap.
 //!
 //! **Judged by** `rw-register-serializable`: write skew is `G2-item`.
 

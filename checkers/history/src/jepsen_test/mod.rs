@@ -1,10 +1,10 @@
 //! Jepsen's `test.jepsen`: the history of the test that is stored in it.
 //!
-//! The test is a map, in one block or several. Its `history` names a block with the operations: a list, a stream, or a vector
-//! of such blocks. What Jepsen was still writing when it ended stands behind the index.
+//! The test is a map, in one block or several. Its `history` names a block with the operations: a list, a stream, or a
+//! vector of such blocks. What Jepsen was still writing when it ended stands behind the index.
 //!
-//! In an error the line is the number of the operation, which is its line in `history.edn`, and the column is the byte of the
-//! file.
+//! In an error the line is the number of the operation, which is its line in `history.edn`, and the column is the byte
+//! of the file.
 
 use std::ops::Range;
 

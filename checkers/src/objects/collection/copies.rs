@@ -30,7 +30,8 @@ impl Guess {
     pub(super) fn apply(&mut self, object: &Object) -> Option<Object> {
         let mut copied = object.clone();
         let mut order: Vec<usize> = (0..object.ops.len()).collect();
-        // Insertions count from their start and the others from their end, so that each finds every copy that it may have seen.
+        // Insertions count from their start and the others from their end, so that each finds every copy that it may
+        // have seen.
         order.sort_by_key(|&at| {
             Some(object.ops[at]).map(|op| if op.act == Act::Insert { op.start } else { op.end })
         });

@@ -7,11 +7,11 @@ use super::object::{NEVER, Object};
 /// The first operation that found nothing though in every gap of it a value is critical, or more values were left than
 /// removals of unknown result can have taken by then.
 ///
-/// A collection can be empty in a gap `g` exactly if no value is critical there. Proof: Take a legal order and cut it at `g`.
-/// A value that it holds there has an insertion or a removal that spans `g`. Move such insertions
+/// A collection can be empty in a gap `g` exactly if no value is critical there. Proof: Take a legal order and cut it
+/// at `g`. A value that it holds there has an insertion or a removal that spans `g`. Move such insertions
 /// behind the cut and the other values' removals before it, each group in the order in which the collection gives them.
-/// Every part stays legal: it holds fewer values beside those it had. Removals of unknown result are such removals if enough
-/// began before `g`; that the exchange then costs no later removal holds for queues (see `queue.rs`).
+/// Every part stays legal: it holds fewer values beside those it had. Removals of unknown result are such removals if
+/// enough began before `g`; that the exchange then costs no later removal holds for queues (see `queue.rs`).
 /// So the operations that found nothing can be put in such gaps one by one, and then left out.
 pub(crate) fn false_empty(facts: &Facts, object: &Object) -> Option<u32> {
     if facts.empties.is_empty() {

@@ -36,7 +36,8 @@ impl Explainer<'_> {
                     || format!("that value was never {}", past(insert)),
                     |failed| {
                         format!(
-                            "process {} failed to {insert} that value at {}; if that may have taken effect, record it as info",
+                            "process {} failed to {insert} that value at {}; if that may have taken effect, \
+                             record it as info",
                             self.history.get(failed).process(),
                             self.history.moment(failed)
                         )
@@ -98,7 +99,8 @@ impl Explainer<'_> {
         } else if let Some(lost) = lost {
             let inserted = inserts.iter().find(|op| op.value == lost).map(of).unwrap_or_default();
             let sentence = format!(
-                "{inserted} was never followed by a {remove} that returned it, though others did that were to come later"
+                "{inserted} was never followed by a {remove} that returned it, though others did that were \
+                 to come later"
             );
             ("lost-element".to_owned(), sentence)
         } else {

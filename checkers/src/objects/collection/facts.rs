@@ -33,14 +33,14 @@ pub(crate) enum Flaw {
 /// What is known of the values that were inserted once each, of removals that found nothing, and of removals of unknown
 /// result.
 ///
-/// An insertion of unknown outcome whose value was removed or seen took effect before that was over. One whose value nobody
-/// saw is left out: at most a removal of unknown result has taken it, and a legal order stays legal without all operations
-/// on a value. Values that were inserted more than once are left out for the same reason: what is illegal
+/// An insertion of unknown outcome whose value was removed or seen took effect before that was over. One whose value
+/// nobody saw is left out: at most a removal of unknown result has taken it, and a legal order stays legal without all
+/// operations on a value. Values that were inserted more than once are left out for the same reason: what is illegal
 /// without them is illegal with them. So is what is flawed, after it was reported.
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
-    /// By value. Those that are left out have an `inserting` of [`NEVER`]. Those that were not removed have a `removing`
-    /// beyond `end`, the last gap.
+    /// By value. Those that are left out have an `inserting` of [`NEVER`]. Those that were not removed have a
+    /// `removing` beyond `end`, the last gap.
     pub(crate) spans: Vec<Span>,
     pub(crate) end: u32,
     /// Operations that found nothing.
@@ -170,8 +170,9 @@ impl Facts {
     }
 }
 
-/// Takes a removal of unknown result for each of these values, which were inserted by these gaps: the last that began before, for it
-/// can take the value at once, or else the first after that. All must have begun by `gap`; none is taken where one is missing.
+/// Takes a removal of unknown result for each of these values, which were inserted by these gaps: the last that began
+/// before, for it can take the value at once, or else the first after that. All must have begun by `gap`; none is taken
+/// where one is missing.
 pub(crate) fn take(
     lost: &mut BTreeSet<(u32, usize)>,
     inserted: impl Iterator<Item = u32>,
@@ -196,8 +197,8 @@ pub(crate) fn take(
 }
 
 impl Facts {
-    /// The facts where every value that was left was taken as early as any removal of unknown result allows. `None` where
-    /// there is nothing to take.
+    /// The facts where every value that was left was taken as early as any removal of unknown result allows. `None`
+    /// where there is nothing to take.
     pub(crate) fn all_taken(&self) -> Option<Facts> {
         let first = *self.lost.first()?;
         if !self.spans.iter().any(|span| self.left(span)) {

@@ -78,8 +78,8 @@ impl Layers {
 pub(crate) struct Ranges {
     /// In ascending order.
     firsts: Vec<u32>,
-    /// Level by level, the last class of each range, and the largest of each [`FAN`] entries of the level before. Plus one;
-    /// 0 where the range was taken.
+    /// Level by level, the last class of each range, and the largest of each [`FAN`] entries of the level before. Plus
+    /// one; 0 where the range was taken.
     levels: Vec<Vec<u32>>,
 }
 

@@ -1,15 +1,15 @@
 //! Linearizability of queues, stacks, priority queues and sets in near-linear time.
 //!
 //! Where each value is inserted at most once, what was removed says when it must have been there, and there is an order
-//! exactly if a few patterns are absent. [`queue`] needs linear time (Henzinger, Sezgin & Vafeiadis, CONCUR 2013), [`stack`]
-//! and [`priority`] O(n log n) (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581), and [`set`] judges a set one
+//! exactly if a few patterns are absent. [`queue`] needs linear time (Henzinger, Sezgin & Vafeiadis, CONCUR 2013),
+//! [`stack`] and [`priority`] O(n log n) (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581), and [`set`] judges a set one
 //! element after the other. Each module says why it is right, and what becomes of operations that found nothing
 //! and of those whose outcome is unknown.
 //!
 //! What the engines cannot tell goes to the general search of [`Linearizable`](crate::Linearizable): values
-//! that were inserted more than once, unless the others show a violation or a guess tells the [`copies`] apart; peeks of queues and stacks;
-//! reads of whole sets; and removals of unknown result of stacks and priority queues where neither of the
-//! bounds in [`priority`] decides.
+//! that were inserted more than once, unless the others show a violation or a guess tells the [`copies`] apart; peeks
+//! of queues and stacks; reads of whole sets; and removals of unknown result of stacks and priority queues where
+//! neither of the bounds in [`priority`] decides.
 //!
 //! A witness holds all operations on the fewest values that fail by themselves: no value can be left out.
 
@@ -44,8 +44,8 @@ use crate::{Anomaly, Budget, Checker, History, Valid, Verdict};
 /// Anomalies that are explained; further ones are counted.
 const EXPLAINED_MAX: usize = 8;
 
-/// Bytes that a check takes for each event of the history: of its pairs, its operations, the numbers and the spans of its
-/// values, and what an engine needs besides.
+/// Bytes that a check takes for each event of the history: of its pairs, its operations, the numbers and the spans of
+/// its values, and what an engine needs besides.
 const BYTES_PER_EVENT: usize = 64;
 
 /// The ready-made checkers of this family.

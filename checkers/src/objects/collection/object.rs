@@ -41,8 +41,8 @@ pub(crate) enum Act {
     Read,
 }
 
-/// An operation. Its times are positions: it takes effect in a *gap*, where gap `g` follows position `g`, from gap `start`
-/// to gap `end - 1`.
+/// An operation. Its times are positions: it takes effect in a *gap*, where gap `g` follows position `g`, from gap
+/// `start` to gap `end - 1`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Op {
     pub(crate) start: u32,

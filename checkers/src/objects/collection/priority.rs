@@ -1,10 +1,11 @@
-//! Priority queues whose values are distinct, in O(n log n) (Lee & Mathur, "Efficient decrease-and-conquer linearizability
-//! monitoring", OOPSLA 2025, section 5).
+//! Priority queues whose values are distinct, in O(n log n) (Lee & Mathur, "Efficient decrease-and-conquer
+//! linearizability monitoring", OOPSLA 2025, section 5).
 //!
 //! A value can be polled or seen in a gap exactly if no value that comes before it is critical there: the queue
-//! can then be empty of all such values (see `cover.rs`; the proof is the same). So the values are taken in the order of
-//! their priority, and the critical gaps of those taken are united: each operation must have a gap outside the union. That nothing is found
-//! is what comes last of all. A value that was seen is critical from the first such end to the last such start.
+//! can then be empty of all such values (see `cover.rs`; the proof is the same). So the values are taken in the order
+//! of their priority, and the critical gaps of those taken are united: each operation must have a gap outside the
+//! union. That nothing is found is what comes last of all. A value that was seen is critical from the first such end to
+//! the last such start.
 //!
 //! **Polls of unknown result.** Which value each took decides which gaps are critical, and no order of choice is always
 //! right. So three questions are asked: whether the history is legal if they took nothing, which makes it legal;
@@ -67,7 +68,8 @@ struct Check {
     value: u32,
     first: u32,
     last: u32,
-    /// The operation that saw the value; none for the one that removed it, which is there for every value. What is left has no gaps.
+    /// The operation that saw the value; none for the one that removed it, which is there for every value. What is left
+    /// has no gaps.
     peek: Option<u32>,
 }
 

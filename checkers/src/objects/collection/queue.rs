@@ -1,20 +1,21 @@
 //! Queues whose values are distinct, in linear time.
 //!
-//! Without operations that found nothing and without crashes a history is illegal exactly if a value was dequeued twice,
-//! from nowhere or before it was enqueued, or if two values show a *FIFO violation*: `x` was enqueued before `y`, and `y` was
-//! dequeued before `x` or `x` never was (Henzinger, Sezgin & Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR
-//! 2013; Bouajjani, Emmi, Enea & Hamza, ICALP 2015). A sweep finds the second: among the values that were enqueued
-//! before `y` only the one whose dequeue began last matters.
+//! Without operations that found nothing and without crashes a history is illegal exactly if a value was dequeued
+//! twice, from nowhere or before it was enqueued, or if two values show a *FIFO violation*: `x` was enqueued before
+//! `y`, and `y` was dequeued before `x` or `x` never was (Henzinger, Sezgin & Vafeiadis, "Aspect-oriented
+//! linearizability proofs", CONCUR 2013; Bouajjani, Emmi, Enea & Hamza, ICALP 2015). A sweep finds the second: among
+//! the values that were enqueued before `y` only the one whose dequeue began last matters.
 //!
-//! **Removals of unknown result.** One that began at `c` may take any value that nobody else dequeued, at any time after
-//! `c`. Such a value `v` has a deadline: the end of the first dequeue among values enqueued after it. Nothing else constrains
-//! it, for a dequeue that never returns precedes nothing. A removal that began at `c` serves every deadline after `c`, so
-//! enough removals exist exactly if, for every time `T`, no more deadlines than removals lie before `T` (Hall).
+//! **Removals of unknown result.** One that began at `c` may take any value that nobody else dequeued, at any time
+//! after `c`. Such a value `v` has a deadline: the end of the first dequeue among values enqueued after it. Nothing
+//! else constrains it, for a dequeue that never returns precedes nothing. A removal that began at `c` serves every
+//! deadline after `c`, so enough removals exist exactly if, for every time `T`, no more deadlines than removals lie
+//! before `T` (Hall).
 //!
-//! **With operations that found nothing as well**, one in gap `g` gives the deadline `g` to all values that were left and
-//! enqueued by `g`. That needs as many removals before `g`; and that is enough: the deadlines grow in the order
-//! of the enqueues, so if a value enqueued after `g` has a deadline before some `T`, all values enqueued before `g` have one
-//! too, and the count at `T` is the same without the empty result; if there is none, it is that at `g`.
+//! **With operations that found nothing as well**, one in gap `g` gives the deadline `g` to all values that were left
+//! and enqueued by `g`. That needs as many removals before `g`; and that is enough: the deadlines grow in the order
+//! of the enqueues, so if a value enqueued after `g` has a deadline before some `T`, all values enqueued before `g`
+//! have one too, and the count at `T` is the same without the empty result; if there is none, it is that at `g`.
 
 use super::decision::{Decision, Found};
 use super::empty_results::{empty, false_empty};
@@ -61,8 +62,8 @@ fn overtaken(facts: &Facts, object: &Object) -> Option<(u32, u32)> {
     None
 }
 
-/// Values that had to be dequeued by some time and were not, more of them than removals of unknown result began by then,
-/// with the values that were dequeued before them.
+/// Values that had to be dequeued by some time and were not, more of them than removals of unknown result began by
+/// then, with the values that were dequeued before them.
 fn too_few_removals(facts: &Facts, object: &Object) -> Option<Vec<u32>> {
     if facts.lost.is_empty() {
         return None;

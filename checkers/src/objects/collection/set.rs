@@ -1,9 +1,9 @@
 //! Sets, element by element, in linear time where each element was added and removed at most once.
 //!
-//! The operations on different elements do not depend on each other, so a set is linearizable exactly if each element is
-//! (Herlihy & Wing 1990, locality). An element is out of the set, then in it from its addition to its removal, then out.
-//! What found it in there pulls the addition to before the first end of such an operation and the removal to after the
-//! last start of one. Within these limits a late addition and an early removal are best for what did not
+//! The operations on different elements do not depend on each other, so a set is linearizable exactly if each element
+//! is (Herlihy & Wing 1990, locality). An element is out of the set, then in it from its addition to its removal, then
+//! out. What found it in there pulls the addition to before the first end of such an operation and the removal to after
+//! the last start of one. Within these limits a late addition and an early removal are best for what did not
 //! find it; where the limits let them meet, the element is in for a single gap, and all that found it are in that gap.
 //!
 //! Three cases are tried: the removal follows the addition; it came before it and changed nothing, or has not
@@ -44,7 +44,8 @@ const UNKNOWN: Element = Element {
 /// What a set's operations amount to.
 #[derive(Debug, Default)]
 pub(crate) struct Judged {
-    /// For elements that are not linearizable: operations that show it, none of which can be left out but additions and removals.
+    /// For elements that are not linearizable: operations that show it, none of which can be left out but additions and
+    /// removals.
     pub(crate) illegal: Vec<Vec<u32>>,
     /// Elements for a search.
     pub(crate) repeated: Vec<u32>,

@@ -1,9 +1,10 @@
-//! Stacks whose values are distinct, in O(n log n), after the decrease-and-conquer of Lee & Mathur (OOPSLA 2025, section 5).
+//! Stacks whose values are distinct, in O(n log n), after the decrease-and-conquer of Lee & Mathur (OOPSLA 2025,
+//! section 5).
 //!
 //! A value whose push and pop overlap can be pushed and popped in one gap, whatever else is there. Of the others,
-//! some value must be pushed onto an empty stack and popped when nothing is above it. That is possible exactly if its push
-//! and its pop each have a gap where no value is critical: the stack can be empty there (see `cover.rs`), and between
-//! the two the value lies below all others. Such a value is taken away, which lowers the count of
+//! some value must be pushed onto an empty stack and popped when nothing is above it. That is possible exactly if its
+//! push and its pop each have a gap where no value is critical: the stack can be empty there (see `cover.rs`), and
+//! between the two the value lies below all others. Such a value is taken away, which lowers the count of
 //! critical values in its gaps, and so on: the history is legal exactly if all can be taken. What stays has no bottom.
 //!
 //! Gaps between two critical ends are alike; they form a class. Each class falls to zero once, and each push or
@@ -103,8 +104,9 @@ fn bottomless(facts: &Facts) -> Vec<(u32, u32)> {
     stuck.map(|(value, span)| (run_of[class(span.inserted) as usize], value)).collect()
 }
 
-/// Whether there is an order in which pops of unknown result took some of the values that were left. First go those that must be
-/// gone by some time, the most urgent first, then what is still in the way, as long as something is and a pop can take it.
+/// Whether there is an order in which pops of unknown result took some of the values that were left. First go those
+/// that must be gone by some time, the most urgent first, then what is still in the way, as long as something is and a
+/// pop can take it.
 fn are_enough(facts: &Facts, object: &Object) -> bool {
     let mut taken = Facts { lost: Vec::new(), ..facts.clone() };
     let mut lost: BTreeSet<(u32, usize)> = facts.lost.iter().copied().zip(0..).collect();
@@ -136,8 +138,8 @@ fn are_enough(facts: &Facts, object: &Object) -> bool {
     }
 }
 
-/// For values that were left and lie above one that was popped, or were there before nothing was found: by when they must be gone.
-/// In order, and those that were pushed last first.
+/// For values that were left and lie above one that was popped, or were there before nothing was found: by when they
+/// must be gone. In order, and those that were pushed last first.
 fn deadlines(facts: &Facts, object: &Object) -> Vec<(u32, u32, u32)> {
     const NONE: u32 = u32::MAX;
     let mut left: Vec<u32> = (0..).zip(&facts.spans).filter(|(_, s)| facts.left(s)).map(|(v, _)| v).collect();

@@ -28,9 +28,9 @@ enum Unit {
 
 /// Leaves out of what was found whatever it does without.
 ///
-/// A legal order stays legal without all operations on a value, or without one that only sees what is next; so what fails
-/// in part fails as a whole. An insertion or a removal alone is never left out: without its removal each value would seem
-/// lost. For the same reason removals of unknown result stay wherever they can matter.
+/// A legal order stays legal without all operations on a value, or without one that only sees what is next; so what
+/// fails in part fails as a whole. An insertion or a removal alone is never left out: without its removal each value
+/// would seem lost. For the same reason removals of unknown result stay wherever they can matter.
 pub(crate) fn core(kind: Kind, object: &Object, found: &Found) -> Core {
     let mut values = found.values.clone();
     values.sort_unstable();

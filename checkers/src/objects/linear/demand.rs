@@ -1,8 +1,8 @@
 //! The crashed operations of a register that are worth a move.
 //!
-//! A crashed write or cas never has to take effect. In a shortest order the next operation depends on it: that operation
-//! expects its value, or is a mismatch that was illegal before. So it is tried only when such an operation is open, and the
-//! time-outs of a long run do not multiply the configurations.
+//! A crashed write or cas never has to take effect. In a shortest order the next operation depends on it: that
+//! operation expects its value, or is a mismatch that was illegal before. So it is tried only when such an operation is
+//! open, and the time-outs of a long run do not multiply the configurations.
 
 use super::problem::Problem;
 use crate::model::{RegisterOp, Symbol};
@@ -28,8 +28,8 @@ impl Demand {
         Some(Demand { setters })
     }
 
-    /// The classes that lead to a value which an open operation expects, directly or through crashed compare-and-sets. None
-    /// if any class may help.
+    /// The classes that lead to a value which an open operation expects, directly or through crashed compare-and-sets.
+    /// None if any class may help.
     pub(crate) fn classes(&self, open: impl Iterator<Item = Option<RegisterOp>>) -> Option<Vec<usize>> {
         let (mut values, mut classes) = (Vec::new(), Vec::new());
         for op in open {

@@ -172,15 +172,16 @@ impl<'p, const N: usize> Board<'p, N> {
         Some(next)
     }
 
-    /// Whether a pending operation of the same kind, which returns earlier, stands for this one, so that it need not be tried:
-    /// of equal operations the first to return goes first. So `k` of them pending make `k + 1` choices, not `2^k`.
+    /// Whether a pending operation of the same kind, which returns earlier, stands for this one, so that it need not be
+    /// tried: of equal operations the first to return goes first. So `k` of them pending make `k + 1` choices, not
+    /// `2^k`.
     ///
-    /// This loses nothing. Take an order that goes on with `x`, where `y` of the same kind is pending and returns earlier. If it has
-    /// `y` later on, let the two change places: the states stay the same, `y` comes before its return since it comes earlier
-    /// than it did, and `x` before its own, which is later than that of `y`. If it has no `y`, then `y` may be left out; if `x` may be left
-    /// out too, let `y` take its place. The new order is as long as the old one, and goes on with what returns earlier: after
-    /// finitely many exchanges it goes on with an operation that has no twin. What crashed returns last of all and may be left
-    /// out.
+    /// This loses nothing. Take an order that goes on with `x`, where `y` of the same kind is pending and returns
+    /// earlier. If it has `y` later on, let the two change places: the states stay the same, `y` comes before its
+    /// return since it comes earlier than it did, and `x` before its own, which is later than that of `y`. If it has no
+    /// `y`, then `y` may be left out; if `x` may be left out too, let `y` take its place. The new order is as long as
+    /// the old one, and goes on with what returns earlier: after finitely many exchanges it goes on with an operation
+    /// that has no twin. What crashed returns last of all and may be left out.
     fn has_twin(&self, config: &Config<N>, kind: u32, complete: u32, optional: bool) -> bool {
         self.problem.repeated[kind as usize]
             && self.cursor.pending().minus(self.cursor.observers()).minus(&config.window).iter().any(

@@ -19,8 +19,8 @@ pub(crate) struct Longest {
     pub(crate) next: Vec<usize>,
 }
 
-/// The order of these entries that has the most of those that returned, and of the others only what it needs. `None` where the
-/// entries are too many, or fit all together.
+/// The order of these entries that has the most of those that returned, and of the others only what it needs. `None`
+/// where the entries are too many, or fit all together.
 pub(crate) fn find(problem: &Problem<'_>, entries: &[usize]) -> Option<Longest> {
     if entries.len() > OPS_MAX {
         return None;

@@ -59,8 +59,8 @@ pub(crate) fn find(problem: &Problem<'_>, blocked: usize) -> Option<Misread> {
     Judge { registers: problem.registers()?, entries: &problem.entries }.judge(blocked)
 }
 
-/// The first return in the schedule that is one of a reader who saw what it must not, if there is one. In O(n log n), since it is
-/// asked of all. Nothing where operations may be left out, or may have taken effect before the first.
+/// The first return in the schedule that is one of a reader who saw what it must not, if there is one. In O(n log n),
+/// since it is asked of all. Nothing where operations may be left out, or may have taken effect before the first.
 pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
     if !problem.prelude.is_empty() || problem.entries.iter().any(|entry| entry.optional) {
         return None;

@@ -21,8 +21,8 @@ const FIRST_TURN: u64 = 1 << 16;
 /// How much longer each turn is than the one before.
 const TURN_GROWTH: u64 = 8;
 
-/// Judges unique writes by their zones, and anything else by search: runs the engines in turns of growing length until one
-/// answers. A turn starts anew: the next is so much longer that all earlier ones weigh little.
+/// Judges unique writes by their zones, and anything else by search: runs the engines in turns of growing length until
+/// one answers. A turn starts anew: the next is so much longer that all earlier ones weigh little.
 ///
 /// Depth first finds an order fast where there is one; breadth first needs little memory and sees sooner that there
 /// is none. Turns are counted in configurations, not in time, so the answer depends on the history alone.

@@ -46,7 +46,8 @@ impl Explainer<'_> {
                         format!("{old} at {at}, after {by} had deleted it and got ok at {then}")
                     }
                     true if lost => format!(
-                        "{new} is lost: {by} wrote it and got ok at {then}, and no later read returned it; {found} at {at}"
+                        "{new} is lost: {by} wrote it and got ok at {then}, and no later read returned it; \
+                         {found} at {at}"
                     ),
                     true => format!("{old} at {at}, after {by} had written {new} and got ok at {then}"),
                 }
@@ -88,8 +89,8 @@ impl Explainer<'_> {
                 };
                 let [before_at, between_at, again_at] = [before, between, again].map(|op| at(entry(op)));
                 format!(
-                    "{old} came back: {} at {before_at}, then {} at {between_at}, then {} at {again_at}; nothing wrote {old} \
-                     again",
+                    "{old} came back: {} at {before_at}, then {} at {between_at}, then {} at {again_at}; \
+                     nothing wrote {old} again",
                     did(before),
                     did(between),
                     did(again),

@@ -1,9 +1,9 @@
 //! The ways to assign reads to several operations that set the same value.
 //!
-//! Take an order of all operations, and the setters of one value in it. Of the reads that follow the first of them, let one have
-//! begun last. A read that follows a later setter, but had begun before that one, may as well come right after it: it had
-//! begun then, and was not over. So it is enough to try the ways in which the reads, by when they began, fall into one run for
-//! each setter. They are few where few values are set again.
+//! Take an order of all operations, and the setters of one value in it. Of the reads that follow the first of them, let
+//! one have begun last. A read that follows a later setter, but had begun before that one, may as well come right after
+//! it: it had begun then, and was not over. So it is enough to try the ways in which the reads, by when they began,
+//! fall into one run for each setter. They are few where few values are set again.
 
 use std::collections::HashMap;
 

@@ -144,8 +144,8 @@ struct Splitter<'m, M: Model> {
 }
 
 impl<'m, M: Model> Splitter<'m, M> {
-    /// Operations that are decoded together, object by object. Where they own texts, those of one object then lie side by side
-    /// in memory, which saves most cache misses of a map with many keys.
+    /// Operations that are decoded together, object by object. Where they own texts, those of one object then lie side
+    /// by side in memory, which saves most cache misses of a map with many keys.
     fn batch_len(&self) -> usize {
         if self.heap_bytes == 0 { 1 } else { (self.drafts.len() * 32).min(self.ops / 4).min(1 << 15) }
     }

@@ -30,8 +30,8 @@ pub(crate) struct Direct {
 /// Events between two looks at the budget.
 const INTERVAL: usize = 4096;
 
-/// The table of processes has this many slots at most, and where there are few events, [`PROCESSES_FEW`]. Processes with a higher
-/// number are left to the search.
+/// The table of processes has this many slots at most, and where there are few events, [`PROCESSES_FEW`]. Processes
+/// with a higher number are left to the search.
 const PROCESSES_MAX: usize = 1 << 22;
 const PROCESSES_FEW: usize = 1 << 12;
 

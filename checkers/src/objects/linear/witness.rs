@@ -30,8 +30,8 @@ pub(crate) struct Core {
 
 /// Finds entries that no order satisfies, whatever the others did.
 ///
-/// To take an operation out of a failing history must not turn a legal rest into an illegal one: without its write every
-/// read fails. So what is taken out stays as background that *may* take effect in its interval, but need not.
+/// To take an operation out of a failing history must not turn a legal rest into an illegal one: without its write
+/// every read fails. So what is taken out stays as background that *may* take effect in its interval, but need not.
 /// A core fails with all of the background, hence also alone.
 pub(crate) fn core(problem: &Problem<'_>, reached: usize, budget: &Budget) -> Core {
     let Step::Return(blocked) = problem.steps[reached] else {

@@ -75,8 +75,8 @@ impl UniqueWrites {
         Some(unique)
     }
 
-    /// Gives each of those that set a value again a cluster of its own. Nothing if a cas replaced such a value: of which
-    /// cluster it is then is not told by when it began.
+    /// Gives each of those that set a value again a cluster of its own. Nothing if a cas replaced such a value: of
+    /// which cluster it is then is not told by when it began.
     fn share(&mut self, again: &[u32], problem: &Problem<'_>) -> Option<Vec<Shared>> {
         let mut shared: BTreeMap<u32, Shared> = BTreeMap::new();
         for &at in again {

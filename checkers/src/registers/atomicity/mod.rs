@@ -1,17 +1,19 @@
 //! The distance of registers from atomic: in versions (k-atomicity) and in time (Δ-atomicity).
 //!
-//! A history is *k-atomic* (Aiyer, Alvisi and Bazzi, *On the availability of non-strict quorum systems*, DISC 2005) if some
-//! order of its operations that respects real time lets each read return one of the last k values written. It is
-//! *Δ-atomic* (Golab, Li and Shah, *Analyzing consistency properties for fun and profit*, PODC 2011) if it is linearizable
-//! once each read is taken to have begun Δ earlier. With k = 1 or Δ = 0 it is linearizable. Keys are judged alone.
+//! A history is *k-atomic* (Aiyer, Alvisi and Bazzi, *On the availability of non-strict quorum systems*, DISC 2005) if
+//! some order of its operations that respects real time lets each read return one of the last k values written. It is
+//! *Δ-atomic* (Golab, Li and Shah, *Analyzing consistency properties for fun and profit*, PODC 2011) if it is
+//! linearizable once each read is taken to have begun Δ earlier. With k = 1 or Δ = 0 it is linearizable. Keys are
+//! judged alone.
 //!
 //! - **k = 1 and Δ**: zones (Gibbons and Korach 1997). The Δ of a key is found by halving, for a greater one only
 //!   widens reads: O(n log n) and O(n) for each of some 40 steps on the keys that are not atomic.
-//! - **k = 2**: the search from the end with limited backtracking of Golab, Hurwitz and Li, *On the k-atomicity-verification
-//!   problem*, ICDCS 2013: O(n log n + c n log n), where c is the most writes under way at a time.
-//! - **k > 2**: no polynomial algorithm is known. A read proves that k is more than the number of writes that lie wholly
-//!   between the write it saw and itself, and an order made by hand proves that k is no more than what its reads need. Where the
-//!   two meet, k is exact; else the verdict gives both.
+//! - **k = 2**: the search from the end with limited backtracking of Golab, Hurwitz and Li, *On the
+//!   k-atomicity-verification problem*, ICDCS 2013: O(n log n + c n log n), where c is the most writes under way at a
+//!   time.
+//! - **k > 2**: no polynomial algorithm is known. A read proves that k is more than the number of writes that lie
+//!   wholly between the write it saw and itself, and an order made by hand proves that k is no more than what its reads
+//!   need. Where the two meet, k is exact; else the verdict gives both.
 //!
 //! Reads and writes only, each value written to a key once. A write of unknown outcome that nobody read is left out.
 

@@ -89,9 +89,9 @@ fn proof(key: &Key, read: usize) -> Proof {
     Proof { read: read.op, between: between.map(|write| (write.op, write.end_op)).collect(), saw: saw.end_op }
 }
 
-/// The k of orders made by hand: the writes by end or by start, and each read as early as it can be. Both extend real time,
-/// and so does the place of a read: a write after it in time has a greater place than the write that it saw, which
-/// had taken effect when the read ended, and than all that ended before it began.
+/// The k of orders made by hand: the writes by end or by start, and each read as early as it can be. Both extend real
+/// time, and so does the place of a read: a write after it in time has a greater place than the write that it saw,
+/// which had taken effect when the read ended, and than all that ended before it began.
 fn by_hand(key: &Key) -> u64 {
     let ends: Vec<u32> = (0..key.writes.len() as u32).collect();
     let mut starts = ends.clone();
@@ -126,9 +126,9 @@ fn worst(key: &Key, place: &[u32]) -> u64 {
 /// The search for an order in which each read returns one of the last two values, from its end.
 ///
 /// The last write is one that does not precede another. What begins after it has ended comes after it, so that
-/// these reads return it or all the same other value, whose write is then the one before it, and so on: an *epoch*. If none is
-/// demanded, the epoch ends, and what is left can be ordered exactly if all could: what succeeded is never undone.
-/// Epochs are tried side by side with growing limits, so that a long failure does not hold up a short success.
+/// these reads return it or all the same other value, whose write is then the one before it, and so on: an *epoch*. If
+/// none is demanded, the epoch ends, and what is left can be ordered exactly if all could: what succeeded is never
+/// undone. Epochs are tried side by side with growing limits, so that a long failure does not hold up a short success.
 struct Search<'a> {
     key: &'a Key,
     by_start: BTreeSet<(u32, u32)>,

@@ -1,13 +1,13 @@
 //! The causal order: session order and reads-from, closed under transitivity, as vector clocks.
 //!
-//! **Columns are chains.** A clock has a column for each chain of writes that come causally one after the other: those of
-//! a session, and then those of another one that begins to write when it knows all of the first, which is over. So a run
-//! in which crashed clients go on under ever new process ids needs about as many columns as it has clients. The end of a
-//! chain that is over and that nobody can come to know of any more, because nobody will read it, is cut off.
+//! **Columns are chains.** A clock has a column for each chain of writes that come causally one after the other: those
+//! of a session, and then those of another one that begins to write when it knows all of the first, which is over. So a
+//! run in which crashed clients go on under ever new process ids needs about as many columns as it has clients. The end
+//! of a chain that is over and that nobody can come to know of any more, because nobody will read it, is cut off.
 //!
-//! **Clocks are freed when passed.** Operations are visited in the order of their events, as far as reads allow, so that
-//! sessions come forward together. The clock of a write is kept while a read of it is to come, and until everybody who
-//! knows anything of its chain knows the next write to its key there: then nobody asks for it again.
+//! **Clocks are freed when passed.** Operations are visited in the order of their events, as far as reads allow, so
+//! that sessions come forward together. The clock of a write is kept while a read of it is to come, and until everybody
+//! who knows anything of its chain knows the next write to its key there: then nobody asks for it again.
 
 use std::collections::HashMap;
 
@@ -23,8 +23,8 @@ const STRIDE: usize = 1 << 10;
 /// which is at or after the next read of the list in its session.
 pub(crate) type Circle = Vec<(u32, u32)>;
 
-/// Vector clocks. The clock of an operation counts, for each chain, the writes that come causally before it, the operation
-/// itself left out.
+/// Vector clocks. The clock of an operation counts, for each chain, the writes that come causally before it, the
+/// operation itself left out.
 pub(crate) struct Clocks<'a> {
     /// Whether the clocks of all writes stay.
     keep: bool,
@@ -380,8 +380,8 @@ impl<'a> Clocks<'a> {
         &self.heads[key as usize]
     }
 
-    /// Of the writes to a key in a chain the last that is among the first `known` of the chain, and its rank. The earlier
-    /// ones come before that one, so whatever they would show, it shows.
+    /// Of the writes to a key in a chain the last that is among the first `known` of the chain, and its rank. The
+    /// earlier ones come before that one, so whatever they would show, it shows.
     #[inline]
     pub(crate) fn last_known(&self, head: &Head, known: u32) -> Option<(u32, u32)> {
         if head.rank < known {

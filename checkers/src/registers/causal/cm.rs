@@ -1,5 +1,5 @@
-//! Causal memory (CM): each session could have seen all writes of its causal past in one order. And PRAM, where the past
-//! is what the sessions did, whatever they had read.
+//! Causal memory (CM): each session could have seen all writes of its causal past in one order. And PRAM, where the
+//! past is what the sessions did, whatever they had read.
 //!
 //! For a session with operations `o_0 … o_m` the order `hb` of POPL 2017 is the smallest transitive relation that
 //! holds the causal order of the past of `o_m` and, for each read `o_i` of `w2` and each other write `w1` of that
@@ -8,15 +8,16 @@
 //! The pasts of `o_0, o_1, …` grow as well, so one number for each operation stands for all of them: its *level*, the
 //! least `i` with the operation in the hb-past of `o_i`. The rule then reads: a write `w1` of level at most `i` has no
 //! higher level than `w2`. Saturation lowers levels until nothing changes. An edge never leads to a lower level, so a
-//! cycle lies within one level, and it needs a derived pair that the causal order does not imply: only operations on such
-//! levels are searched. A history in which no read hides a concurrent write costs O(operations) for each session.
+//! cycle lies within one level, and it needs a derived pair that the causal order does not imply: only operations on
+//! such levels are searched. A history in which no read hides a concurrent write costs O(operations) for each session.
 //!
 //! Sessions are independent of each other and are judged on all cores.
 //!
-//! **PRAM** (Lipton and Sandberg, *PRAM: a scalable shared memory*, 1988) is the same with the session order in the place of
-//! the causal one, and the reads of the session alone: the order of the writes that a session sees need not respect what
-//! the writers had read. The proof of POPL 2017, lemma 6, uses of the causal order only that it is a partial order, that
-//! it holds the session order, and that the reads of the session are each after the write that they saw.
+//! **PRAM** (Lipton and Sandberg, *PRAM: a scalable shared memory*, 1988) is the same with the session order in the
+//! place of the causal one, and the reads of the session alone: the order of the writes that a session sees need not
+//! respect what the writers had read. The proof of POPL 2017, lemma 6, uses of the causal order only that it is a
+//! partial order, that it holds the session order, and that the reads of the session are each after the write that they
+//! saw.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -52,10 +53,11 @@ pub(crate) enum Past<'a> {
     Pram,
 }
 
-/// Finds the bad patterns of each session. For CM, a history that is CC has none exactly if it is CM (POPL 2017, lemma 6).
+/// Finds the bad patterns of each session. For CM, a history that is CC has none exactly if it is CM (POPL 2017, lemma
+/// 6).
 ///
-/// Those sessions are decided, from the first on, whose work is at most `cap` steps in all; what is found in others does
-/// not count. So the result does not depend on how many threads there are, nor on which of them is the faster.
+/// Those sessions are decided, from the first on, whose work is at most `cap` steps in all; what is found in others
+/// does not count. So the result does not depend on how many threads there are, nor on which of them is the faster.
 pub(crate) fn memory(kv: &Sessions, past: Past, cap: u64, budget: &Budget) -> Memory {
     let threads = thread::available_parallelism().map_or(1, NonZero::get).min(kv.sessions().max(1));
     let threads = if kv.ops.len() < 1_000 { 1 } else { threads };
@@ -436,8 +438,8 @@ mod tests {
     use crate::registers::{resolve, tiny};
     use crate::testing::{Random, cases};
 
-    /// All threads drew on one cap, so that it depended on their pace which sessions were decided: of two runs on one history
-    /// one could say `unknown` and the other `false`.
+    /// All threads drew on one cap, so that it depended on their pace which sessions were decided: of two runs on one
+    /// history one could say `unknown` and the other `false`.
     #[test]
     fn what_a_cap_leaves_undecided_does_not_depend_on_threads() {
         let mut rng = Random::of(41);

@@ -1,7 +1,7 @@
 //! Causal consistency of key-value histories, CC, CCv and CM, and PRAM below them.
 //!
-//! Operations are `read`, `write` and `cas` (or `get`, `put` and `delete`), on independent keys (`[key, value]`) or on one
-//! register. All keys start as null. A successful cas is a read of its old value and a write of its new one, at one
+//! Operations are `read`, `write` and `cas` (or `get`, `put` and `delete`), on independent keys (`[key, value]`) or on
+//! one register. All keys start as null. A successful cas is a read of its old value and a write of its new one, at one
 //! point.
 //!
 //! **Sessions.** Each process id is a session: a client thread. An operation of unknown outcome ends its session; the
@@ -12,8 +12,8 @@
 //! unknown outcome and failed operations drop out. A read of what only a failed operation wrote is an anomaly.
 //!
 //! **Unique values.** The theory needs to know which write a read saw. Where two writes of a value to a key could be
-//! the one, the read is left aside; the verdict is then invalid if the rest already is, and else unknown. With deletes it
-//! is valid if the history is linearizable: a null may be the initial value or that of any delete.
+//! the one, the read is left aside; the verdict is then invalid if the rest already is, and else unknown. With deletes
+//! it is valid if the history is linearizable: a null may be the initial value or that of any delete.
 //!
 //! The three models, and the bad patterns that decide them, are those of Bouajjani, Enea, Guerraoui and Hamza, *On
 //! verifying causal consistency*, POPL 2017. The causal order is the transitive closure of session order and
@@ -93,7 +93,8 @@ pub enum CausalModel {
     Pram,
 }
 
-/// Checks a key-value history against a causal model or PRAM. See the [module](self) for what is expected of the history.
+/// Checks a key-value history against a causal model or PRAM. See the [module](self) for what is expected of the
+/// history.
 ///
 /// For n operations in k sessions, CC takes O(n k) time and, of the vector clocks, holds those that are still needed;
 /// CCv adds the conflicts that reads show. CM takes O(n k) time and 4 n k bytes, and more time only where reads hide
@@ -130,8 +131,8 @@ impl Causal {
         Causal { model, work_cap: 2_000_000_000 }
     }
 
-    /// The same checker, which stops the search for CM, PRAM or the shortest cycle after this many steps. Of CM and PRAM
-    /// the sessions are then decided, from the first on, that take no more in all.
+    /// The same checker, which stops the search for CM, PRAM or the shortest cycle after this many steps. Of CM and
+    /// PRAM the sessions are then decided, from the first on, that take no more in all.
     pub fn work_cap(mut self, steps: u64) -> Causal {
         self.work_cap = steps;
         self

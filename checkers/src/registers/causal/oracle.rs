@@ -1,5 +1,5 @@
-//! The three causal models straight from their definitions (POPL 2017, section 3), and PRAM from its own, by exhaustive search over tiny
-//! histories.
+//! The three causal models straight from their definitions (POPL 2017, section 3), and PRAM from its own, by exhaustive
+//! search over tiny histories.
 
 use super::CausalModel;
 use crate::registers::tiny::Tiny;

@@ -133,8 +133,8 @@ fn the_models_differ_as_in_the_paper() {
     }
 }
 
-/// The last read puts 3 before 6, and with it 2 into the past of the second read of 5; that puts 2 before 5, and with it
-/// 1 into the past of the read of the initial value.
+/// The last read puts 3 before 6, and with it 2 into the past of the second read of 5; that puts 2 before 5, and with
+/// it 1 into the past of the read of the initial value.
 #[test]
 fn a_late_read_can_change_what_an_early_one_knew() {
     let (x, y, z, k) = (0, 1, 2, 3);
@@ -229,8 +229,8 @@ fn a_cas_of_unknown_outcome_that_was_read_makes_its_old_value_count() {
     assert_eq!(verdict.anomalies[0].kind, "write-co-read", "{verdict:#?}");
 }
 
-/// The witness was the cas alone, which is valid: a cas of unknown outcome counts only because its value was read, here by
-/// another such cas, the value of which was read by an acknowledged operation.
+/// The witness was the cas alone, which is valid: a cas of unknown outcome counts only because its value was read, here
+/// by another such cas, the value of which was read by an acknowledged operation.
 #[test]
 fn a_cas_of_unknown_outcome_that_read_what_nobody_wrote_is_shown_with_its_readers() {
     let events = [

@@ -1,16 +1,16 @@
 //! Regular and safe registers (Lamport, *On interprocess communication*, 1986, part II), for any number of writers.
 //!
-//! Lamport has one writer: a *regular* register answers a read with the last value written before it, or with one that is
-//! being written meanwhile; a *safe* one does so only where nothing is being written, and answers anything otherwise.
-//! For many writers a register is regular here if it is *MWRegWeak* of Shao, Welch, Pierce and Lee, *Multiwriter
-//! consistency conditions for shared memory registers*, SIAM J. Comput. 40(1), 2011: for each read alone, some order of it
-//! and all writes respects real time, and the read returns the value of the write just before it. That is so
-//! exactly if the write it saw had begun before the read ended, and no other write lies wholly between the two.
+//! Lamport has one writer: a *regular* register answers a read with the last value written before it, or with one that
+//! is being written meanwhile; a *safe* one does so only where nothing is being written, and answers anything
+//! otherwise. For many writers a register is regular here if it is *MWRegWeak* of Shao, Welch, Pierce and Lee,
+//! *Multiwriter consistency conditions for shared memory registers*, SIAM J. Comput. 40(1), 2011: for each read alone,
+//! some order of it and all writes respects real time, and the read returns the value of the write just before it. That
+//! is so exactly if the write it saw had begun before the read ended, and no other write lies wholly between the two.
 //! Two reads may see two writes in different orders. With one writer both are Lamport's. A linearizable register is
 //! regular, and a regular one is safe.
 //!
-//! A write of unknown outcome goes on for ever. A successful cas is a read and a write. Where a value was written to a key
-//! several times, any of the writes will do. Each key is one register.
+//! A write of unknown outcome goes on for ever. A successful cas is a read and a write. Where a value was written to a
+//! key several times, any of the writes will do. Each key is one register.
 //!
 //! One pass over the events: O(operations), but for values that were written several times.
 

@@ -1,16 +1,16 @@
-//! Sequential consistency (Lamport, *How to make a multiprocessor computer that correctly executes multiprocess programs*,
-//! IEEE ToC C-28, 1979): all operations fit one order that respects the order of each process.
+//! Sequential consistency (Lamport, *How to make a multiprocessor computer that correctly executes multiprocess
+//! programs*, IEEE ToC C-28, 1979): all operations fit one order that respects the order of each process.
 //!
-//! Unlike linearizability it does not respect real time, and keys cannot be judged alone. But what is linearizable is sequentially
-//! consistent, and linearizability is local (Herlihy and Wing 1990): where each key is, by its zones, in near-linear time,
-//! so is the whole, and nothing more is to be done. Otherwise deciding it is NP-complete even where
-//! it is known which write each read saw (Gibbons and Korach 1997). First, what must hold in every order is saturated, in
-//! polynomial time: a cycle there decides against. Then a search goes over the window of the next operations of all
+//! Unlike linearizability it does not respect real time, and keys cannot be judged alone. But what is linearizable is
+//! sequentially consistent, and linearizability is local (Herlihy and Wing 1990): where each key is, by its zones, in
+//! near-linear time, so is the whole, and nothing more is to be done. Otherwise deciding it is NP-complete even where
+//! it is known which write each read saw (Gibbons and Korach 1997). First, what must hold in every order is saturated,
+//! in polynomial time: a cycle there decides against. Then a search goes over the window of the next operations of all
 //! processes, guided by that order and by real time; what is found once not to lead on is not tried again. It is
 //! capped by steps and the budget, and an `unknown` verdict says how many operations were placed.
 //!
-//! Sessions, outcomes and values that were written twice are treated as in [`causal`](crate::registers::causal), whose models this one
-//! implies.
+//! Sessions, outcomes and values that were written twice are treated as in [`causal`](crate::registers::causal), whose
+//! models this one implies.
 
 mod order;
 mod search;

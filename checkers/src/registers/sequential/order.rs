@@ -15,9 +15,9 @@ pub(super) struct Order<'a> {
 }
 
 impl<'a> Order<'a> {
-    /// The session order and reads-from, closed under transitivity and two rules, for a read `r` of what `w` wrote to a key
-    /// and another write `v` to it: if `v` comes before `r`, it comes before `w`; if `w` comes before `v`, so does `r`.
-    /// `None` if that is cyclic: no order exists. O(operations × sessions) for each of its rounds.
+    /// The session order and reads-from, closed under transitivity and two rules, for a read `r` of what `w` wrote to a
+    /// key and another write `v` to it: if `v` comes before `r`, it comes before `w`; if `w` comes before `v`, so does
+    /// `r`. `None` if that is cyclic: no order exists. O(operations × sessions) for each of its rounds.
     ///
     /// # Errors
     /// The limit that was reached.

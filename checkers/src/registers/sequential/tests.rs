@@ -76,8 +76,8 @@ fn the_caps_give_unknown_with_how_far_it_came() {
 
 #[test]
 fn what_is_linearizable_on_each_key_needs_no_search() {
-    // 10^4 operations of 20 processes on one copy were undecided after 5 * 10^7 steps, though each key alone was linearizable and so
-    // was the whole.
+    // 10^4 operations of 20 processes on one copy were undecided after 5 * 10^7 steps, though each key alone was
+    // linearizable and so was the whole.
     let mut rng = Random::of(62);
     let (mut store, mut history) = ([json!(null), json!(null), json!(null)], crate::History::new());
     for n in 0..2_000 {

@@ -40,8 +40,8 @@ pub(super) struct Finder {
 impl Finder {
     /// Finds violations of all guarantees.
     ///
-    /// A read that violates one has a bad pattern of causal consistency: what is newer comes causally after what it saw,
-    /// and causally before it. So the version orders are made only for the keys of reads that have one.
+    /// A read that violates one has a bad pattern of causal consistency: what is newer comes causally after what it
+    /// saw, and causally before it. So the version orders are made only for the keys of reads that have one.
     ///
     /// # Errors
     /// The limit that was reached.

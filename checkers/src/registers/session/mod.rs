@@ -1,10 +1,11 @@
 //! The session guarantees of Terry, Demers, Petersen, Spreitzer, Theimer and Welch, *Session guarantees for weakly
-//! consistent replicated data*, PDIS 1994, for key-value histories as [`causal`](crate::registers::causal) takes them: sessions,
-//! outcomes and values that were written twice are treated in the same way.
+//! consistent replicated data*, PDIS 1994, for key-value histories as [`causal`](crate::registers::causal) takes them:
+//! sessions, outcomes and values that were written twice are treated in the same way.
 //!
 //! **What is newer.** Nobody records the order in which a store applied its writes, so only what follows from the
-//! sessions counts. For versions `u` and `v` of one key, `u ≺ v` (`v` is *newer*) if `u` is the initial one, or a session wrote `u` and
-//! later `v`, or a session read `u` and later wrote `v` (a cas does both), and so on transitively.
+//! sessions counts. For versions `u` and `v` of one key, `u ≺ v` (`v` is *newer*) if `u` is the initial one, or a
+//! session wrote `u` and later `v`, or a session read `u` and later wrote `v` (a cas does both), and so on
+//! transitively.
 //!
 //! **What is checked**, for a session B that reads version `u` of key x:
 //! - *read your writes*: B had not written a newer version of x.
@@ -17,10 +18,10 @@
 //! Each also requires that a value which is read was written.
 //!
 //! **No false alarm.** If all four guarantees hold, none of these is reported. For then what B reads reflects all that
-//! B wrote or read before, and with each write all that its session had written or read before it, each in an order that
-//! all servers share and that contains `≺`; so the version of x that B reads is none that is older than one of these. By the
-//! same argument a causally consistent history (CC, and so CCv and CM) has none. Which guarantee a violation
-//! counts under is decided by the operations that show it: two reads of one session say that reads were not
+//! B wrote or read before, and with each write all that its session had written or read before it, each in an order
+//! that all servers share and that contains `≺`; so the version of x that B reads is none that is older than one of
+//! these. By the same argument a causally consistent history (CC, and so CCv and CM) has none. Which guarantee a
+//! violation counts under is decided by the operations that show it: two reads of one session say that reads were not
 //! monotonic, though the cause may have been two writes that were applied in the wrong order.
 
 //! **Each alone.** A checker of one guarantee reports the reads that count under it, judged with the same `≺`,

@@ -35,7 +35,8 @@ pub(super) fn by_key(kv: &Sessions) -> Vec<Vec<u32>> {
 }
 
 impl<'a> KeyOrder<'a> {
-    /// The order of the key with these operations. `local_of` is scratch space, one place for each operation of the history.
+    /// The order of the key with these operations. `local_of` is scratch space, one place for each operation of the
+    /// history.
     ///
     /// # Errors
     /// The limit that was reached.

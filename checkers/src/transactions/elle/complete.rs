@@ -1,5 +1,6 @@
-//! Fallback when the known version order shows no anomaly: some of the order is left open, and so an engine decides that holds
-//! for all orders ([`polygraph`](crate::transactions::polygraph), [`isolation`](crate::transactions::isolation)).
+//! Fallback when the known version order shows no anomaly: some of the order is left open, and so an engine decides
+//! that holds for all orders ([`polygraph`](crate::transactions::polygraph),
+//! [`isolation`](crate::transactions::isolation)).
 
 use super::consistency::{Consistency, weakest};
 use crate::transactions::txn::Txns;

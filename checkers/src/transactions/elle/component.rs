@@ -102,10 +102,11 @@ impl<'a> Part<'a> {
         self.doubled(step, budget)
     }
 
-    /// The rw edges lead to a chain of all later versions of their key, and these to their writers: so one rw edge stands for
-    /// one rw edge and all ww edges of its key after it. Besides these there are only wr edges and those of processes. A writer
-    /// that is reached in this way is a twin of the transaction, which only they leave: a transaction may well overwrite what it
-    /// had read. The reader of a list sees all its appenders: see [`Part::see_prefixes`].
+    /// The rw edges lead to a chain of all later versions of their key, and these to their writers: so one rw edge
+    /// stands for one rw edge and all ww edges of its key after it. Besides these there are only wr edges and those of
+    /// processes. A writer that is reached in this way is a twin of the transaction, which only they leave: a
+    /// transaction may well overwrite what it had read. The reader of a list sees all its appenders: see
+    /// [`Part::see_prefixes`].
     pub(super) fn with_chains(&self, of_lists: bool, budget: &'a Budget) -> Result<Part<'a>, Spent> {
         // An edge becomes two at most, and a chain has a node and an edge more; prefixes take as much again.
         let _lease = budget.lease(8 * self.graph.edges() * size_of::<Arc>())?;
@@ -146,8 +147,8 @@ impl<'a> Part<'a> {
         Ok(Part { graph, auxiliary: self.auxiliary.clone(), twins: true, ..*self })
     }
 
-    /// Adds a node for the elements before each version of a list. Their appenders reach it by a wr edge, and links lead on to
-    /// the readers of this version and of later ones. An edge leads [back](BACK) along each link.
+    /// Adds a node for the elements before each version of a list. Their appenders reach it by a wr edge, and links
+    /// lead on to the readers of this version and of later ones. An edge leads [back](BACK) along each link.
     fn see_prefixes(&self, nodes: &mut u32, arcs: &mut Vec<Arc>) {
         let mut prefixes: HashMap<(u32, u32), u32, FastBuild> = HashMap::default();
         let mut prefix = |txn: u32, key: u32| {
@@ -166,7 +167,8 @@ impl<'a> Part<'a> {
         }
     }
 
-    /// The component of each node over the edges in `mask` between nodes that `keep` admits, from 1 up; 0 if it is on no cycle.
+    /// The component of each node over the edges in `mask` between nodes that `keep` admits, from 1 up; 0 if it is on
+    /// no cycle.
     fn colours(&self, mask: Mask, keep: impl Fn(u32) -> bool, effort: &Effort) -> Result<Vec<u32>, Spent> {
         let mut colours = vec![0; self.graph.nodes()];
         let components = self.graph.components(mask, |node| keep(node / self.states), effort.budget)?;
@@ -176,8 +178,8 @@ impl<'a> Part<'a> {
         Ok(colours)
     }
 
-    /// A cycle of edges in `path` with at least one in `first`, which are among them; `None` if there is none. It is a shortest
-    /// one if `effort` allows.
+    /// A cycle of edges in `path` with at least one in `first`, which are among them; `None` if there is none. It is a
+    /// shortest one if `effort` allows.
     pub(super) fn cycle(
         &self,
         (first, path): (Mask, Mask),
@@ -238,8 +240,8 @@ impl<'a> Part<'a> {
         Ok(best.map_or(Single::Absent, Single::Found))
     }
 
-    /// One of these edges whose end leads to its start: 64 of them at a time in one pass over the other edges in topological order.
-    /// `None` if those have a cycle or it would be too much work.
+    /// One of these edges whose end leads to its start: 64 of them at a time in one pass over the other edges in
+    /// topological order. `None` if those have a cycle or it would be too much work.
     fn closing(
         &self,
         starts: &[Arc],
@@ -374,7 +376,8 @@ impl Search {
         Search { seen: vec![(0, 0, None); nodes], now: 0, queue: VecDeque::new() }
     }
 
-    /// A path of at most `limit` edges from `from` to `to` that `follow` admits, and of the fewest, where links do not count.
+    /// A path of at most `limit` edges from `from` to `to` that `follow` admits, and of the fewest, where links do not
+    /// count.
     fn path(
         &mut self,
         graph: &Graph,

@@ -1,9 +1,9 @@
 //! The lattice of consistency models: which model implies which, and which phenomena each rules out.
 //!
-//! Names and arrows are those of Elle's `consistency_model.clj` (Kingsbury and Alvaro, VLDB 2020), which takes them from Adya
-//! (PhD thesis, 1999), Bailis et al. (*Highly available transactions*, VLDB 2013), Cerone, Bernardi and Gotsman (CONCUR 2015),
-//! and Daudjee and Salem (VLDB 2006). Where Elle's table is incomplete, the characterizations by dependency graphs of Cerone and
-//! Gotsman (*Analysing snapshot isolation*, PODC 2016) complete it:
+//! Names and arrows are those of Elle's `consistency_model.clj` (Kingsbury and Alvaro, VLDB 2020), which takes them
+//! from Adya (PhD thesis, 1999), Bailis et al. (*Highly available transactions*, VLDB 2013), Cerone, Bernardi and
+//! Gotsman (CONCUR 2015), and Daudjee and Salem (VLDB 2006). Where Elle's table is incomplete, the characterizations by
+//! dependency graphs of Cerone and Gotsman (*Analysing snapshot isolation*, PODC 2016) complete it:
 //!
 //! | model | rules out cycles |
 //! |---|---|

@@ -1,8 +1,8 @@
 //! Cycles of the dependency graph, by class.
 //!
-//! Every cycle lies in a strongly connected component of all edges, so a graph without one is done in linear time. In each
-//! component every class is searched for in turn: a class is a set of labels, or (G-nonadjacent, prefix) a graph in which each
-//! transaction stands twice, or (G-single) a cycle with one edge of a kind.
+//! Every cycle lies in a strongly connected component of all edges, so a graph without one is done in linear time. In
+//! each component every class is searched for in turn: a class is a set of labels, or (G-nonadjacent, prefix) a graph
+//! in which each transaction stands twice, or (G-single) a cycle with one edge of a kind.
 
 use super::component::{Effort, Part, Single};
 use super::consistency::{Phenomena, Phenomenon as P};

@@ -25,8 +25,8 @@ pub(super) const WWI: Mask = 64;
 /// As rw, where the version order follows from real time.
 pub(super) const RWI: Mask = 128;
 
-/// The graph. Nodes are transactions, then auxiliary ones. Edges in the order of processes are not among them: real time
-/// implies these; where there is none they are.
+/// The graph. Nodes are transactions, then auxiliary ones. Edges in the order of processes are not among them: real
+/// time implies these; where there is none they are.
 #[derive(Debug)]
 pub(super) struct Dependencies<'a> {
     pub(super) graph: Graph<'a>,
@@ -66,8 +66,8 @@ impl<'a> Builder<'a> {
         self.budget.ask()
     }
 
-    /// From each source to each target but itself, in linear size: two chains of auxiliary nodes, where node `i` of the one
-    /// leads to the targets up to `i`, of the other to those from `i` on. Targets ascend.
+    /// From each source to each target but itself, in linear size: two chains of auxiliary nodes, where node `i` of the
+    /// one leads to the targets up to `i`, of the other to those from `i` on. Targets ascend.
     pub(super) fn fan(&mut self, sources: impl Iterator<Item = (u32, Mask)>, targets: &[u32], via: u32) {
         let count = targets.len() as u32;
         let (up_to, onward) = (self.nodes, self.nodes + count);
@@ -119,8 +119,9 @@ impl<'a> Builder<'a> {
     }
 
     /// From each acknowledged transaction to those that began after it had completed, by a chain of auxiliary nodes:
-    /// transactions lead into it when they complete and out of it when they begin, and completions without an invocation between
-    /// them share a node. So the whole real-time order takes at most three edges a transaction, whatever the concurrency.
+    /// transactions lead into it when they complete and out of it when they begin, and completions without an
+    /// invocation between them share a node. So the whole real-time order takes at most three edges a transaction,
+    /// whatever the concurrency.
     fn realtime_edges(&mut self) -> Result<(), Spent> {
         let _lease = self.budget.lease(self.txns.history.len() * size_of::<u32>())?;
         let mut at = vec![NONE; self.txns.history.len()];

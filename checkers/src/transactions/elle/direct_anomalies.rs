@@ -2,8 +2,8 @@
 
 use super::consistency::{Phenomena, Phenomenon};
 
-/// Something wrong with what transactions read or wrote, with the transactions that show it. Keys, elements and transactions are
-/// numbers.
+/// Something wrong with what transactions read or wrote, with the transactions that show it. Keys, elements and
+/// transactions are numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// A read disagrees with what the transaction itself had read or written before.
@@ -26,11 +26,13 @@ pub(super) enum Fault {
     Incompatible { txn: u32, other: u32, key: u32 },
     /// Elements of one transaction in another order than it appended them, or one without the one before.
     Reordered { reader: u32, earlier: u32, later: u32 },
-    /// Two transactions that read a key in one version, or the one in a version before the other's write, and both wrote it.
+    /// Two transactions that read a key in one version, or the one in a version before the other's write, and both
+    /// wrote it.
     LostUpdate { txn: u32, other: u32, key: u32 },
     /// An acknowledged element that no read has, although one began after the acknowledgement.
     Lost { element: u32, reader: u32 },
-    /// Versions of a register that must come before themselves: each is followed by the next because of the transaction with it.
+    /// Versions of a register that must come before themselves: each is followed by the next because of the transaction
+    /// with it.
     CyclicVersions { key: u32, steps: Vec<(u32, u32)> },
 }
 

@@ -160,8 +160,8 @@ impl Describer<'_> {
                 let [wrote, read] = [writer, reader].map(|txn| self.txns.history.get(self.event(txn)));
                 let [acknowledged, at] = self.txns.history.moments(wrote.index(), read.index());
                 let sentence = format!(
-                    "{element} is lost: {} appended it and got ok at {acknowledged}; {} then read the key at {at} without it, \
-                     as all others did",
+                    "{element} is lost: {} appended it and got ok at {acknowledged}; {} then read the key at \
+                     {at} without it, as all others did",
                     wrote.actor(),
                     read.actor(),
                     element = self.element(element),
@@ -277,16 +277,16 @@ impl Describer<'_> {
             Known::Lists(orders) => {
                 let value = self.value(self.missed(orders, missed)?);
                 format!(
-                    "{writer} appended {value} to {object} and got ok at {acknowledged}; {reader} then read {object} at {at}, \
-                     and {value} was missing"
+                    "{writer} appended {value} to {object} and got ok at {acknowledged}; {reader} then read \
+                     {object} at {at}, and {value} was missing"
                 )
             }
             Known::Registers(registers) => {
                 let new = self.txns.written(missed.to, missed.via).last()?;
                 let old = self.seen(registers, missed.from, missed.via, None);
                 format!(
-                    "{writer} wrote {} to {object} and got ok at {acknowledged}; {reader} then read {object} at {at}, and it \
-                     was still {}",
+                    "{writer} wrote {} to {object} and got ok at {acknowledged}; {reader} then read {object} at \
+                     {at}, and it was still {}",
                     self.value(new),
                     old.map_or_else(|| "null".to_owned(), |old| self.value(old))
                 )

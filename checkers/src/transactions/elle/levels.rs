@@ -1,7 +1,7 @@
 //! The table of isolation levels, from which their enum, their lattice and their checkers are made.
 
-/// Calls a macro with a row for each level: its names, its meaning, the next weaker levels, and the phenomena that it forbids
-/// beyond theirs. A level comes after those that it implies.
+/// Calls a macro with a row for each level: its names, its meaning, the next weaker levels, and the phenomena that it
+/// forbids beyond theirs. A level comes after those that it implies.
 macro_rules! levels {
     ($make:ident) => {
         $make! {
@@ -33,7 +33,8 @@ macro_rules! levels {
                 "Adya's PL-MSR; checked as far as read-committed goes, as in Elle"
                 implies [ReadCommitted] forbids [];
             MonotonicAtomicView ["monotonic-atomic-view" "MAV"]
-                "Bailis: after a read has seen one write of a transaction, later reads see its others; of registers, own writes too. Elle checks only PL-2"
+                "Bailis: after a read has seen one write of a transaction, later reads see its others; of registers, \
+                 own writes too. Elle checks only PL-2"
                 implies [ReadCommitted] forbids [];
             ConsistentView ["consistent-view" "PL-2+"]
                 "Adya's PL-2+: no cycle with a single anti-dependency"

@@ -1,8 +1,8 @@
 //! List-append: the order of the versions of each key.
 //!
 //! Every version is a prefix of the next, so the longest list that was read of a key gives the order of its elements,
-//! and every other read must be a prefix of it. An element that a committed transaction appended and nobody read comes after
-//! the longest read. Linear in the size of the history.
+//! and every other read must be a prefix of it. An element that a committed transaction appended and nobody read comes
+//! after the longest read. Linear in the size of the history.
 
 use super::direct_anomalies::{Fault, Faults};
 use crate::transactions::txn::{Element, Mop, NONE, Outcome, Txns};
@@ -56,7 +56,8 @@ pub(super) struct Orders<'a> {
     updaters: Vec<(u32, u32)>,
 }
 
-/// What a transaction saw of a key before it appended to it: the lengths of versions, and how many own appends came before.
+/// What a transaction saw of a key before it appended to it: the lengths of versions, and how many own appends came
+/// before.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
     oldest: u32,
@@ -182,7 +183,8 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Replays what a transaction did to a key against itself; notes what it read from others, and what nobody read from it.
+    /// Replays what a transaction did to a key against itself; notes what it read from others, and what nobody read
+    /// from it.
     fn replay(&mut self, txn: u32, mops: &[Mop], own: &mut Vec<u32>) {
         let txns = self.txns;
         let key = mops[0].key();
@@ -313,8 +315,8 @@ impl<'a> Orders<'a> {
         self.external = external;
     }
 
-    /// Finds acknowledged elements that no read has although one began later: a violation in real time only. Returns the
-    /// transactions that appended them.
+    /// Finds acknowledged elements that no read has although one began later: a violation in real time only. Returns
+    /// the transactions that appended them.
     pub(super) fn find_lost(&mut self) -> Vec<u32> {
         if self.unread.is_empty() {
             return Vec::new();

@@ -1,21 +1,24 @@
 //! Elle's family: isolation of transactions over lists or registers, from the order of versions that the reads tell.
 //!
-//! Kingsbury and Alvaro (*Elle: inferring isolation anomalies from experimental observations*, VLDB 2020). An operation is a
-//! transaction, a list of micro-operations. [`Append`] takes `["append", key, value]` and `["r", key, list]`, [`RwRegister`] takes
-//! `["w", key, value]` and `["r", key, value]`. A read is null until it is known (null in an acknowledged transaction is the
-//! empty list, or the initial value). Each value is written to a key at most once. Failed transactions must leave no trace. One of
-//! unknown outcome committed if a write of it was read; if not, it is left out.
+//! Kingsbury and Alvaro (*Elle: inferring isolation anomalies from experimental observations*, VLDB 2020). An operation
+//! is a transaction, a list of micro-operations. [`Append`] takes `["append", key, value]` and `["r", key, list]`,
+//! [`RwRegister`] takes `["w", key, value]` and `["r", key, value]`. A read is null until it is known (null in an
+//! acknowledged transaction is the empty list, or the initial value). Each value is written to a key at most once.
+//! Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read; if not, it is
+//! left out.
 //!
 //! The reader of a list sees every transaction that has an element in it.
 //!
-//! From the order of versions follows who must come before whom: ww, wr and rw edges (Adya 1999), and those of processes and of
-//! real time. Cycles are anomalies, named after their edges as in Elle: `G0`, `G1c`, `G-single`, `G-nonadjacent`, `G2-item`, each
-//! plain, `-process` or `-realtime`. A [model](Consistency) fails on what it rules out; what else is found is told beside it. The
-//! verdict's numbers say which models are broken: `not` are the weakest of them, and `also_not` all stronger ones.
+//! From the order of versions follows who must come before whom: ww, wr and rw edges (Adya 1999), and those of
+//! processes and of real time. Cycles are anomalies, named after their edges as in Elle: `G0`, `G1c`, `G-single`,
+//! `G-nonadjacent`, `G2-item`, each plain, `-process` or `-realtime`. A [model](Consistency) fails on what it rules
+//! out; what else is found is told beside it. The verdict's numbers say which models are broken: `not` are the weakest
+//! of them, and `also_not` all stronger ones.
 //!
 //! # How much a verdict says
 //!
-//! `false` always comes with a proof. `true` is exact, so that some execution of the model explains the history, as follows.
+//! `false` always comes with a proof. `true` is exact, so that some execution of the model explains the history, as
+//! follows.
 //!
 //! | model | list-append | rw-register |
 //! |---|---|---|
@@ -30,9 +33,9 @@
 //! number `not complete` says so, and of which key. Registers forget: their version order is known in part. Where
 //! nothing is wrong with that part and the table says *exact*, a search over all orders decides.
 //!
-//! Only the models that are called strong-session, strong or strict, and [`Append::causal`], ask for the order of transactions in
-//! a process. Its session ends with an operation of unknown outcome: what it does next need not come after that, nor after what
-//! was before.
+//! Only the models that are called strong-session, strong or strict, and [`Append::causal`], ask for the order of
+//! transactions in a process. Its session ends with an operation of unknown outcome: what it does next need not come
+//! after that, nor after what was before.
 //!
 //! A valid history takes time and memory linear in its size.
 
@@ -194,8 +197,8 @@ impl Checker for Append {
 
 /// Checks transactions over registers, where each value is written to a key at most once. See the [module](self).
 ///
-/// A value that nobody is recorded to have written comes out of thin air, unless [`open`](RwRegister::open) says that not all
-/// writes are recorded.
+/// A value that nobody is recorded to have written comes out of thin air, unless [`open`](RwRegister::open) says that
+/// not all writes are recorded.
 ///
 /// ```
 /// use serde_json::json;
@@ -250,8 +253,8 @@ impl RwRegister {
         self
     }
 
-    /// Not all writes are recorded: a value that nobody is known to have written may come from somebody else, or from before
-    /// the history began, as Elle takes it. It is told, and breaks no model.
+    /// Not all writes are recorded: a value that nobody is known to have written may come from somebody else, or from
+    /// before the history began, as Elle takes it. It is told, and breaks no model.
     pub fn open(mut self) -> RwRegister {
         self.assumptions.open = true;
         self.name += "-open";
@@ -268,8 +271,8 @@ impl RwRegister {
         Ok(judge.verdict(&registers.faults, &found, deps.graph.edges()))
     }
 
-    /// What is wrong with a part of a history in which `anomaly` was found. What is read there from nowhere may come from
-    /// elsewhere, unless that is what was found.
+    /// What is wrong with a part of a history in which `anomaly` was found. What is read there from nowhere may come
+    /// from elsewhere, unless that is what was found.
     fn anomalies(
         &self,
         anomaly: &Anomaly,

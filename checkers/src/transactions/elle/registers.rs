@@ -1,9 +1,10 @@
 //! Rw-register: what reads and writes of registers tell of the order of versions.
 //!
-//! A register forgets, so only part of the order is known, as in Elle: the initial value comes first; what a transaction wrote comes
-//! after what it had read, since what was installed before what its writer had seen would be a G1c; and where the user says
-//! that each key alone is sequential or linearizable, versions follow the order of processes or real time. What real time tells
-//! in any case is kept apart: it counts only in the models that respect it.
+//! A register forgets, so only part of the order is known, as in Elle: the initial value comes first; what a
+//! transaction wrote comes after what it had read, since what was installed before what its writer had seen would be a
+//! G1c; and where the user says that each key alone is sequential or linearizable, versions follow the order of
+//! processes or real time. What real time tells in any case is kept apart: it counts only in the models that respect
+//! it.
 
 use super::deps::{Builder, Dependencies, LINK, RW, RWI, WR, WW, WWI};
 use super::direct_anomalies::{Fault, Faults};
@@ -19,8 +20,8 @@ pub(super) struct Read {
     pub(super) element: u32,
 }
 
-/// A transaction that read or wrote a key: the versions that it saw or made first and last, or `NONE` for the initial one and for
-/// those that nobody is known to have written.
+/// A transaction that read or wrote a key: the versions that it saw or made first and last, or `NONE` for the initial
+/// one and for those that nobody is known to have written.
 #[derive(Clone, Copy, Debug)]
 struct Touch {
     key: u32,
@@ -224,8 +225,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// Versions follow each other in real time. Of those who completed before, only the latest count: those before whose invocation
-    /// nobody else of them had completed.
+    /// Versions follow each other in real time. Of those who completed before, only the latest count: those before
+    /// whose invocation nobody else of them had completed.
     fn follow_time(&mut self, budget: &Budget) -> Result<(), Spent> {
         let touches = std::mem::take(&mut self.touches);
         let mut before = Vec::new();
@@ -324,7 +325,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// From the writer and the readers of each version to the writers of the next ones. `reads` are in order of versions.
+    /// From the writer and the readers of each version to the writers of the next ones. `reads` are in order of
+    /// versions.
     fn version_edges(&self, reads: &[Read], builder: &mut Builder) {
         let mut order: Vec<(u32, u32)> =
             self.live(&self.order).map(|before| (before.from, before.to)).collect();
@@ -340,8 +342,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// The same for what real time tells, unless it was known. All lead into one auxiliary node for each version: a reader that wrote
-    /// the next version is known to have done so, and left out.
+    /// The same for what real time tells, unless it was known. All lead into one auxiliary node for each version: a
+    /// reader that wrote the next version is known to have done so, and left out.
     fn inferred_edges(&self, reads: &[Read], builder: &mut Builder) {
         let mut order: Vec<(u32, u32)> =
             self.live(&self.inferred).map(|before| (before.from, before.to)).collect();

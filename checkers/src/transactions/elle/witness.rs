@@ -1,9 +1,9 @@
 //! Makes the witnesses of registers fail by themselves.
 //!
-//! What is found rests on an order of versions that transactions outside of a cycle may have told: who wrote what was read, or
-//! who read it and so shows that it was there at some time. So each witness is judged as a history of its own. If it does not
-//! fail, it grows by those who could have told; then whatever is not needed goes again, and what is left is told as it
-//! stands.
+//! What is found rests on an order of versions that transactions outside of a cycle may have told: who wrote what was
+//! read, or who read it and so shows that it was there at some time. So each witness is judged as a history of its own.
+//! If it does not fail, it grows by those who could have told; then whatever is not needed goes again, and what is left
+//! is told as it stands.
 
 use crate::shrink::minimal;
 use crate::transactions::txn::{Mop, NONE, Txns};
@@ -13,8 +13,8 @@ use crate::{Anomaly, Budget, History, Verdict};
 const MINIMISED_MAX: usize = 500;
 const GROWN_MAX: usize = 5_000;
 
-/// Makes each anomaly of a verdict stand alone; one that does not says so. `judge` gives the anomalies of a history by the
-/// same model.
+/// Makes each anomaly of a verdict stand alone; one that does not says so. `judge` gives the anomalies of a history by
+/// the same model.
 pub(super) fn stand_alone(
     verdict: &mut Verdict,
     txns: &Txns,
@@ -77,8 +77,8 @@ impl Trial<'_> {
         None
     }
 
-    /// Of transactions that fail, so few that none can go. What counts as committed depends on who is there, so that one which
-    /// had to stay may go after another went.
+    /// Of transactions that fail, so few that none can go. What counts as committed depends on who is there, so that
+    /// one which had to stay may go after another went.
     fn fewest(&self, told: &[u32]) -> Vec<u32> {
         let fails = |some: &[u32]| self.found(some).is_some();
         let mut few = minimal(told, fails);

@@ -1,7 +1,8 @@
 //! The commit order that read committed and read atomic force: the saturation of AWDIT (PLDI 2025, sections 3 and 4).
 //!
-//! Both look at pairs of transactions that one transaction reads from. The keys that the one wrote and the other was read for
-//! are found by going through the shorter of the two lists, which bounds the work by O(n^1.5) for n operations.
+//! Both look at pairs of transactions that one transaction reads from. The keys that the one wrote and the other was
+//! read for are found by going through the shorter of the two lists, which bounds the work by O(n^1.5) for n
+//! operations.
 
 use super::order::Forced;
 use super::plan::{Plan, Read};
@@ -30,10 +31,11 @@ impl<'a> Saturated<'a> {
     }
 }
 
-/// Read committed: of what a transaction reads, each writer comes before those whose versions of its keys are read later.
+/// Read committed: of what a transaction reads, each writer comes before those whose versions of its keys are read
+/// later.
 ///
-/// It is enough to look at the first read from each writer, and at the next two writers of every key read after it: the rest
-/// follows, since writers that are read one after the other for a key are ordered themselves.
+/// It is enough to look at the first read from each writer, and at the next two writers of every key read after it: the
+/// rest follows, since writers that are read one after the other for a key are ordered themselves.
 pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturated<'a>, Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 16)?;
@@ -86,8 +88,8 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
     Ok(saturated)
 }
 
-/// Read atomic: whatever a transaction reads from, and whatever is earlier in its session, comes before the writers of the
-/// other versions that it reads. Each key must be read from one writer only.
+/// Read atomic: whatever a transaction reads from, and whatever is earlier in its session, comes before the writers of
+/// the other versions that it reads. Each key must be read from one writer only.
 pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturated<'a>, Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 8)?;

@@ -1,10 +1,10 @@
 //! The commit order that transactional causal consistency forces.
 //!
-//! A transaction that read a key from `to` must not know of another writer `from` of the key, by sessions and reads, unless `from`
-//! commits before `to`. There are up to n·k of these edges for k sessions, and almost all of them go forward in any reasonable order
-//! of the transactions. So we take an order, draw the edges that go backward in it only, mend the order, and look again. An order
-//! without backward edges is a commit order: the history is valid. If the edges drawn so far have a cycle it is not. Where mending
-//! takes too long all edges are drawn, as AWDIT does.
+//! A transaction that read a key from `to` must not know of another writer `from` of the key, by sessions and reads,
+//! unless `from` commits before `to`. There are up to n·k of these edges for k sessions, and almost all of them go
+//! forward in any reasonable order of the transactions. So we take an order, draw the edges that go backward in it
+//! only, mend the order, and look again. An order without backward edges is a commit order: the history is valid. If
+//! the edges drawn so far have a cycle it is not. Where mending takes too long all edges are drawn, as AWDIT does.
 
 use super::axioms::Saturated;
 use super::clocks::{ASK_EVERY, Chains, Clocks};
@@ -16,13 +16,14 @@ use crate::{Budget, Spent};
 /// How often an order is mended before all edges are drawn.
 const ROUNDS: usize = 6;
 
-/// Draws edges until there is a commit order or a cycle. They have a cycle, or one ends at the initial value, or the history is valid.
-/// Also whether an order was found: then there is no need to look for a cycle.
+/// Draws edges until there is a commit order or a cycle. They have a cycle, or one ends at the initial value, or the
+/// history is valid. Also whether an order was found: then there is no need to look for a cycle.
 pub(super) fn causal<'a>(plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'a>, bool), Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease =
         budget.lease(plan.nodes() * 4 * size_of::<u32>() + plan.writes.items().len() * WROTE_BYTES)?;
-    // Nodes are in order of invocation, and that order is near that of the commits, unless the sessions are recorded one by one.
+    // Nodes are in order of invocation, and that order is near that of the commits, unless the sessions are recorded
+    // one by one.
     let mut ranks: Vec<u32> = (0..plan.nodes() as u32).collect();
     let first = if plan.interleaved { Next::Least(&ranks) } else { Next::First };
     let Ok(mut order) = sort(plan, &[], first, budget)? else { return Ok((saturated, false)) };

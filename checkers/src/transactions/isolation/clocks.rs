@@ -9,8 +9,8 @@ use crate::{Budget, Spent};
 pub(super) const ASK_EVERY: usize = 256;
 const SESSIONS_ASK_EVERY: usize = 1 << 16;
 
-/// A cover of the nodes by chains, each in happens-before order. A session is a chain; one that ended goes on with whatever has
-/// seen its end, so that there are as many chains as clients at a time, however many processes crash.
+/// A cover of the nodes by chains, each in happens-before order. A session is a chain; one that ended goes on with
+/// whatever has seen its end, so that there are as many chains as clients at a time, however many processes crash.
 #[derive(Clone, Debug)]
 pub(super) struct Chains {
     pub(super) chain: Vec<u32>,
@@ -149,8 +149,8 @@ impl<'a> Clocks<'a> {
         self.rows.of(self.now)
     }
 
-    /// How much of each chain had happened when `pred` had, itself included. It must be a predecessor of the node that is
-    /// looked at.
+    /// How much of each chain had happened when `pred` had, itself included. It must be a predecessor of the node that
+    /// is looked at.
     pub(super) fn of(&self, pred: u32) -> &[u32] {
         self.rows.of(self.row[pred as usize])
     }

@@ -1,23 +1,24 @@
 //! Weak isolation of transactions over registers: read committed, read atomic and causal consistency.
 //!
-//! A transaction is a list of `["w", key, value]` and `["r", key, value]`, where null is the initial value, or a single `read`, `write`,
-//! `cas`, `get` or `put`. Each value is written to a key at most once, so that every read tells whose write it saw. Failed transactions
-//! must leave no trace. One of unknown outcome committed if a write of it was read; if not, it is left out.
+//! A transaction is a list of `["w", key, value]` and `["r", key, value]`, where null is the initial value, or a single
+//! `read`, `write`, `cas`, `get` or `put`. Each value is written to a key at most once, so that every read tells whose
+//! write it saw. Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read;
+//! if not, it is left out.
 //!
-//! A history is valid if there is an order of all committed transactions, the commit order, that respects sessions and reads and the
-//! axiom of the level (Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA 2019): whenever a transaction
-//! reads a key from one writer although another writer of it
+//! A history is valid if there is an order of all committed transactions, the commit order, that respects sessions and
+//! reads and the axiom of the level (Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA
+//! 2019): whenever a transaction reads a key from one writer although another writer of it
 //!
 //! - was read from before by the same transaction (read committed),
 //! - was read from by the same transaction or came before it in its session (read atomic),
 //! - happened before it, by sessions and reads (causal consistency),
 //!
-//! that other writer commits before the one that was read. All that a transaction reads is the last that its writer wrote, and its own
-//! write if it has written.
+//! that other writer commits before the one that was read. All that a transaction reads is the last that its writer
+//! wrote, and its own write if it has written.
 //!
-//! The edges that the axioms force are drawn as in AWDIT (Møldrup and Pavlogiannis, *AWDIT: an optimal weak database isolation tester*,
-//! PLDI 2025): O(n^1.5) for read committed and read atomic, O(n·k) for causal consistency with k sessions at a time. Nothing
-//! recurses.
+//! The edges that the axioms force are drawn as in AWDIT (Møldrup and Pavlogiannis, *AWDIT: an optimal weak database
+//! isolation tester*, PLDI 2025): O(n^1.5) for read committed and read atomic, O(n·k) for causal consistency with k
+//! sessions at a time. Nothing recurses.
 //!
 //! ```
 //! use squall_checkers::{Checker, History, Isolation, IsolationLevel, Op, Process, Type, Valid};
@@ -149,7 +150,8 @@ impl Isolation {
         Isolation { level }
     }
 
-    /// The verdict where the order of a session counts for nothing. A commit order with sessions is one without, and cheaper to find.
+    /// The verdict where the order of a session counts for nothing. A commit order with sessions is one without, and
+    /// cheaper to find.
     pub(crate) fn judge_without_sessions(&self, txns: &Txns, budget: &Budget) -> Verdict {
         Some(self.judge(txns, true, budget))
             .filter(|verdict| verdict.valid != Valid::False)
@@ -199,8 +201,8 @@ impl Isolation {
             let (_, finding) = self.level.judge(&info.plan, budget)?;
             if info.misreads.is_empty() && info.ambiguous.is_none() && matches!(finding, Finding::Order) {
                 let advice = format!(
-                    "had the failed transactions whose writes were read been recorded as info, the history would be {}: \
-                     check whether the client may call a transaction failed that is not",
+                    "had the failed transactions whose writes were read been recorded as info, the history \
+                     would be {}: check whether the client may call a transaction failed that is not",
                     self.level.title()
                 );
                 anomalies.iter_mut().for_each(|anomaly| anomaly.steps.push(advice.clone()));

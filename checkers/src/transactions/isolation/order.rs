@@ -15,8 +15,8 @@ pub(super) const WR: Mask = 2;
 /// Must commit before, by the axiom of the level.
 pub(super) const CO: Mask = 4;
 
-/// By the axiom of a level, `from` comes before `to` in the commit order: `by` read `key` from `to`, although it had to know
-/// of `from`, which wrote it too. `NONE` for `to` is the initial value, which comes before everything.
+/// By the axiom of a level, `from` comes before `to` in the commit order: `by` read `key` from `to`, although it had to
+/// know of `from`, which wrote it too. `NONE` for `to` is the initial value, which comes before everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Forced {
     pub(super) from: u32,
@@ -36,7 +36,8 @@ pub(super) enum Next<'a> {
 /// Nodes between two looks at the budget.
 const ASK_EVERY: usize = 4096;
 
-/// All nodes in an order that respects sessions, reads and `forced` (Kahn 1962), or those that are on a cycle or after one.
+/// All nodes in an order that respects sessions, reads and `forced` (Kahn 1962), or those that are on a cycle or after
+/// one.
 pub(super) fn sort(
     plan: &Plan,
     forced: &[Forced],
@@ -124,8 +125,8 @@ fn successors(plan: &Plan, forced: &[Forced]) -> (Vec<u32>, Vec<u32>, Vec<u32>) 
 /// Edges that a search for one cycle may look at, beyond the first cycle that it finds.
 const WORK_MAX: u64 = 2_000_000;
 
-/// A short cycle in each of the first `count` strongly connected components among `left`, and how many components there are.
-/// Cycles of sessions and reads alone come first. `via` of an edge is its key, or its place in `forced`.
+/// A short cycle in each of the first `count` strongly connected components among `left`, and how many components there
+/// are. Cycles of sessions and reads alone come first. `via` of an edge is its key, or its place in `forced`.
 pub(super) fn cycles(
     plan: &Plan,
     forced: &[Forced],

@@ -56,8 +56,8 @@ pub(super) struct Read {
 pub(super) struct Plan {
     /// The transaction that each node is.
     pub(super) origin: Vec<u32>,
-    /// The acknowledged node before each in its session, or `NONE`. What did not complete may take effect after what the same
-    /// process did next, so that it comes before nothing in its session.
+    /// The acknowledged node before each in its session, or `NONE`. What did not complete may take effect after what
+    /// the same process did next, so that it comes before nothing in its session.
     pub(super) before: Vec<u32>,
     /// Reads of what other nodes wrote, in program order.
     pub(super) reads: Rows<Read>,

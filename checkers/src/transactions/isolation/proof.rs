@@ -8,8 +8,8 @@ use crate::transactions::txn::NONE;
 
 /// The flaw of a plan: a cycle, or an edge to the initial value.
 pub(super) struct Proof {
-    /// Each edge starts where the one before ends, and the first where the last ends. `via` of an edge of the axiom is its place in
-    /// `forced`.
+    /// Each edge starts where the one before ends, and the first where the last ends. `via` of an edge of the axiom is
+    /// its place in `forced`.
     pub(super) cycle: Vec<Arc>,
     /// The edges of the axiom.
     pub(super) forced: Vec<Forced>,

@@ -62,8 +62,8 @@ fn follow(known: &Known, came: &HashMap<u32, u32>, from: u32, to: u32) -> Cycle 
     }
 }
 
-/// Of the cycles of a small known graph, which has one, that which is explained most easily: with few edges that take an
-/// explanation of their own, and short.
+/// Of the cycles of a small known graph, which has one, that which is explained most easily: with few edges that take
+/// an explanation of their own, and short.
 pub(super) fn plainest(known: &Known) -> Cycle {
     let weight = |edge: u32| match known.edges[edge as usize] {
         Edge { why: Why::Own, .. } => 0,

@@ -172,8 +172,9 @@ impl Proof<'_> {
         ("no-version-order".to_owned(), sentence, first, steps)
     }
 
-    /// A cycle without the initial transaction, and, where anti-dependencies are no edges, with one: if it goes back to the
-    /// writer of what a read saw because another came before the read, then it is the read that the other overwrote.
+    /// A cycle without the initial transaction, and, where anti-dependencies are no edges, with one: if it goes back to
+    /// the writer of what a read saw because another came before the read, then it is the read that the other
+    /// overwrote.
     fn unrolled(&self, known: &Known, cycle: &Cycle) -> Cycle {
         let overwritten = |&(_, _, tag): &(u32, u32, u32)| match known.edges[tag as usize].why {
             Why::Overwritten(read) => Some((tag, read)),

@@ -1,9 +1,9 @@
 //! A search that is polynomial for a fixed number of sessions.
 //!
-//! Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA 2019: transactions are run one after
-//! the other, and a version may be overwritten only once all its readers have run. Then how the search goes on
-//! depends on nothing but how far each session has come, and no such frontier need be visited twice. Where a transaction
-//! reads a snapshot, its beginning and its commit are two events.
+//! Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA 2019: transactions are run one
+//! after the other, and a version may be overwritten only once all its readers have run. Then how the search goes on
+//! depends on nothing but how far each session has come, and no such frontier need be visited twice. Where a
+//! transaction reads a snapshot, its beginning and its commit are two events.
 
 use std::collections::HashSet;
 
@@ -35,7 +35,8 @@ struct Step {
 }
 
 impl<'a> Frontier<'a> {
-    /// A search that goes on from a known graph without cycles. Not for parallel snapshot isolation, which has no one order.
+    /// A search that goes on from a known graph without cycles. Not for parallel snapshot isolation, which has no one
+    /// order.
     pub(super) fn new(known: &'a Known<'a>) -> Frontier<'a> {
         let problem = known.problem;
         let mut done = vec![0; problem.sessions.len()];
@@ -136,9 +137,9 @@ impl<'a> Frontier<'a> {
         })
     }
 
-    /// Whether the event can be moved to the front of every order that goes on from here: nothing that is left comes before it,
-    /// and it keeps nothing else from happening. A snapshot is one, except that under snapshot isolation other writers of
-    /// its keys must wait for its commit; and whatever writes nothing.
+    /// Whether the event can be moved to the front of every order that goes on from here: nothing that is left comes
+    /// before it, and it keeps nothing else from happening. A snapshot is one, except that under snapshot isolation
+    /// other writers of its keys must wait for its commit; and whatever writes nothing.
     fn harmless(&self, txn: u32, node: u32) -> bool {
         let snapshot = self.layout.split && node == self.layout.begin(txn);
         let writes = !self.problem.entries[txn as usize].writes.is_empty();

@@ -2,10 +2,11 @@
 //!
 //! An operation is a transaction: its value is a list of `["w", key, value]` and `["r", key, value]`, where null is the
 //! initial value. Each value is written to a key at most once, so that a read tells from whom it read; but which of two
-//! writes was the earlier is not recorded. A history is valid if and only if some order of the writes explains every read.
+//! writes was the earlier is not recorded. A history is valid if and only if some order of the writes explains every
+//! read.
 //!
-//! **Models**, by the dependencies of Adya (ww, wr, rw) and session order (so), from Cerone and Gotsman, *Analysing snapshot
-//! isolation*, JACM 2018, and Cerone, Gotsman and Yang, *Algebraic laws for weak consistency*, CONCUR 2017:
+//! **Models**, by the dependencies of Adya (ww, wr, rw) and session order (so), from Cerone and Gotsman, *Analysing
+//! snapshot isolation*, JACM 2018, and Cerone, Gotsman and Yang, *Algebraic laws for weak consistency*, CONCUR 2017:
 //!
 //! | model | there is an order of versions with |
 //! |---|---|
@@ -15,17 +16,17 @@
 //! | prefix consistency | ((so ∪ wr) ; rw?) ∪ ww acyclic |
 //! | parallel snapshot isolation | (so ∪ wr ∪ ww)⁺ ; rw? irreflexive |
 //!
-//! All are strong session: the order of each process counts, unless a checker is [without it](Polygraph::without_sessions). Where
-//! a transaction reads a snapshot, its snapshot and its commit are two events, and the models are plain acyclicity of a graph of
-//! events (Zhang et al., *Viper*, EuroSys 2023).
+//! All are strong session: the order of each process counts, unless a checker is [without
+//! it](Polygraph::without_sessions). Where a transaction reads a snapshot, its snapshot and its commit are two events,
+//! and the models are plain acyclicity of a graph of events (Zhang et al., *Viper*, EuroSys 2023).
 //!
-//! **Algorithm.** The graph of what is known grows by all that it implies ([`known`]). What is then left open is searched, with
-//! learning from cycles ([`solver`]), or over the frontiers of sessions ([`frontier`]). In most histories nothing much is left.
-//! For n transactions in k sessions the known graph takes O(n k) memory. The problem is NP-complete: where it is hard,
-//! the verdict is unknown after some number of steps.
+//! **Algorithm.** The graph of what is known grows by all that it implies ([`known`]). What is then left open is
+//! searched, with learning from cycles ([`solver`]), or over the frontiers of sessions ([`frontier`]). In most
+//! histories nothing much is left. For n transactions in k sessions the known graph takes O(n k) memory. The problem is
+//! NP-complete: where it is hard, the verdict is unknown after some number of steps.
 //!
-//! **Outcomes.** Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read; if not,
-//! it is left out. It ends its session.
+//! **Outcomes.** Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read;
+//! if not, it is left out. It ends its session.
 //!
 //! ```
 //! use squall_checkers::{Checker, History, Op, Polygraph, PolygraphModel, Process, Type, Valid};
@@ -124,7 +125,8 @@ pub enum PolygraphModel {
     StrictSerializable,
     /// Everyone reads from a snapshot, and of two concurrent writers of a key one fails.
     SnapshotIsolation,
-    /// Snapshot isolation whose snapshots need not agree on the order of transactions of which none depends on the other.
+    /// Snapshot isolation whose snapshots need not agree on the order of transactions of which none depends on the
+    /// other.
     ParallelSnapshotIsolation,
     /// Everyone reads from a snapshot, which is a prefix of one order of all transactions.
     PrefixConsistency,
@@ -142,8 +144,8 @@ impl PolygraphModel {
     }
 }
 
-/// Checks transactions over registers without knowing the order of versions. See the [module](self) for what is expected of
-/// the history.
+/// Checks transactions over registers without knowing the order of versions. See the [module](self) for what is
+/// expected of the history.
 #[derive(Clone, Debug)]
 pub struct Polygraph {
     model: PolygraphModel,
@@ -231,8 +233,8 @@ impl Polygraph {
         Ok(Outcome { misreads, decided: Some(decided) })
     }
 
-    /// The decision without sessions, where with them there is no order: if there is none of the few transactions that show
-    /// that, there is none of all.
+    /// The decision without sessions, where with them there is no order: if there is none of the few transactions that
+    /// show that, there is none of all.
     fn free(&self, problem: &Problem, core: &[u32], budget: &Budget) -> Result<(Problem, Decision), Spent> {
         let apart = |problem: &Problem, core: &[u32]| self.failing(problem.apart(core, budget), budget);
         if let Some(decided) = apart(problem, core) {
@@ -268,8 +270,8 @@ impl Polygraph {
             Answer::Capped => Verdict::unknown(
                 self.name(),
                 format!(
-                    "what is known of {} transactions has no cycle, but with {} assumptions about the order of versions the \
-                     cap of {} steps was reached",
+                    "what is known of {} transactions has no cycle, but with {} assumptions about the order of \
+                     versions the cap of {} steps was reached",
                     problem.len() - 1,
                     decision.decisions,
                     self.work_cap

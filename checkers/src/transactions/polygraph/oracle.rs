@@ -1,5 +1,6 @@
-//! The models straight from their axioms (Cerone, Bernardi and Gotsman, *A framework for transactional consistency models with
-//! atomic visibility*, CONCUR 2015): what each transaction sees, and an order of all that settles conflicts, by trying all.
+//! The models straight from their axioms (Cerone, Bernardi and Gotsman, *A framework for transactional consistency
+//! models with atomic visibility*, CONCUR 2015): what each transaction sees, and an order of all that settles
+//! conflicts, by trying all.
 
 use super::PolygraphModel;
 use crate::{History, Op, Process, Type};

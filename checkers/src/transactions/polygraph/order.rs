@@ -1,7 +1,7 @@
 //! An order of the nodes of a graph that follows its edges while they come and go.
 //!
-//! Pearce and Kelly, *A dynamic topological sort algorithm for directed acyclic graphs*, JEA 2006: an edge that agrees with the
-//! order costs nothing, another only what lies between its ends. Taking edges away leaves the order right.
+//! Pearce and Kelly, *A dynamic topological sort algorithm for directed acyclic graphs*, JEA 2006: an edge that agrees
+//! with the order costs nothing, another only what lies between its ends. Taking edges away leaves the order right.
 
 use crate::transactions::txn::NONE;
 
@@ -94,7 +94,8 @@ impl Order {
         }
     }
 
-    /// Moves what must come after `to` behind what must come before `from`. The path from `to` to `from`, if there is one.
+    /// Moves what must come after `to` behind what must come before `from`. The path from `to` to `from`, if there is
+    /// one.
     fn reorder(&mut self, from: u32, to: u32) -> Option<Vec<(u32, u32, u32)>> {
         let (low, high) = (self.place(to), self.place(from));
         let mut after = self.search(to, |order| &order.out, |place| place <= high);

@@ -141,7 +141,8 @@ pub(super) struct Problem {
     pub(super) reads: Vec<Read>,
     /// Who wrote what.
     pub(super) written: Lanes,
-    /// The same of versions that others read. Whoever read an earlier version of a session read before the next was written.
+    /// The same of versions that others read. Whoever read an earlier version of a session read before the next was
+    /// written.
     pub(super) read: Lanes,
     /// The name of each key in the draft.
     pub(super) names: Vec<u32>,
@@ -216,8 +217,8 @@ impl Problem {
         }
     }
 
-    /// Of the readers of a version, the last in each session: whoever wrote the next version comes after that one, and so
-    /// after those before it too.
+    /// Of the readers of a version, the last in each session: whoever wrote the next version comes after that one, and
+    /// so after those before it too.
     fn index_readers(&mut self, budget: &Budget) -> Result<(), Spent> {
         let group = |read: u32| {
             let Read { txn, version } = self.reads[read as usize];
@@ -279,8 +280,8 @@ impl Problem {
         })
     }
 
-    /// Only these transactions, ascending, and [`INIT`]. What is read from others is left aside: so whatever holds of the
-    /// whole holds of a part.
+    /// Only these transactions, ascending, and [`INIT`]. What is read from others is left aside: so whatever holds of
+    /// the whole holds of a part.
     pub(super) fn only(&self, txns: &[u32], budget: &Budget) -> Result<Problem, Spent> {
         self.part(txns, |txn| self.session(txn), budget)
     }
@@ -295,8 +296,8 @@ impl Problem {
         self.part(txns, |txn| txn, budget)
     }
 
-    /// The problem without sessions. In their place are chains of transactions, each of which reads from the one before and
-    /// so comes after it in any case: there are fewer of them than of transactions.
+    /// The problem without sessions. In their place are chains of transactions, each of which reads from the one before
+    /// and so comes after it in any case: there are fewer of them than of transactions.
     pub(super) fn chained(&self, budget: &Budget) -> Result<Problem, Spent> {
         let mut chain: Vec<u32> = Vec::with_capacity(self.len());
         let mut has_next = vec![false; self.len()];
@@ -380,9 +381,9 @@ impl Draft {
         Draft { entries: vec![init], ..Draft::default() }
     }
 
-    /// Puts transactions of which each began after the one before had completed into one session; the sessions that they were
-    /// of come back. Where real time counts, that orders nothing anew, and there are no more sessions than transactions at
-    /// once, however many processes took turns.
+    /// Puts transactions of which each began after the one before had completed into one session; the sessions that
+    /// they were of come back. Where real time counts, that orders nothing anew, and there are no more sessions than
+    /// transactions at once, however many processes took turns.
     pub(super) fn merge_sessions(&mut self) -> Vec<u32> {
         let own = self.entries.iter().map(|entry| entry.session).collect();
         // When the last transaction of a session completes, and the session.

@@ -16,7 +16,8 @@ pub(super) struct Reads<'a> {
 /// Transactions between two looks at the budget.
 const ASK_EVERY: u32 = 4096;
 
-/// Collects the committed transactions: the acknowledged ones, and those of unknown outcome of which something was read.
+/// Collects the committed transactions: the acknowledged ones, and those of unknown outcome of which something was
+/// read.
 ///
 /// One of which nothing was read may be left out: it only writes, so an order of all the others is one in which it
 /// never happened; and from an order with it, it can be taken away, for nobody read from it.

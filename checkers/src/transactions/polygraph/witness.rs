@@ -17,9 +17,9 @@ pub(super) struct Witness {
     pub(super) minimal: bool,
 }
 
-/// Takes away what can be: halves at first, then single transactions (Zeller and Hildebrandt, *Simplifying and isolating
-/// failure-inducing input*, TSE 2002). A set that fails still fails with more in it, so one round of single ones that all
-/// stay is enough. Each failing part tells itself which of it is needed.
+/// Takes away what can be: halves at first, then single transactions (Zeller and Hildebrandt, *Simplifying and
+/// isolating failure-inducing input*, TSE 2002). A set that fails still fails with more in it, so one round of single
+/// ones that all stay is enough. Each failing part tells itself which of it is needed.
 pub(super) fn reduce(problem: &Problem, model: PolygraphModel, core: Vec<u32>, budget: &Budget) -> Witness {
     let mut txns: Vec<u32> = core.into_iter().filter(|&txn| txn != INIT).collect();
     let (mut size, mut from, mut steps) = (txns.len().div_ceil(2).max(1), 0, 0);

@@ -46,8 +46,8 @@ impl Describer<'_> {
         self.anomaly(kind, key, format!("{} {what}", self.name(txn)), &[txn, others[0], others[1]])
     }
 
-    /// An anomaly that these transactions show, with those by which they are known to have committed; those that are `NONE` are
-    /// left out, and so is the key if it is.
+    /// An anomaly that these transactions show, with those by which they are known to have committed; those that are
+    /// `NONE` are left out, and so is the key if it is.
     pub(crate) fn anomaly(&self, kind: &str, key: u32, sentence: String, txns: &[u32]) -> Anomaly {
         let txns: Vec<u32> = txns.iter().copied().filter(|&txn| txn != NONE).collect();
         let txns = self.txns.with_readers(&txns);

@@ -1,10 +1,11 @@
 //! Transactions, interned: over lists, with `append` and `r`, or over registers, with `w` and `r`.
 //!
-//! The operation is `txn`, or anything whose value is a list of micro-operations `[f, key, value]`. Over registers, single
-//! operations are transactions too: `read`, `write` and `cas`, with `[key, value]` or on one register, and `get` and `put`.
-//! All checkers of transactions start from here.
+//! The operation is `txn`, or anything whose value is a list of micro-operations `[f, key, value]`. Over registers,
+//! single operations are transactions too: `read`, `write` and `cas`, with `[key, value]` or on one register, and `get`
+//! and `put`. All checkers of transactions start from here.
 //!
-//! 10^6 transactions of 8 micro-operations take 96 MB for these, 20 bytes a transaction, and some 50 bytes for each version.
+//! 10^6 transactions of 8 micro-operations take 96 MB for these, 20 bytes a transaction, and some 50 bytes for each
+//! version.
 
 mod describer;
 mod elements;
@@ -71,8 +72,8 @@ pub(crate) enum Outcome {
 /// A transaction; [`Txns::mops`] gives what it did.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Txn {
-    /// The session that ran it: a process, up to an operation of unknown outcome, for whatever the process does next need
-    /// not come after that took effect.
+    /// The session that ran it: a process, up to an operation of unknown outcome, for whatever the process does next
+    /// need not come after that took effect.
     pub(crate) session: u32,
     /// Index of the invocation.
     pub(crate) invoke: u32,
@@ -143,14 +144,15 @@ pub(crate) struct Txns<'a> {
 }
 
 impl<'a> Txns<'a> {
-    /// Reads the transactions of the clients. Operations that are no transactions are left out: see [`Txns::of_all`]. A transaction that is not
-    /// acknowledged has only writes, but a cas has its read: if it took effect, that is what it saw. The error names the
-    /// event that is malformed, or says that the budget is spent.
+    /// Reads the transactions of the clients. Operations that are no transactions are left out: see [`Txns::of_all`]. A
+    /// transaction that is not acknowledged has only writes, but a cas has its read: if it took effect, that is what it
+    /// saw. The error names the event that is malformed, or says that the budget is spent.
     pub(crate) fn parse(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
         parse::parse(history.canonical(), shape, budget)
     }
 
-    /// The verdict, or unknown where operations were left out: they may be wrong, or have written a value that was read.
+    /// The verdict, or unknown where operations were left out: they may be wrong, or have written a value that was
+    /// read.
     pub(crate) fn of_all(&self, verdict: Verdict) -> Verdict {
         let (count, first) = self.left_out;
         let is_phantom = |anomaly: &Anomaly| anomaly.kind == "thin-air-read";
@@ -197,8 +199,8 @@ impl<'a> Txns<'a> {
         &self.reads[self.lists[list as usize] as usize..self.lists[list as usize + 1] as usize]
     }
 
-    /// Which transactions committed: the acknowledged ones, and those of unknown outcome a write of which was read by one that
-    /// committed. No committed transaction read from the others, so leaving them out cannot change the
+    /// Which transactions committed: the acknowledged ones, and those of unknown outcome a write of which was read by
+    /// one that committed. No committed transaction read from the others, so leaving them out cannot change the
     /// verdict. With `forgiving`, failed transactions count as of unknown outcome.
     pub(crate) fn committed(&self, forgiving: bool) -> Vec<bool> {
         let mut committed: Vec<bool> = self.list.iter().map(|txn| txn.outcome == Outcome::Ok).collect();
@@ -476,8 +478,8 @@ mod tests {
         assert!(Txns::parse(&keyed, Shape::Lists, &budget).unwrap().list.is_empty());
     }
 
-    /// A crashed cas was taken for a write: that it must have read its old value, once its new one was read, was lost, so that
-    /// a history in which two of them replaced one value, and both were seen, was valid.
+    /// A crashed cas was taken for a write: that it must have read its old value, once its new one was read, was lost,
+    /// so that a history in which two of them replaced one value, and both were seen, was valid.
     #[test]
     fn a_cas_of_unknown_outcome_that_was_seen_had_read() {
         use crate::{Checker, Isolation, IsolationLevel, Polygraph, PolygraphModel, RwRegister, Valid};
@@ -507,7 +509,8 @@ mod tests {
             assert_eq!(checker.check(&seen).valid, Valid::False, "{}", checker.name());
             assert_eq!(checker.check(&one).valid, Valid::True, "{}", checker.name());
         }
-        // If a cas took effect, the transaction it read from committed. It cannot have seen a value that was never written.
+        // If a cas took effect, the transaction it read from committed. It cannot have seen a value that was never
+        // written.
         let chain: History = [cas(0, Type::Invoke, json!(5), 6), cas(0, Type::Info, json!(5), 6)]
             .into_iter()
             .chain(

@@ -286,7 +286,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Why it is not known what some transaction read: somebody else wrote the initial value again, and may have failed.
+    /// Why it is not known what some transaction read: somebody else wrote the initial value again, and may have
+    /// failed.
     fn ambiguous(&self) -> Option<String> {
         let (key, reader, writer) = self.initials.iter().find_map(|(key, &reader)| {
             let &(writer, _) = self.again.get(key)?;
@@ -294,8 +295,8 @@ impl Parser<'_> {
         })?;
         let (list, initial) = (&self.txns.list, self.txns.history.initial()?);
         Some(format!(
-            "event {} read {initial} of {}, which event {} wrote to it, so that nobody knows which it saw: give every write \
-             a value of its own, other than the initial one",
+            "event {} read {initial} of {}, which event {} wrote to it, so that nobody knows which it saw: \
+             give every write a value of its own, other than the initial one",
             list[reader as usize].event(),
             self.txns.object(key),
             list[writer as usize].invoke
@@ -339,7 +340,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Of the writes of a transaction to a key, only the last is marked. A failed transaction does not unmark what another wrote.
+    /// Of the writes of a transaction to a key, only the last is marked. A failed transaction does not unmark what
+    /// another wrote.
     fn note_last(&mut self, txn: u32, outcome: Outcome, key: u32, element: u32) {
         if key as usize >= self.latest.len() {
             self.latest.resize(key as usize + 1, (NONE, NONE));

@@ -1,4 +1,5 @@
-//! From whom each read of registers came, one transaction after the other, and reads that no order of the transactions explains.
+//! From whom each read of registers came, one transaction after the other, and reads that no order of the transactions
+//! explains.
 
 use super::{Mop, NONE, Txns};
 

@@ -1,6 +1,7 @@
 //! The titles of anomalies of transactions.
 
-/// The kind of a cycle in plain words, with its name in the field: `stale read across transactions (G-single-realtime)`.
+/// The kind of a cycle in plain words, with its name in the field:
+/// `stale read across transactions (G-single-realtime)`.
 pub(crate) fn title(kind: &str) -> String {
     let (base, order) = match (kind.strip_suffix("-realtime"), kind.strip_suffix("-process")) {
         (Some(base), _) => (base, " against real time"),

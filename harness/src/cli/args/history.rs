@@ -15,11 +15,12 @@ use crate::environment::EnvironmentArgs;
 /// `squall check`.
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// History files, runs (`latest`, the beginning of an id, a folder), folders of Jepsen's runs, or `-` for standard input.
+    /// History files, runs (`latest`, the beginning of an id, a folder), folders of Jepsen's runs, or `-` for standard
+    /// input.
     #[arg(value_name = "RUN|FILE|-", required = true)]
     pub(crate) histories: Vec<String>,
-    /// Checkers to run, separated by commas: see `squall list checkers`. By default those of the run's workload, or the one
-    /// that fits the operations.
+    /// Checkers to run, separated by commas: see `squall list checkers`. By default those of the run's workload, or the
+    /// one that fits the operations.
     #[arg(long, short, value_name = "NAME,..", value_delimiter = ',')]
     pub(crate) checker: Vec<String>,
     /// Models to check, separated by commas: `register`, `queue`, `serializable`, `causal` … (`squall list models`).
@@ -43,14 +44,15 @@ pub(crate) struct CheckArgs {
     /// Whether values are `[key, value]`, with an independent object for each key. By default the operations decide.
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) key: Option<bool>,
-    /// Initial value of registers, keys, counters, banks, queues, stacks, sets or locks, as JSON: 0, '"word"' or '[1, 2]'. By default null, for counters 0.
+    /// Initial value of registers, keys, counters, banks, queues, stacks, sets or locks, as JSON: 0, '"word"' or '[1,
+    /// 2]'. By default null, for counters 0.
     #[arg(long, value_name = "VALUE", value_parser = parse_value, allow_negative_numbers = true)]
     pub(crate) initial: Option<Value>,
     /// Write an HTML report of the history to this file.
     #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
-    /// Write the witness of the first anomaly to this file, as a history. With `-` it goes to standard output, and the verdict
-    /// to standard error.
+    /// Write the witness of the first anomaly to this file, as a history. With `-` it goes to standard output, and the
+    /// verdict to standard error.
     #[arg(long, value_name = "FILE")]
     pub(crate) witness: Option<PathBuf>,
 }

@@ -50,8 +50,8 @@ pub(crate) struct TestArgs {
     /// System to test: a name of `squall list targets`, or a file that describes it (`squall explain etcd` prints one).
     #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = "refkv")]
     pub(crate) target: String,
-    /// Test a cluster that runs already: its file, or where its nodes answer clients. Squall starts and stops nothing there
-    /// but what --allow lists: see `squall explain running`.
+    /// Test a cluster that runs already: its file, or where its nodes answer clients. Squall starts and stops nothing
+    /// there but what --allow lists: see `squall explain running`.
     #[arg(long, env = "SQUALL_RUNNING", value_name = "FILE|HOST:PORT,..")]
     pub(crate) running: Option<String>,
     /// Faults that may be injected into a cluster that runs already; none without it.
@@ -101,11 +101,12 @@ pub(crate) struct TestArgs {
     /// Option of the target: see `squall explain TARGET`.
     #[arg(long, short = 'o', value_name = "KEY=VALUE")]
     pub(crate) option: Vec<String>,
-    /// Model to judge the run by, such as `snapshot-isolation`, instead of what the target promises: see `squall list models`.
+    /// Model to judge the run by, such as `snapshot-isolation`, instead of what the target promises: see
+    /// `squall list models`.
     #[arg(long, env = "SQUALL_MODEL", value_name = "NAME")]
     pub(crate) model: Option<String>,
-    /// Repeat a stored run (`latest`, the beginning of its id, or its folder) with the same faults at the same times; flags
-    /// given here override the run's.
+    /// Repeat a stored run (`latest`, the beginning of its id, or its folder) with the same faults at the same times;
+    /// flags given here override the run's.
     #[arg(long, help_heading = FAULTS, value_name = "RUN")]
     pub(crate) replay: Option<String>,
     /// Run on after the first violation.
@@ -142,8 +143,8 @@ impl TestArgs {
         table
     }
 
-    /// The command line that repeats the run but for its seed: what differs from the built-in defaults, wherever it came
-    /// from (a flag, the environment, `squall.toml`).
+    /// The command line that repeats the run but for its seed: what differs from the built-in defaults, wherever it
+    /// came from (a flag, the environment, `squall.toml`).
     pub(crate) fn argv(&self) -> Vec<String> {
         let time = |time: Duration| humantime::format_duration(time).to_string().replace(' ', "");
         let mut argv: Vec<String> = ["squall", "test", "-t", &self.target].map(Into::into).into();

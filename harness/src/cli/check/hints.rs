@@ -20,7 +20,8 @@ fn guessed_keys(history: &History) -> Option<&'static str> {
         false if history.labels().any(|label| adds(label.f)) => {
             "pairs were taken for elements of one set, as Jepsen does; if they are [key, element]: --key yes"
         }
-        false => "no read names a key, so pairs were taken for values of one register; if they are [key, value]: --key yes",
+        false => "no read names a key, so pairs were taken for values of one register; if they are [key, \
+            value]: --key yes",
     })
 }
 
@@ -63,7 +64,8 @@ fn nil_read(history: &History, format: FileFormat, verdict: &Verdict) -> Option<
     )
 }
 
-/// A file without overlaps may be in its true order or be written at the ends of operations: the two differ at equal times.
+/// A file without overlaps may be in its true order or be written at the ends of operations: the two differ at equal
+/// times.
 fn equal_times(history: &History, verdict: &Verdict) -> Option<&'static str> {
     let anomalies = verdict.all_anomalies();
     let witness = &anomalies.first().filter(|_| history.is_timed() && history.has_real_time())?.witness;
@@ -75,7 +77,7 @@ fn equal_times(history: &History, verdict: &Verdict) -> Option<&'static str> {
         end.time_ns() == next.time_ns() && end.process() != next.process() && witness.contains(&end.index())
     };
     (alternates && neighbours.any(touches)).then_some(
-        "an operation of the witness ends at the time at which the next begins, and the order of the lines decided; if the two \
-         may overlap, write that invocation before the completion",
+        "an operation of the witness ends at the time at which the next begins, and the order of the lines \
+         decided; if the two may overlap, write that invocation before the completion",
     )
 }

@@ -16,7 +16,8 @@ pub(super) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Listens from now on. The first signal cancels, and ends the program where nothing is judged yet; the second ends it.
+    /// Listens from now on. The first signal cancels, and ends the program where nothing is judged yet; the second ends
+    /// it.
     pub(super) fn listen() -> Result<Interrupt> {
         let interrupt = Interrupt::default();
         let heard = interrupt.clone();

@@ -427,8 +427,8 @@ fn understood(history: &History, of_transactions: bool) -> String {
     said
 }
 
-/// What there is to say of the histories, for a program: a document, or a list of them. That of a history that could not be
-/// judged holds the error.
+/// What there is to say of the histories, for a program: a document, or a list of them. That of a history that could
+/// not be judged holds the error.
 fn documents(names: &[String], judged: &[Result<Judged>]) -> Result<String> {
     let mut documents = Vec::new();
     for (name, judged) in names.iter().zip(judged) {

@@ -23,8 +23,8 @@ pub(super) enum Place {
 }
 
 impl Place {
-    /// Of `--witness`, looked at before anything is judged: a verdict that took an hour must not end in a file that cannot
-    /// be written, nor a history in its own witness. Nothing is written or emptied.
+    /// Of `--witness`, looked at before anything is judged: a verdict that took an hour must not end in a file that
+    /// cannot be written, nor a history in its own witness. Nothing is written or emptied.
     pub(super) fn of(args: &CheckArgs, store: &Store, json: bool) -> Result<Option<Place>, BadArgument> {
         let Some(path) = &args.witness else { return Ok(None) };
         // To open it by a name of its own would empty what was redirected there.

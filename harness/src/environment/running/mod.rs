@@ -164,8 +164,8 @@ impl Running {
         };
         if self.shares_network && !act.on_processes {
             return Err(format!(
-                "{kind} needs nodes with networks of their own, such as containers, and these share that of this machine: they \
-                 can have {}",
+                "{kind} needs nodes with networks of their own, such as containers, and these share that of this \
+                 machine: they can have {}",
                 acts::names_on_processes().join(", ")
             ));
         }
@@ -187,15 +187,16 @@ impl Running {
             let tells = |command: &String| ["{id}", "{node}"].iter().any(|place| command.contains(place));
             if !tells(&pids) || (act.ends && !tells(&start)) {
                 return Err(format!(
-                    "{kind} needs to tell the nodes on this machine apart: add pids = \"cat /run/db-{{id}}.pid\" and start = \
-                     \"/usr/local/bin/start-db {{id}}\" to [running] in a file, where {{id}} is 1 for the first node"
+                    "{kind} needs to tell the nodes on this machine apart: add pids = \"cat \
+                     /run/db-{{id}}.pid\" and start = \"/usr/local/bin/start-db {{id}}\" to [running] in a file, \
+                     where {{id}} is 1 for the first node"
                 ));
             }
         }
         if act.on_processes && pids.is_empty() {
             return Err(format!(
-                "{kind} needs to know the processes of the system: add service = \"NAME.service\", container = \"NAME\" or \
-                 pids = \"pidof NAME\" to [running] in a file"
+                "{kind} needs to know the processes of the system: add service = \"NAME.service\", container \
+                 = \"NAME\" or pids = \"pidof NAME\" to [running] in a file"
             ));
         }
         if act.ends && start.is_empty() {
@@ -304,7 +305,8 @@ fn access_here(count: usize, args: &EnvironmentArgs) -> Result<Access> {
     Ok(access)
 }
 
-/// How the nodes are reached: as flags say, or else as the file does. `--via` alone goes to the hosts that clients talk to.
+/// How the nodes are reached: as flags say, or else as the file does. `--via` alone goes to the hosts that clients talk
+/// to.
 fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentArgs) -> Result<Option<Access>> {
     let via = spec.via.as_ref().map(|via| via.parse()).transpose();
     let via = args.via.clone().or(via.map_err(|error| BadArgument(format!("running.via: {error}")))?);
@@ -333,7 +335,8 @@ fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentArgs) -> Resu
     let mut access = super::access(&EnvironmentArgs { via, ..args.clone() }, Some(&nodes))?;
     if access.nodes.len() != addresses.len() {
         bail!(BadArgument(format!(
-            "{} ways to nodes (--nodes) and {} addresses for clients: give one of each for each node, in the same order",
+            "{} ways to nodes (--nodes) and {} addresses for clients: give one of each for each node, in \
+             the same order",
             access.nodes.len(),
             addresses.len()
         )));

@@ -76,7 +76,8 @@ fn addresses_are_enough_and_a_way_may_be_beside_them() {
 
 #[test]
 fn chaos_mesh_needs_no_way_to_the_nodes_but_for_its_own_faults() {
-    let text = "nodes = [\"db-0\", \"db-1\"]\nchaos-mesh = \"prod\"\nallow = [\"partition\", \"pause\"]\npids = \"pidof a\"";
+    let text = "nodes = [\"db-0\", \"db-1\"]\nchaos-mesh = \"prod\"\nallow = [\"partition\", \"pause\"]\npids \
+        = \"pidof a\"";
     let cut = in_file(text, &[], &["partition"]).unwrap();
     assert!(cut.access().is_none() && cut.acts().resources().is_some());
     assert!(cut.acts().to_string().ends_with("on n1 (db-0), n2 (db-1)"), "{}", cut.acts());

@@ -1,4 +1,5 @@
-//! System calls that read a clock or wait until a time, which do not go through the vDSO: answered with the skewed time.
+//! System calls that read a clock or wait until a time, which do not go through the vDSO: answered with the skewed
+//! time.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,10 +25,10 @@ const MOVED_MAX: usize = 4096;
 
 /// Answers the system calls of the target that read clocks.
 ///
-/// Waits until a given time of a clock that is skewed (a futex with a deadline, `clock_nanosleep`, a timerfd) would last as
-/// much too long as the clock is ahead, since the kernel ends them by its own clock: the time in the memory of the process is
-/// changed into what the kernel must be told, and the call passes. So it lasts as long as it would on a machine whose
-/// clock is wrong and stays so.
+/// Waits until a given time of a clock that is skewed (a futex with a deadline, `clock_nanosleep`, a timerfd) would
+/// last as much too long as the clock is ahead, since the kernel ends them by its own clock: the time in the memory of
+/// the process is changed into what the kernel must be told, and the call passes. So it lasts as long as it would on a
+/// machine whose clock is wrong and stays so.
 #[derive(Default)]
 pub(super) struct RawCalls {
     /// In force, and since when by the true clocks.

@@ -38,8 +38,8 @@ const SIGHT: Duration = Duration::from_millis(150);
 /// How far what is read back may be from what was asked, besides the time that reading takes.
 const TOLERANCE: Duration = Duration::from_millis(2);
 
-/// Skews clocks process by process: the kernel's code for reading clocks, which every process has a copy of, is replaced
-/// in the processes of the target. Other nodes and the machine itself keep their time. x86-64 only.
+/// Skews clocks process by process: the kernel's code for reading clocks, which every process has a copy of, is
+/// replaced in the processes of the target. Other nodes and the machine itself keep their time. x86-64 only.
 ///
 /// That covers what reads the clock through the vDSO: C, Go, Rust, Java and others. For [system calls](RawCalls) that a
 /// program makes itself, and for waits until a given time, it asks the kernel to let it answer, in runs that asked for
@@ -216,7 +216,8 @@ impl NodeFault for Clock {
         })
     }
 
-    /// How far the two clocks of the first process are ahead, that of its machine included: `{"pid", "offset_ns", "monotonic_ns"}`.
+    /// How far the two clocks of the first process are ahead, that of its machine included:
+    /// `{"pid", "offset_ns", "monotonic_ns"}`.
     fn observe(&mut self, pids: &[i32]) -> Result<Value> {
         let vdso = Vdso::own().map_err(|error| unavailable(&error))?;
         for &pid in pids {
@@ -472,8 +473,8 @@ mod tests {
         });
     }
 
-    /// A clock that had not begun to drift or jump was where it should be, and so confirmed, whatever came later; and one that
-    /// was skewed in a process that started later was not.
+    /// A clock that had not begun to drift or jump was where it should be, and so confirmed, whatever came later; and
+    /// one that was skewed in a process that started later was not.
     #[test]
     fn a_skew_is_confirmed_once_it_was_seen() {
         in_namespaces("faults::clock::fault::tests::a_skew_is_confirmed_once_it_was_seen", || {

@@ -74,8 +74,8 @@ impl<'a> Hook<'a> {
         Ok(Some(Hook { pid, vdso, memory, base: range.start }))
     }
 
-    /// Makes the clocks show what they shall, from now on. A process that stands before its first instruction need not be
-    /// stopped.
+    /// Makes the clocks show what they shall, from now on. A process that stands before its first instruction need not
+    /// be stopped.
     pub(super) fn skew(&self, skew: &Skew, since: [i64; 2], until: [i64; 2], stands: bool) -> Result<()> {
         if self.found()? == Found::Genuine {
             self.change(stands, Hook::take_over)?;
@@ -94,8 +94,8 @@ impl<'a> Hook<'a> {
         Ok(hooked)
     }
 
-    /// How far the two clocks are ahead now, in nanoseconds, by the code that is in the process and by its parameters. The
-    /// process is not stopped for it.
+    /// How far the two clocks are ahead now, in nanoseconds, by the code that is in the process and by its parameters.
+    /// The process is not stopped for it.
     pub(super) fn ahead_ns(&self) -> Result<[i64; 2]> {
         if self.found()? == Found::Genuine {
             return Ok([0; 2]);

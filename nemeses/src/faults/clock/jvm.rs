@@ -1,5 +1,5 @@
-//! A Java virtual machine under a skewed clock: the time that it tells, and whether its waits end. Left out, with a line that
-//! says so, where there is no `javac`.
+//! A Java virtual machine under a skewed clock: the time that it tells, and whether its waits end. Left out, with a
+//! line that says so, where there is no `javac`.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -80,8 +80,8 @@ impl Jvm {
         Jvm { child, lines }
     }
 
-    /// What it says after it has done that, in seconds ahead of the true time, and how long that took; nothing if it does not
-    /// end.
+    /// What it says after it has done that, in seconds ahead of the true time, and how long that took; nothing if it
+    /// does not end.
     fn does(&mut self, what: &str) -> Option<(f64, Duration)> {
         let began = Instant::now();
         self.child.stdin.as_mut().unwrap().write_all(format!("{what}\n").as_bytes()).unwrap();

@@ -55,8 +55,8 @@ impl MachineClockArgs {
     }
 }
 
-/// Skews the clock of the day of the machine on which the agent runs. Every program there sees it, and what waits for a time
-/// of day is woken by it. The true time is reckoned from the clock since boot, which nobody can set.
+/// Skews the clock of the day of the machine on which the agent runs. Every program there sees it, and what waits for a
+/// time of day is woken by it. The true time is reckoned from the clock since boot, which nobody can set.
 #[derive(Default)]
 pub struct MachineClock {
     acting: Option<(Arc<Shared>, JoinHandle<()>, bool)>,
@@ -162,7 +162,8 @@ impl NodeFault for MachineClock {
         let args = MachineClockArgs::deserialize(args).context("the arguments of a machine's clock")?;
         if args.controller == boot_id()? {
             let what = "the controller runs on this machine, whose clock is left alone";
-            let remedy = "leave machine out, which skews the clocks of the target only, or use --env ssh with other machines";
+            let remedy = "leave machine out, which skews the clocks of the target only, or use --env ssh with \
+                other machines";
             return Err(Unavailable::new(what, remedy).into());
         }
         if !may_set_clocks() {
@@ -286,8 +287,8 @@ fn may_set_clocks() -> bool {
     all_users && capabilities.is_some_and(|all| all >> CAP_SYS_TIME & 1 == 1)
 }
 
-/// Who keeps the clock right on this machine, as far as can be seen: a service, whose processes may be hidden from an agent
-/// with a pid namespace of its own, or a process.
+/// Who keeps the clock right on this machine, as far as can be seen: a service, whose processes may be hidden from an
+/// agent with a pid namespace of its own, or a process.
 fn setter() -> Option<&'static str> {
     let service = |name: &&&str| {
         let processes = format!("/sys/fs/cgroup/system.slice/{name}.service/cgroup.procs");

@@ -13,12 +13,12 @@ use super::vdso::{self, Vdso};
 /// Instructions that reading a clock may take.
 const STEPS: usize = 5_000;
 
-/// How long all of it may take. A thread that waits for a disk, or for a child that has no program yet, does not stop, however
-/// long that lasts.
+/// How long all of it may take. A thread that waits for a disk, or for a child that has no program yet, does not stop,
+/// however long that lasts.
 const READS_MAX: Duration = Duration::from_secs(2);
 
-/// How long one instruction may take. A thread that is given up in the middle of the call crashes, so this is longer than any
-/// machine is too busy for it.
+/// How long one instruction may take. A thread that is given up in the middle of the call crashes, so this is longer
+/// than any machine is too busy for it.
 const STEP_MAX: Duration = Duration::from_secs(60);
 
 /// Where the call shall return to: no code can lie there.
@@ -96,8 +96,8 @@ mod tests {
     use super::*;
     use crate::sys::raw::wait_like_vfork;
 
-    /// Signals that came while a clock was read were lost, so a process that was to be paused ran on; and its exit status was
-    /// taken from who waits for it, so it could never be started again.
+    /// Signals that came while a clock was read were lost, so a process that was to be paused ran on; and its exit
+    /// status was taken from who waits for it, so it could never be started again.
     #[test]
     fn signals_that_come_meanwhile_are_not_lost_nor_is_the_exit_status() {
         let vdso = Vdso::own().unwrap();

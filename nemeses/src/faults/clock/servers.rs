@@ -1,5 +1,5 @@
-//! Real servers under a skewed clock: what they say themselves, from outside. One in C (redis) and one in Go (etcd). What is
-//! not installed is left out, with a line that says so.
+//! Real servers under a skewed clock: what they say themselves, from outside. One in C (redis) and one in Go (etcd).
+//! What is not installed is left out, with a line that says so.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;

@@ -8,8 +8,8 @@ use anyhow::Result;
 use super::Pair;
 use crate::faults::chain::run;
 
-/// Resets the connections of this node with the senders of these pairs, only those of some ports if any are named: both ends
-/// get a reset. Returns how many there were.
+/// Resets the connections of this node with the senders of these pairs, only those of some ports if any are named: both
+/// ends get a reset. Returns how many there were.
 ///
 /// # Errors
 /// Where there is no `ss`, or the kernel cannot do it (`CONFIG_INET_DIAG_DESTROY`).

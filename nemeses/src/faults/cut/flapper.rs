@@ -7,8 +7,8 @@ use anyhow::{Result, anyhow};
 
 use super::{Flap, Shared};
 
-/// Makes a cut whole and cuts it again, in turns, until it is stopped or dropped: a thread of the agent, so that it keeps
-/// time however busy the controller is.
+/// Makes a cut whole and cuts it again, in turns, until it is stopped or dropped: a thread of the agent, so that it
+/// keeps time however busy the controller is.
 pub(super) struct Flapper {
     /// Dropped to stop it.
     running: Option<Sender<()>>,

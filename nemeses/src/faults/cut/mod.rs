@@ -74,8 +74,8 @@ pub(super) type Shared = Arc<Mutex<Box<dyn Filter>>>;
 /// Network partitions: drops what one address sends to another, pair by pair, IPv4 and IPv6.
 ///
 /// With `nft` the rules live in a table that the kernel removes when its holder dies. Where there is no usable `nft`,
-/// `iptables` does the same in a chain of our own. That chain, and the table of an `nft` before 1.0, are removed by what
-/// outlives the agent.
+/// `iptables` does the same in a chain of our own. That chain, and the table of an `nft` before 1.0, are removed by
+/// what outlives the agent.
 #[derive(Default)]
 pub struct Cut {
     /// Stopped before the filter goes.
@@ -155,7 +155,8 @@ impl NodeFault for Cut {
         .with("directions", there.len())
         .with("by", by);
         if how.reset {
-            // Those that say something meet the rule; the idle ones are ended here. Without `ss` they stay until they speak.
+            // Those that say something meet the rule; the idle ones are ended here. Without `ss` they stay until they
+            // speak.
             let reset = || connections::reset(&asked, &how.ports);
             let ended = match Network::of_target() {
                 Some(network) => network.within(reset).and_then(|ended| ended),

@@ -18,12 +18,12 @@ const MARK: (&str, &str) = ("describe mark", "datatype mark ");
 
 /// A resident `nft -i` that owns one table with a set of (source, destination) pairs for each IP version.
 ///
-/// The table has `flags owner`: only the process that made it can change it, and the kernel removes it when that process
-/// ends. `nft` ends when its standard input closes, so nothing outlives the agent. Where there is no such flag (before Linux
-/// 5.12 or nft 1.0) the agent removes the table, or whoever [sweeps](Nft::sweep) after it.
+/// The table has `flags owner`: only the process that made it can change it, and the kernel removes it when that
+/// process ends. `nft` ends when its standard input closes, so nothing outlives the agent. Where there is no such flag
+/// (before Linux 5.12 or nft 1.0) the agent removes the table, or whoever [sweeps](Nft::sweep) after it.
 ///
-/// Neighbour discovery passes, as ARP does: else a one-way cut of IPv6 would soon be a cut of both ways. So does what the
-/// controller says to this agent.
+/// Neighbour discovery passes, as ARP does: else a one-way cut of IPv6 would soon be a cut of both ways. So does what
+/// the controller says to this agent.
 pub(super) struct Nft {
     child: Child,
     stdin: ChildStdin,

@@ -144,8 +144,8 @@ impl Content {
         if data { Some(at).filter(|&at| at < self.size) } else { Some(at.min(self.size)) }
     }
 
-    /// fsync: what is there is on disk, except what an earlier one failed to bring there. Tells whether there was anything
-    /// to do.
+    /// fsync: what is there is on disk, except what an earlier one failed to bring there. Tells whether there was
+    /// anything to do.
     pub(super) fn save(&mut self) -> bool {
         let busy = !self.unsaved.is_empty() || self.saved_size != self.size;
         for page in std::mem::take(&mut self.unsaved).into_keys() {

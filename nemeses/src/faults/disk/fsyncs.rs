@@ -16,8 +16,8 @@ use super::profile::Profile;
 use super::state::{Counts, Deed};
 use super::waiting::Waiting;
 
-/// Lets fsync and fdatasync of files under a directory fail or take long. One that fails is not done; what it should have
-/// saved may be saved by a later one, or by the kernel in its own time.
+/// Lets fsync and fdatasync of files under a directory fail or take long. One that fails is not done; what it should
+/// have saved may be saved by a later one, or by the kernel in its own time.
 pub(super) struct Fsyncs {
     data: PathBuf,
     shared: Arc<Shared>,

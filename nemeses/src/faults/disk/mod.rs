@@ -1,17 +1,17 @@
 //! Disk faults: a file system in memory under the data of a node, that knows what was fsynced.
 //!
-//! It is there only in runs that asked for it, since calls through it take longer. It is mounted before the target starts
-//! and is empty then.
+//! It is there only in runs that asked for it, since calls through it take longer. It is mounted before the target
+//! starts and is empty then.
 //!
 //! What counts as saved: the data of a file after fsync, fdatasync, or a write through O_SYNC or O_DSYNC; names and
-//! attributes, truncations and allocations as on ext4 (see [`Tree`](tree::Tree)). sync(2) and syncfs(2) are not seen: the
-//! kernel does not tell a FUSE server of them. Memory maps work, and msync(2) saves. O_DIRECT alone saves nothing: a disk
-//! has a cache of its own. Locks work.
+//! attributes, truncations and allocations as on ext4 (see [`Tree`](tree::Tree)). sync(2) and syncfs(2) are not seen:
+//! the kernel does not tell a FUSE server of them. Memory maps work, and msync(2) saves. O_DIRECT alone saves nothing:
+//! a disk has a cache of its own. Locks work.
 //!
 //! Reads that the page cache answers never reach the disk, so they neither fail nor wait.
 //!
-//! Where no such file system can be, fsyncs can fail or be slow all the same, by [system calls](fsyncs) that are answered for
-//! the kernel.
+//! Where no such file system can be, fsyncs can fail or be slow all the same, by [system calls](fsyncs) that are
+//! answered for the kernel.
 
 mod content;
 mod fs;
@@ -49,8 +49,8 @@ pub const DISK: &str = "disk";
 /// What is probed for faults that only the file system can make. Without it, some fault must be possible.
 pub const FUSE: &str = "fuse";
 
-/// The arguments by which a disk hears that the power is about to fail: an fsync that is under way never succeeds. Without that, a
-/// process that is killed in the middle of one would wait for its end, and nothing would be lost.
+/// The arguments by which a disk hears that the power is about to fail: an fsync that is under way never succeeds.
+/// Without that, a process that is killed in the middle of one would wait for its end, and nothing would be lost.
 pub(crate) const FADE: &str = "fade";
 
 /// What a disk is told to do.
@@ -251,8 +251,8 @@ fn has_own_mounts() -> Result<()> {
     Err(Unavailable::new(what, "run the agent as root (with sudo)").into())
 }
 
-/// Confirmed if anything that was asked for happened, and nothing failed to that surely should have. (Many programs never
-/// read again what they wrote.)
+/// Confirmed if anything that was asked for happened, and nothing failed to that surely should have. (Many programs
+/// never read again what they wrote.)
 fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
     let [fsyncs, reads, writes] = counts.held;
     let fail = |share: f64, of: u64| (share > 0.0).then_some(share * of as f64);

@@ -34,8 +34,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 const THREADS: usize = 2;
 /// The number of its device, by the kernel's list of them.
 const FUSE: (u64, u64) = (10, 229);
-const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user open the device (sudo chmod 666 /dev/fuse); in a \
-                      container, start it with --device /dev/fuse --cap-add SYS_ADMIN";
+const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user open the device (sudo chmod 666 \
+    /dev/fuse); in a container, start it with --device /dev/fuse --cap-add SYS_ADMIN";
 
 /// What the agent asks of the server.
 #[derive(Debug, Serialize, Deserialize)]
@@ -160,8 +160,8 @@ pub(super) struct Mounted {
 }
 
 impl Mounted {
-    /// An empty file system over the directory `at`, which keeps its owner and its mode. The agent's own calls are spared
-    /// from faults.
+    /// An empty file system over the directory `at`, which keeps its owner and its mode. The agent's own calls are
+    /// spared from faults.
     pub(super) fn new(at: &Path, agent: u32) -> Result<Mounted> {
         let root = fs::metadata(at).with_context(|| format!("looking at {}", at.display()))?;
         let attributes = Attributes::new((root.mode() & 0o7777) as u16, root.uid(), root.gid());

@@ -73,7 +73,8 @@ pub(super) struct Disk {
 }
 
 impl State {
-    /// Whether a call fails, by chance. It is counted at once: one that is held back first may fail when this is healed.
+    /// Whether a call fails, by chance. It is counted at once: one that is held back first may fail when this is
+    /// healed.
     pub(super) fn fails(&mut self, deed: Deed) -> bool {
         let (share, failed) = match deed {
             Deed::Fsync => (self.profile.eio_fsync, &mut self.counts.fsyncs_failed),
@@ -183,8 +184,9 @@ impl Disk {
         state.tree.lose(tearing.map(ChaCha8Rng::seed_from_u64))
     }
 
-    /// Calls back after a delay, or at once if the profile changes meanwhile or no thread can be had; not under the lock of the
-    /// caller. Tells the callback whether the power failed in between, so that nothing must be saved any more.
+    /// Calls back after a delay, or at once if the profile changes meanwhile or no thread can be had; not under the
+    /// lock of the caller. Tells the callback whether the power failed in between, so that nothing must be saved any
+    /// more.
     pub(super) fn after<F>(&self, mut state: MutexGuard<'_, State>, (deed, delay): (Deed, Duration), done: F)
     where
         F: FnOnce(&mut State, bool) + Send + 'static,

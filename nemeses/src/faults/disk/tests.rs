@@ -379,8 +379,8 @@ fn what_is_written_through_a_memory_map_is_saved_by_msync() {
     });
 }
 
-/// sqlite3 promises that what was committed with `synchronous=EXTRA` is there after a power failure. (With FULL the last
-/// commit may be undone in mode `delete`, since nobody saves the directory then; and it was, here.)
+/// sqlite3 promises that what was committed with `synchronous=EXTRA` is there after a power failure. (With FULL the
+/// last commit may be undone in mode `delete`, since nobody saves the directory then; and it was, here.)
 #[test]
 fn sqlite_keeps_what_it_committed() {
     in_namespaces("faults::disk::tests::sqlite_keeps_what_it_committed", || {
@@ -396,7 +396,8 @@ fn sqlite_keeps_what_it_committed() {
                 // The shell kills itself, so that nothing is cleaned up.
                 let unsafe_ones: String = (100..150).map(insert).collect();
                 let script = format!(
-                    "{begin}{safe} PRAGMA synchronous=OFF; {unsafe_ones} SELECT count(*) FROM t;\n.shell kill -9 $PPID\n"
+                    "{begin}{safe} PRAGMA synchronous=OFF; {unsafe_ones} SELECT count(*) FROM t;\n.shell \
+                     kill -9 $PPID\n"
                 );
                 fs::write(bench.folder.path().with_extension("sql"), script).unwrap();
                 let script = bench.folder.path().with_extension("sql");
@@ -487,8 +488,8 @@ fn redis_keeps_what_it_always_syncs_and_loses_what_it_syncs_each_second() {
     });
 }
 
-/// A node whose fsync had failed was started again, read its log from the page cache, acknowledged what it found there and
-/// lost it with the power: the pages count as written, so that no later fsync writes them.
+/// A node whose fsync had failed was started again, read its log from the page cache, acknowledged what it found there
+/// and lost it with the power: the pages count as written, so that no later fsync writes them.
 #[test]
 fn what_refkv_reads_at_its_start_is_on_disk() {
     use squall_refkv::catalog::Bugs;
@@ -556,8 +557,8 @@ fn figures() {
             (0..500).for_each(|number| drop(File::create(folder.join(number.to_string())).unwrap()));
             let made = begin.elapsed() / 500;
             println!(
-                "{name}: write + fdatasync of 200 bytes {:?} median, {:?} p99; writes {wrote:.0} MiB/s, reads {read:.0} \
-                 MiB/s; create {made:?}",
+                "{name}: write + fdatasync of 200 bytes {:?} median, {:?} p99; writes {wrote:.0} MiB/s, \
+                 reads {read:.0} MiB/s; create {made:?}",
                 took[1000], took[1980]
             );
         }

@@ -13,10 +13,10 @@ pub(super) const ROOT: u64 = 1;
 
 /// What is in a file system: directories, files, and what of both is not on disk yet.
 ///
-/// Names and attributes are journaled, as on ext4 in its default mode: changes reach the disk in their order, each whole or
-/// not at all (a rename too), and every fsync of a file or a directory brings all earlier ones there. So an fsync of a new file
-/// saves its name as well, which POSIX does not promise and all common file systems do (Mohan et al., "Finding
-/// Crash-Consistency Bugs with Bounded Black-Box Crash Testing", OSDI 2018). Data is saved file by file.
+/// Names and attributes are journaled, as on ext4 in its default mode: changes reach the disk in their order, each
+/// whole or not at all (a rename too), and every fsync of a file or a directory brings all earlier ones there. So an
+/// fsync of a new file saves its name as well, which POSIX does not promise and all common file systems do (Mohan et
+/// al., "Finding Crash-Consistency Bugs with Bounded Black-Box Crash Testing", OSDI 2018). Data is saved file by file.
 #[derive(Debug)]
 pub(super) struct Tree {
     inodes: HashMap<u64, Inode>,
@@ -340,8 +340,8 @@ impl Tree {
         self.inodes.remove(&number);
     }
 
-    /// The power fails: what is not on disk is gone, or, with `tearing`, some of it: see [`Content::lose`]. Of the journal a
-    /// beginning survives.
+    /// The power fails: what is not on disk is gone, or, with `tearing`, some of it: see [`Content::lose`]. Of the
+    /// journal a beginning survives.
     pub(super) fn lose(&mut self, mut tearing: Option<ChaCha8Rng>) -> Lost {
         let mut lost = Lost::default();
         let kept = tearing.as_mut().map_or(0, |rng| rng.random_range(0..=self.journal.len()));

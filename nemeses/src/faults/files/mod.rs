@@ -36,8 +36,8 @@ pub struct FilesArgs {
     pub seed: u64,
 }
 
-/// Damages a file under the data directory of the node, at once and on disk. The damage stays when it is healed; only what
-/// was to be restored is done then.
+/// Damages a file under the data directory of the node, at once and on disk. The damage stays when it is healed; only
+/// what was to be restored is done then.
 #[derive(Default)]
 pub struct Files {
     data: PathBuf,

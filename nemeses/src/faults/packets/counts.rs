@@ -31,8 +31,8 @@ impl AddAssign for Counts {
 impl Sub for Counts {
     type Output = Counts;
 
-    /// What was added since. The kernel may forget what it counted, so nothing is less than none. Packets that came before
-    /// and were held still are not among those that were delayed since, so their time is not counted either.
+    /// What was added since. The kernel may forget what it counted, so nothing is less than none. Packets that came
+    /// before and were held still are not among those that were delayed since, so their time is not counted either.
     fn sub(self, before: Counts) -> Counts {
         Counts {
             seen: self.seen.saturating_sub(before.seen),

@@ -52,8 +52,9 @@ impl Lines {
         self.start
     }
 
-    /// From now on each sender's packets have what its shaper says, and those of others pass. Who has the same profile as
-    /// before keeps the shaper, with what it has drawn so far. What was counted stays; what that is at this moment is told.
+    /// From now on each sender's packets have what its shaper says, and those of others pass. Who has the same profile
+    /// as before keeps the shaper, with what it has drawn so far. What was counted stays; what that is at this moment
+    /// is told.
     pub(super) fn set(&mut self, shapers: impl IntoIterator<Item = (IpAddr, Shaper)>) -> BySender {
         let counts = self.counts(self.start.elapsed());
         let mut before = std::mem::take(&mut self.by_sender);

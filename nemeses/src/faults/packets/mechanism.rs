@@ -11,8 +11,8 @@ pub(super) trait Mechanism: Send {
     /// Whether it can flip bits so that the kernel notices.
     fn can_corrupt(&self) -> bool;
 
-    /// These flows and no others are touched from now on; what was counted for those that stay is kept. Tells what was done
-    /// to each flow before.
+    /// These flows and no others are touched from now on; what was counted for those that stay is kept. Tells what was
+    /// done to each flow before.
     fn set(&mut self, flows: &[Flow], seed: u64) -> Result<BySender>;
 
     /// What was done to each flow that is in force, as the kernel sees it.

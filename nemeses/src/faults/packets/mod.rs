@@ -54,8 +54,8 @@ pub struct Flow {
     pub profile: Profile,
 }
 
-/// Makes what a node receives from others late, rare, double, disordered, damaged or slow: by `tc netem` where the kernel
-/// has it, else, and to damage them, by a netfilter queue.
+/// Makes what a node receives from others late, rare, double, disordered, damaged or slow: by `tc netem` where the
+/// kernel has it, else, and to damage them, by a netfilter queue.
 ///
 /// There are two of them on a node, which may act at once: `packets`, and `regions`, for distances that last for a run.
 pub struct Packets {
@@ -167,8 +167,8 @@ const EFFECTS: [Effect; 4] = [
     },
 ];
 
-/// Confirmed if anything that was asked for happened, and nothing failed to that surely should have. (What is rare may not
-/// happen to few packets.)
+/// Confirmed if anything that was asked for happened, and nothing failed to that surely should have. (What is rare may
+/// not happen to few packets.)
 fn told(done: &[(Profile, Counts)]) -> Receipt {
     let mut counts = Counts::default();
     done.iter().for_each(|(_, flow)| counts += flow.clone());

@@ -16,12 +16,12 @@ const LINK_HEADER: i32 = 14;
 /// Where our filters stand among others at a device's ingress: one for each sender, and two before them.
 const PREF: usize = 9_300;
 
-/// In the kernel: what comes from a sender is redirected, at the ingress of the device by which it comes, to an intermediate
-/// device (`ifb`) of its own, whose queue is `tc netem`. As on the other way, packets are held on the receiving node, where
-/// a loss looks like one.
+/// In the kernel: what comes from a sender is redirected, at the ingress of the device by which it comes, to an
+/// intermediate device (`ifb`) of its own, whose queue is `tc netem`. As on the other way, packets are held on the
+/// receiving node, where a loss looks like one.
 ///
-/// Filters and devices go when it is dropped, and by a [sweep](Netem::sweep) when the agent was killed. What netem holds
-/// then is lost.
+/// Filters and devices go when it is dropped, and by a [sweep](Netem::sweep) when the agent was killed. What netem
+/// holds then is lost.
 pub(super) struct Netem {
     lines: BTreeMap<IpAddr, Line>,
     flows: Vec<Flow>,
@@ -125,8 +125,8 @@ impl Netem {
         Ok(())
     }
 
-    /// A new queue, since an old one keeps settings that are not in a new profile. What it holds is lost. Returns what was
-    /// counted under the old profile.
+    /// A new queue, since an old one keeps settings that are not in a new profile. What it holds is lost. Returns what
+    /// was counted under the old profile.
     fn change(&mut self, old: &Flow, profile: &Profile) -> Result<Counts> {
         let line = ifb(self.line(old)?.number);
         let (counts, seen) = self.counts(
@@ -228,8 +228,8 @@ impl Mechanism for Netem {
         "netem"
     }
 
-    /// It acts before the kernel looks at checksums, but after a network card did, or the kernel where it joins packets (GRO):
-    /// programs would get the damage.
+    /// It acts before the kernel looks at checksums, but after a network card did, or the kernel where it joins packets
+    /// (GRO): programs would get the damage.
     fn can_corrupt(&self) -> bool {
         false
     }
@@ -306,7 +306,8 @@ fn ip(commands: &str) -> Result<()> {
 /// Makes an intermediate device, up.
 fn make(device: &str) -> Result<()> {
     ip(&format!("link add {device} type ifb"))?;
-    // Without an address it says nothing of its own, which its queue would count. A kernel without IPv6 knows no such mode.
+    // Without an address it says nothing of its own, which its queue would count. A kernel without IPv6 knows no such
+    // mode.
     let _ = ip(&format!("link set {device} addrgenmode none"));
     ip(&format!("link set {device} up"))
 }

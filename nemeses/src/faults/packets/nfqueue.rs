@@ -10,8 +10,8 @@ use super::shaper::Shaper;
 /// The netfilter queue. A network namespace has its own.
 const QUEUE: u16 = 9218;
 
-/// In user space: packets that come in go to a netfilter queue (`iptables -j NFQUEUE`), and a thread of the agent answers
-/// for each when it is due. When the agent dies, so does the queue, and packets pass as if nothing were there.
+/// In user space: packets that come in go to a netfilter queue (`iptables -j NFQUEUE`), and a thread of the agent
+/// answers for each when it is due. When the agent dies, so does the queue, and packets pass as if nothing were there.
 ///
 /// Its draws are a function of the seed that a profile came with, unlike netem's.
 pub(super) struct NfQueue {

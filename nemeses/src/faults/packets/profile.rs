@@ -15,7 +15,8 @@ use crate::faults::settings;
 pub struct Profile {
     /// Mean delay.
     pub delay_ms: f64,
-    /// How far a delay strays from the mean: at most this where it is uniform, the standard deviation where it is normal.
+    /// How far a delay strays from the mean: at most this where it is uniform, the standard deviation where it is
+    /// normal.
     pub jitter_ms: f64,
     /// How delays are spread.
     pub spread: Spread,
@@ -170,8 +171,8 @@ impl Profile {
         1.0 - self.gilbert.map_or(self.loss, |gilbert| gilbert.loss())
     }
 
-    /// Both, one after the other, as one profile: delays add up and the narrower line decides. Of two models of loss with a
-    /// memory, or of two ways to overtake, the first's is kept.
+    /// Both, one after the other, as one profile: delays add up and the narrower line decides. Of two models of loss
+    /// with a memory, or of two ways to overtake, the first's is kept.
     pub(super) fn and(self, other: Profile) -> Profile {
         let either = |a: f64, b: f64| 1.0 - (1.0 - a) * (1.0 - b);
         let narrower = if self.rate_kbit == 0.0 || other.rate_kbit == 0.0 { f64::max } else { f64::min };

@@ -17,7 +17,8 @@ use nix::sys::time::TimeSpec;
 
 /// Packets that wait in the kernel at most; further ones pass untouched, rather than being lost.
 const WAITING_MAX: u32 = 65_535;
-/// What the kernel may have told and we not read yet, in bytes. What is beyond passes untouched, so this is many packets.
+/// What the kernel may have told and we not read yet, in bytes. What is beyond passes untouched, so this is many
+/// packets.
 const UNREAD_MAX: usize = 64 << 20;
 /// One packet with all that is told about it.
 const MESSAGE_MAX: usize = (64 << 10) + 4096;
@@ -67,8 +68,8 @@ impl Queue {
         let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)
             .context("opening a netfilter socket")?;
         bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0)).context("binding a netfilter socket")?;
-        // Only root outside of namespaces may have so much. The most that others may have is some hundred packets: of a burst
-        // that comes while the machine is too busy to read them, the rest passes.
+        // Only root outside of namespaces may have so much. The most that others may have is some hundred packets: of a
+        // burst that comes while the machine is too busy to read them, the rest passes.
         if setsockopt(&socket, sockopt::RcvBufForce, &UNREAD_MAX).is_err() {
             setsockopt(&socket, sockopt::RcvBuf, &UNREAD_MAX).context("asking for room for packets")?;
         }

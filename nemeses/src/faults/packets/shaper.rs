@@ -46,8 +46,8 @@ impl Shaper {
         &self.profile
     }
 
-    /// When a packet arrives that is held at `now_ns`, until `at_ns` by what was in force when it came: no later than if it
-    /// came now and strayed as far as the jitter says. Packets keep their order if they are asked for in it.
+    /// When a packet arrives that is held at `now_ns`, until `at_ns` by what was in force when it came: no later than
+    /// if it came now and strayed as far as the jitter says. Packets keep their order if they are asked for in it.
     pub(super) fn sooner(&mut self, at_ns: u64, now_ns: u64, bytes: usize) -> u64 {
         let delay_ns = ((self.profile.delay_ms + self.profile.jitter_ms) * 1e6) as u64;
         if at_ns <= now_ns + delay_ns {

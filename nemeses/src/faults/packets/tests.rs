@@ -176,7 +176,8 @@ fn figures() {
                 let at = |share: f64| took[(n * share) as usize];
                 let (median, spread) = (at(0.5), at(0.75) - at(0.25));
                 println!(
-                    "    mean {mean_ms:.1} ms, median {median:.1} ms, half of them within {spread:.1} ms; {n} of {PACKETS} arrived"
+                    "    mean {mean_ms:.1} ms, median {median:.1} ms, half of them within {spread:.1} ms; {n} of \
+                     {PACKETS} arrived"
                 );
                 (median, spread, 1.0 - n / f64::from(PACKETS))
             };
@@ -349,8 +350,8 @@ fn what_waited_before_is_not_counted() {
     });
 }
 
-/// The receipt stated the delay that was asked for, of packets that were held for a part of it; and what the fault that was
-/// healed held was held on to its end, where another remained.
+/// The receipt stated the delay that was asked for, of packets that were held for a part of it; and what the fault that
+/// was healed held was held on to its end, where another remained.
 #[test]
 fn what_is_told_is_how_long_packets_were_held_and_what_was_healed_holds_none() {
     const TEST: &str =

@@ -377,7 +377,8 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         ("mix = [\"kil\"]", "1:8: there is no nemesis `kil`, did you mean `kill`? There are: kill, "),
         (
             "\n[[step]]\nat = \"1s\"\nfro = \"2s\"\nfault = \"kill\"",
-            "4:1: there is no key `fro`, did you mean `for`? There are: at, for, every, times, fault, faults, pick, nodes, when",
+            "4:1: there is no key `fro`, did you mean `for`? There are: at, for, every, times, fault, faults, \
+             pick, nodes, when",
         ),
         ("mix = [\"kill\", \"kill:one\"]", "1:16: kill is there twice"),
         // It was found out when the second was injected.
@@ -406,7 +407,8 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         ),
         (
             "[[step]]\nfault = \"kill\"\nnodes = \"minorty\"",
-            "3:9: there is no choice of nodes `minorty`, did you mean `minority`? There are: one, minority, majority, minority-third, primaries, followers, all, live, or nodes such as n1+n3",
+            "3:9: there is no choice of nodes `minorty`, did you mean `minority`? There are: one, minority, majority, \
+             minority-third, primaries, followers, all, live, or nodes such as n1+n3",
         ),
         (
             "[[step]]\nfault = \"kill\"\nnodes = \"n9\"",

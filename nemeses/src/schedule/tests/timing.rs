@@ -53,8 +53,8 @@ fn a_journal_is_done_again_with_its_plans_at_its_times() {
     assert!(error.starts_with("the journal has a kill at n4, and there are 3 nodes: replay it"), "{error}");
 }
 
-/// When a schedule injects and heals partitions in seconds, each as the operation is completed and begun, where every other
-/// injection takes `slow` and all else no time.
+/// When a schedule injects and heals partitions in seconds, each as the operation is completed and begun, where every
+/// other injection takes `slow` and all else no time.
 fn partitions(schedule: Schedule, slow: Duration) -> Vec<(f64, f64)> {
     let player = schedule.compose(1).generator.time_limit(Duration::from_secs(1000));
     let reply = |op: &Op, _: &mut _| {
@@ -72,7 +72,8 @@ fn partitions(schedule: Schedule, slow: Duration) -> Vec<(f64, f64)> {
 /// A partition that had to wait for another injection was healed when it would have been without the wait: after 0.1 s.
 #[test]
 fn a_fault_lasts_as_long_as_planned_from_when_it_is_injected() {
-    let steps = "[[step]]\nat = \"1s\"\nfault = \"restart\"\n[[step]]\nat = \"2s\"\nfor = \"3s\"\nevery = \"20s\"\ntimes = 2\nfault = \"partition\"";
+    let steps = "[[step]]\nat = \"1s\"\nfault = \"restart\"\n[[step]]\nat = \"2s\"\nfor = \"3s\"\nevery = \"20s\"\n\
+        times = 2\nfault = \"partition\"";
     let slow = Duration::from_secs(4);
     assert_eq!(partitions(file(steps), Duration::ZERO), [(2.0, 5.0), (22.0, 25.0)]);
     assert_eq!(partitions(file(steps), slow), [(5.0, 8.0), (22.0, 25.0)]);
@@ -101,8 +102,8 @@ fn a_fault_lasts_as_long_as_planned_from_when_it_is_injected() {
     assert_eq!(partitions(again(), slow), [(5.0, 11.0)], "as long as it was");
 }
 
-/// A journal's fault was asked about as any of its kind: one of a machine's clock prepared processes for another, and a full
-/// disk was found to be impossible in the middle of the run.
+/// A journal's fault was asked about as any of its kind: one of a machine's clock prepared processes for another, and a
+/// full disk was found to be impossible in the middle of the run.
 #[test]
 fn a_journal_asks_for_what_its_faults_take() {
     let event = |id, fault: &str, args: Value| FaultEvent {
@@ -145,8 +146,8 @@ fn what_would_begin_after_the_end_is_told() {
     assert!(told.contains("never    kill:one at 50s"), "{told}");
 }
 
-/// Only the first time of a step was looked at, and the first round: what was to come again was not told, nor that a fault
-/// with a long interval would not come at all.
+/// Only the first time of a step was looked at, and the first round: what was to come again was not told, nor that a
+/// fault with a long interval would not come at all.
 #[test]
 fn what_would_come_again_after_the_end_is_told_and_what_comes_and_goes() {
     let never = |text: &str, limit_s| file(text).forecast(3, Duration::from_secs(limit_s)).never;

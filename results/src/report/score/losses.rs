@@ -1,11 +1,11 @@
-//! What a system gave up of its data: reads that returned old values, and acknowledged writes that are gone in the end. Both are
-//! measured and not judged: an eventually consistent store may do either.
+//! What a system gave up of its data: reads that returned old values, and acknowledged writes that are gone in the end.
+//! Both are measured and not judged: an eventually consistent store may do either.
 //!
-//! **Old reads**, of registers: how long before a read began its value had been overwritten, at least. A value is overwritten when
-//! a write was acknowledged that began after its own acknowledgement.
+//! **Old reads**, of registers: how long before a read began its value had been overwritten, at least. A value is
+//! overwritten when a write was acknowledged that began after its own acknowledgement.
 //!
-//! **Lost writes** are told from reads after the last recovery: the last write of a key, if it came after all others, and
-//! each element that was added to a set.
+//! **Lost writes** are told from reads after the last recovery: the last write of a key, if it came after all others,
+//! and each element that was added to a set.
 
 use std::collections::{HashMap, HashSet};
 
@@ -33,8 +33,8 @@ pub struct Losses {
     pub stale: u64,
     /// For how long it had been, at most.
     pub oldest_ns: u64,
-    /// Acknowledged writes of which the reads after the last recovery tell whether they were kept: the last of each register, and
-    /// the elements of a set.
+    /// Acknowledged writes of which the reads after the last recovery tell whether they were kept: the last of each
+    /// register, and the elements of a set.
     pub writes: u64,
     /// Those that are gone.
     pub lost: u64,

@@ -1,7 +1,9 @@
-//! What a system gave up, in normal operation and under each kind of fault: answers, latency, fresh reads, acknowledged writes.
+//! What a system gave up, in normal operation and under each kind of fault: answers, latency, fresh reads, acknowledged
+//! writes.
 //!
 //! CAP speaks of what stays available during a partition, PACELC of the latency that is paid without one (Abadi,
-//! "Consistency Tradeoffs in Modern Distributed Database System Design", IEEE Computer 2012). Both are read off a run here.
+//! "Consistency Tradeoffs in Modern Distributed Database System Design", IEEE Computer 2012). Both are read off a run
+//! here.
 
 mod losses;
 mod outages;
@@ -59,7 +61,8 @@ impl Score {
 /// What a run says about CAP and PACELC.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Scorecard {
-    /// Normal operation first, then the faults by name, a partition's sides after it. Empty where no client did anything.
+    /// Normal operation first, then the faults by name, a partition's sides after it. Empty where no client did
+    /// anything.
     pub(crate) scores: Vec<Score>,
     /// Those of the whole run.
     pub(crate) losses: Losses,

@@ -1,5 +1,5 @@
-//! The two sides of a partition, as clients meet them: a node is on the majority side while it reaches more than half of the
-//! nodes, itself included.
+//! The two sides of a partition, as clients meet them: a node is on the majority side while it reaches more than half
+//! of the nodes, itself included.
 
 use std::collections::{BTreeMap, HashMap};
 

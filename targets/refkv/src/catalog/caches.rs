@@ -7,7 +7,8 @@ const CACHE: Bug = Bug {
     kind: BugKind::WrittenBeforeDropped,
     name: "written-before-dropped",
     design: "cache",
-    breaks: "a write is done before the other nodes have dropped their copies, and they go on answering with the old value",
+    breaks: "a write is done before the other nodes have dropped their copies, and they go on answering with \
+        the old value",
     anomalies: &["stale-read"],
     workload: "register",
     nemesis: "partition",
@@ -71,7 +72,8 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::KnownWhenDone,
         name: "known-when-done",
-        breaks: "the id of work is remembered when the work is done, so that a client who asks again before that has it done twice",
+        breaks: "the id of work is remembered when the work is done, so that a client who asks again before that has \
+            it done twice",
         workload: "idempotent-retry",
         nemesis: "packets",
         recipe: "delay the answer until the work is handed in again, by the client or by the node that it asked",
@@ -92,8 +94,8 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::PlacesKept,
         name: "places-kept",
-        breaks: "a request that was given up keeps its place in the bulkhead, so that a node which was unreachable for a while is never \
-                 asked again",
+        breaks: "a request that was given up keeps its place in the bulkhead, so that a node which was unreachable \
+            for a while is never asked again",
         anomalies: &["still-refused", "not-recovered"],
         workload: "overload",
         recipe: "cut nodes off from each other while clients ask for keys on the other side, then heal",
@@ -108,7 +110,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["still-refused", "not-recovered"],
         workload: "overload",
         recipe: "cut a node off for a second, heal, and ask the others for its keys",
-        section: "Das, Gupta and Motivala 2002, §4.2: a message of a later incarnation overrides that a node is suspected or dead",
+        section: "Das, Gupta and Motivala 2002, §4.2: a message of a later incarnation overrides that a node is \
+            suspected or dead",
         ..CACHE
     },
     Bug {

@@ -72,17 +72,17 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "primary-sync",
-        summary: "a primary that waits until a majority of the nodes has each operation; when it falls silent, the nodes agree on \
-                  the next one, which begins with the newest state of a majority (Viewstamped Replication)",
+        summary: "a primary that waits until a majority of the nodes has each operation; when it falls silent, the \
+            nodes agree on the next one, which begins with the newest state of a majority (Viewstamped Replication)",
         claims: "every operation is linearizable; a retried write takes effect at most once",
         promises: ONE_ORDER,
     },
     Design {
         name: "primary-async",
-        summary: "a primary that answers at once and tells its backups later; when it falls silent for a backup, that one takes \
-                  over by itself",
-        claims: "all nodes agree in the end; what a primary acknowledged just before it was lost, or while another one was at \
-                 work, may be gone",
+        summary: "a primary that answers at once and tells its backups later; when it falls silent for a backup, \
+            that one takes over by itself",
+        claims: "all nodes agree in the end; what a primary acknowledged just before it was lost, or while \
+            another one was at work, may be gone",
         promises: &[("register", "eventual-consistency"), ("register-delete", "eventual-consistency")],
     },
     Design {
@@ -93,8 +93,8 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "quorum",
-        summary: "no leader: any node reads and writes a key at a majority of its three replicas, which a ring of hashes \
-                  names; a read brings the newest version to a majority before it answers",
+        summary: "no leader: any node reads and writes a key at a majority of its three replicas, which a \
+            ring of hashes names; a read brings the newest version to a majority before it answers",
         claims: "reads and writes of a key are linearizable; there is no compare-and-set",
         promises: &[("register", "linearizable"), ("register-delete", "linearizable")],
     },
@@ -107,21 +107,24 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "quorum-sloppy",
-        summary: "carts of elements at any two nodes that answer, handed over later to those that they belong to; vector clocks tell \
-                  which versions did not know of each other, and the next change joins them (Dynamo)",
+        summary: "carts of elements at any two nodes that answer, handed over later to those that they belong to; \
+            vector clocks tell which versions did not know of each other, and the next change joins them (Dynamo)",
         claims: "all nodes agree in the end, and nothing that was added is lost; what was removed may come back",
         promises: &[("set-remove", "convergence")],
     },
     Design {
         name: "queue",
-        summary: "a queue on Raft's log: an element is gone when its consumer has acknowledged it, and is else delivered again",
+        summary: "a queue on Raft's log: an element is gone when its consumer has acknowledged it, and is else \
+            delivered again",
         claims: "nothing that was acknowledged is lost; an element may be delivered twice",
         promises: &[("queue", "total-queue"), ("queue-fifo", "linearizable")],
     },
     Design {
         name: "lock",
-        summary: "a lock on Raft's log that expires, with a fencing token for each holder, and the store that it guards",
-        claims: "no write with a token is accepted after one with a later token; two clients may believe that they hold the lock",
+        summary: "a lock on Raft's log that expires, with a fencing token for each holder, and the store \
+            that it guards",
+        claims: "no write with a token is accepted after one with a later token; two clients may believe that they \
+            hold the lock",
         promises: &[("lock", "fencing")],
     },
     Design {
@@ -132,20 +135,22 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "txn-3pc",
-        summary: "the same in three phases: a majority remembers each decision, so that nobody waits for a dead coordinator; keys \
-                  are spread by ranges",
+        summary: "the same in three phases: a majority remembers each decision, so that nobody waits for a dead \
+            coordinator; keys are spread by ranges",
         claims: "transactions are strictly serializable; the keys of a dead node wait until it is back, and no others",
         promises: SHARDS,
     },
     Design {
         name: "saga",
-        summary: "work in steps on several nodes, each of which can be undone, driven by an outbox and deduplicated messages",
+        summary: "work in steps on several nodes, each of which can be undone, driven by an outbox and \
+            deduplicated messages",
         claims: "work that was acknowledged is done in the end, and once; transfers neither make nor lose money",
         promises: &[("jobs", "exactly-once"), ("bank", "bank")],
     },
     Design {
         name: "cache",
-        summary: "each key at home on one node, which lends copies to the others for a time; a write waits until they are dropped",
+        summary: "each key at home on one node, which lends copies to the others for a time; a write waits until \
+            they are dropped",
         claims: "reads, writes and compare-and-set of a key are linearizable, as long as clocks run at the same pace",
         promises: &[("register", "linearizable"), ("register-delete", "linearizable"), ("cached", "herd")],
     },
@@ -172,20 +177,21 @@ pub static DESIGNS: &[Design] = &[
     Design {
         name: "multi-leader",
         summary: "every node takes writes and tells the others later; the last write wins, by hybrid logical clocks",
-        claims: "all nodes agree in the end; a client that stays at its node reads its own writes and nothing older than before; of \
-                 two writes at the same time one is lost",
+        claims: "all nodes agree in the end; a client that stays at its node reads its own writes and nothing older \
+            than before; of two writes at the same time one is lost",
         promises: &[("register", "session-guarantees")],
     },
     Design {
         name: "causal",
-        summary: "every node takes writes and tells the others later, who keep a write back until they have seen its causes",
+        summary: "every node takes writes and tells the others later, who keep a write back until they have \
+            seen its causes",
         claims: "causal convergence, for a client that stays at its node or brings its causal token to the next one",
         promises: &[("register", "causal-convergence"), ("register-session", "session-guarantees")],
     },
     Design {
         name: "crdt",
-        summary: "conflict-free replicated data types: counters, sets and registers that every node changes by itself, and whose \
-                  copies join to the same result in any order",
+        summary: "conflict-free replicated data types: counters, sets and registers that every node changes by \
+            itself, and whose copies join to the same result in any order",
         claims: "all nodes agree in the end, and nothing that was acknowledged is lost; reads may be old",
         promises: &[
             ("counter", "convergence"),

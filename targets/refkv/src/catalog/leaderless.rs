@@ -11,8 +11,8 @@ const QUORUM: Bug = Bug {
     anomalies: &["stale-read", "nonlinearizable"],
     workload: "register",
     nemesis: "packets:delay=20ms@n1>n3+n4+n5",
-    recipe: "let a write reach two of five replicas much earlier than the others: a read that asks one of these sees it, and \
-             the next, which asks the others, does not",
+    recipe: "let a write reach two of five replicas much earlier than the others: a read that asks one of these \
+        sees it, and the next, which asks the others, does not",
     args: &["--replicas", "5"],
     nodes: 5,
     section: "Attiya, Bar-Noy and Dolev, JACM 1995, §3: the reader's second phase; Cassandra reads so at QUORUM",
@@ -34,16 +34,19 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::AnswersCounted,
         name: "answers-counted",
-        breaks: "a node counts answers, and not the replicas that gave them, so that one which is asked again counts as two",
+        breaks: "a node counts answers, and not the replicas that gave them, so that one which is asked again \
+            counts as two",
         nemesis: "partition:halves",
         recipe: "cut two of five replicas off: when they are asked again, their answers are enough",
-        section: "Gifford, SOSP 1979: votes are counted by representative; Dean and Barroso 2013, for questions that are asked twice",
+        section: "Gifford, SOSP 1979: votes are counted by representative; Dean and Barroso 2013, for questions that \
+            are asked twice",
         ..QUORUM
     },
     Bug {
         kind: BugKind::DeleteWithoutTombstone,
         name: "delete-without-tombstone",
-        breaks: "a deleted key leaves nothing behind, so the value of a replica that missed the delete is the newest again",
+        breaks: "a deleted key leaves nothing behind, so the value of a replica that missed the delete is the \
+            newest again",
         nemesis: "partition",
         args: &[],
         nodes: 3,
@@ -79,11 +82,13 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::RoundAppliedAgain,
         name: "round-applied-again",
-        breaks: "an operation whose round was lost is applied again in the next one, though the lost round may have taken effect",
+        breaks: "an operation whose round was lost is applied again in the next one, though the lost round may have \
+            taken effect",
         anomalies: &["duplicate"],
         workload: "set",
         nemesis: "partition",
-        recipe: "let several nodes change one key at the same time: their rounds clash, and half of a round is found by the next",
+        recipe: "let several nodes change one key at the same time: their rounds clash, and half of a round is \
+            found by the next",
         section: "Rystsov 2018: a change must be idempotent, or carry a name",
         ..PAXOS
     },

@@ -28,8 +28,8 @@ pub struct Design {
     pub summary: &'static str,
     /// The guarantee a client may rely on, operation by operation.
     pub claims: &'static str,
-    /// The op sets that it serves, each with the model that it promises there (a name of `squall list models`, or a checker
-    /// where no model says it).
+    /// The op sets that it serves, each with the model that it promises there (a name of `squall list models`, or a
+    /// checker where no model says it).
     pub promises: &'static [(&'static str, &'static str)],
 }
 
@@ -233,8 +233,8 @@ pub struct Bug {
     pub design: &'static str,
     /// What the broken server does, in one sentence.
     pub breaks: &'static str,
-    /// What a client sees: the kinds of anomaly that it can show as, the likeliest first. None where a node or the whole
-    /// cluster does not come back, and nothing that it answers is wrong.
+    /// What a client sees: the kinds of anomaly that it can show as, the likeliest first. None where a node or the
+    /// whole cluster does not come back, and nothing that it answers is wrong.
     pub anomalies: &'static [&'static str],
     /// The workload that finds it.
     pub workload: &'static str,
@@ -246,8 +246,8 @@ pub struct Bug {
     pub args: &'static [&'static str],
     /// How many members the cluster needs for it, at least.
     pub nodes: usize,
-    /// The rule that it violates (for Raft, a section of the paper in its extended version of 2014 or of Ongaro's thesis), and a
-    /// system that had the bug.
+    /// The rule that it violates (for Raft, a section of the paper in its extended version of 2014 or of Ongaro's
+    /// thesis), and a system that had the bug.
     pub section: &'static str,
 }
 
@@ -257,7 +257,8 @@ impl Bug {
         recipes::of(self.kind).map(|recipe| recipe.schedule)
     }
 
-    /// What `squall test` is given besides: bugs show sooner where much is under way, and some under a certain load only.
+    /// What `squall test` is given besides: bugs show sooner where much is under way, and some under a certain load
+    /// only.
     pub fn test_args(&self) -> &'static [&'static str] {
         recipes::of(self.kind).map_or(recipes::BUSY, |recipe| recipe.test_args)
     }

@@ -46,8 +46,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::DirectoryNotSynced,
         name: "directory-not-synced",
         design: "queue",
-        breaks: "a checkpoint is renamed over the log without an fsync of the directory, so elements are acknowledged before they are \
-                 durable",
+        breaks: "a checkpoint is renamed over the log without an fsync of the directory, so elements are acknowledged \
+            before they are durable",
         anomalies: &["lost-element"],
         workload: "queue",
         nemesis: "power:all",

@@ -26,7 +26,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "partition:one,kill:primaries",
-        recipe: "cut off the node whose turn comes next, then kill the primary: the new one lacks what the others acknowledged",
+        recipe: "cut off the node whose turn comes next, then kill the primary: the new one lacks what the others \
+            acknowledged",
         section: "Liskov and Cowling 2012, §4.2: the new log is the most recent one of a majority",
         ..PRIMARY
     },

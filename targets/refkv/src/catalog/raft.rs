@@ -119,8 +119,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "clock:drift=-400000ppm+clock=both@primaries,partition:primaries",
-        recipe: "let the leader's clock be slow, within the stated bound, and cut it off: another is elected before its \
-                 lease ends",
+        recipe: "let the leader's clock be slow, within the stated bound, and cut it off: another is \
+            elected before its lease ends",
         args: &["--lease-drift-ppm", "500000"],
         nodes: 3,
         section: "thesis §6.4.1",

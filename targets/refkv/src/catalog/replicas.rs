@@ -38,7 +38,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["write-co-read", "write-co-init-read", "cyclic-cf"],
         workload: "causal",
         nemesis: "packets:delay=100ms@n1>n3",
-        recipe: "let the way from one node to another be slower than that over the third: an answer is there before its question",
+        recipe: "let the way from one node to another be slower than that over the third: an answer is there before \
+            its question",
         section: "Lloyd et al. 2011, §4: dependency checks before a write is committed",
         ..MULTI_LEADER
     },
@@ -46,7 +47,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::LamportStandsStill,
         name: "lamport-stands-still",
         design: "causal",
-        breaks: "a node's logical clock takes no notice of the writes that come, so that its next write seems older than they are",
+        breaks: "a node's logical clock takes no notice of the writes that come, so that its next write seems older \
+            than they are",
         anomalies: &["write-co-read", "write-co-init-read", "cyclic-cf"],
         workload: "causal",
         nemesis: "partition",
@@ -69,7 +71,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::CounterShared,
         name: "counter-shared",
         design: "crdt",
-        breaks: "all nodes count in one cell, of which a join takes the larger sum, so that additions at the same time are lost",
+        breaks: "all nodes count in one cell, of which a join takes the larger sum, so that additions at the same \
+            time are lost",
         anomalies: &["too-low"],
         workload: "convergence-counter",
         recipe: "add on two nodes at the same time",

@@ -7,8 +7,8 @@ const TWO_PHASE: Bug = Bug {
     kind: BugKind::DecisionForgotten,
     name: "decision-forgotten",
     design: "txn-2pc",
-    breaks: "a coordinator keeps its decisions in memory alone, so that after a restart it tells shards which ask that a committed \
-             transaction was not",
+    breaks: "a coordinator keeps its decisions in memory alone, so that after a restart it tells shards which ask \
+        that a committed transaction was not",
     anomalies: &["wrong-total"],
     workload: "bank",
     nemesis: "partition,kill",
@@ -23,7 +23,8 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::ShardDecidesAlone,
         name: "shard-decides-alone",
-        breaks: "a shard that has prepared and hears nothing of its coordinator gives the transaction up, though it may be committed",
+        breaks: "a shard that has prepared and hears nothing of its coordinator gives the transaction up, though it \
+            may be committed",
         nemesis: "partition",
         recipe: "cut a shard off between its vote and the decision",
         section: "Gray 1978: after its vote a participant has no say",
@@ -32,7 +33,8 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::LocksFreedEarly,
         name: "locks-freed-early",
-        breaks: "a reading transaction frees each shard as soon as that has answered, so that it sees half of another transaction",
+        breaks: "a reading transaction frees each shard as soon as that has answered, so that it sees half of \
+            another transaction",
         recipe: "transfer money between two shards while others add it up",
         section: "Eswaran et al., CACM 1976: no lock is released before the last one is taken",
         ..TWO_PHASE
@@ -41,8 +43,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::ShardGuesses,
         name: "shard-guesses",
         design: "txn-3pc",
-        breaks: "a shard that hears nothing of its coordinator decides by what it has heard itself: it commits if it knows that the \
-                 others may, else it gives the transaction up",
+        breaks: "a shard that hears nothing of its coordinator decides by what it has heard itself: it commits if it \
+            knows that the others may, else it gives the transaction up",
         anomalies: &["lost-write", "stale-read", "nonlinearizable"],
         workload: "overload",
         nemesis: "partition",
@@ -63,7 +65,8 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::ReadsUnprotected,
         name: "reads-unprotected",
-        breaks: "a writing transaction frees the shards at which it only reads, so that two can each change what the other has read",
+        breaks: "a writing transaction frees the shards at which it only reads, so that two can each change what the \
+            other has read",
         anomalies: &["G2-item"],
         workload: "write-skew",
         nemesis: "packets:delay=10ms@all",

@@ -1,8 +1,8 @@
 //! A cache in front of a store.
 //!
-//! **What it is.** A [ring](crate::parts::ring) gives each key to one node, its *home*, which has it on disk. Every other node is a cache: it
-//! answers reads from the copy that it took from the home before, if that is not too old. The three designs differ in what becomes of
-//! the copies when the value changes:
+//! **What it is.** A [ring](crate::parts::ring) gives each key to one node, its *home*, which has it on disk. Every
+//! other node is a cache: it answers reads from the copy that it took from the home before, if that is not too old. The
+//! three designs differ in what becomes of the copies when the value changes:
 //!
 //! | design | a write | promises |
 //! |---|---|---|
@@ -12,14 +12,15 @@
 //!
 //! A home that is dead takes its keys with it until it is back: caches only shorten the way.
 //!
-//! **Where it comes from.** Gray and Cheriton, *Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency*, SOSP 1989
-//! (`cache`); most web sites (`cache-aside`).
+//! **Where it comes from.** Gray and Cheriton, *Leases: An Efficient Fault-Tolerant Mechanism for Distributed File
+//! Cache Consistency*, SOSP 1989 (`cache`); most web sites (`cache-aside`).
 //!
-//! Requests go to a home through a [bulkhead and a circuit breaker](crate::parts::guard). The value of the op set `cached` takes time to
-//! compute, and its home [computes it once](crate::parts::costly) for all who wait.
+//! Requests go to a home through a [bulkhead and a circuit breaker](crate::parts::guard). The value of the op set
+//! `cached` takes time to compute, and its home [computes it once](crate::parts::costly) for all who wait.
 //!
-//! A loan ends by two clocks. The borrower counts from the moment at which it asked, the home from that at which it gave, which is later: so
-//! the copy is gone before the home stops waiting. After a restart a home does not know whom it lent to, and waits one loan.
+//! A loan ends by two clocks. The borrower counts from the moment at which it asked, the home from that at which it
+//! gave, which is later: so the copy is gone before the home stops waiting. After a restart a home does not know whom
+//! it lent to, and waits one loan.
 
 use crate::catalog::BugKind;
 use crate::error;

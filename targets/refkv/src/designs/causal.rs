@@ -1,17 +1,20 @@
 //! Causal consistency: nobody sees an effect without its cause.
 //!
-//! **What it is.** Every node has all data, answers from its own copy, and sends its writes to the others. A write carries what its node
-//! had seen when it was made: a [vector](crate::parts::clocks::Vector) that counts the writes of each node. Another node keeps a write
-//! back until it has seen all that. So whoever reads an answer can read the question. Of two writes that did not know of each other
-//! all nodes choose the one with the larger [Lamport stamp](crate::parts::clocks::Stamp), which is never smaller than that of a cause.
+//! **What it is.** Every node has all data, answers from its own copy, and sends its writes to the others. A write
+//! carries what its node had seen when it was made: a [vector](crate::parts::clocks::Vector) that counts the writes of
+//! each node. Another node keeps a write back until it has seen all that. So whoever reads an answer can read the
+//! question. Of two writes that did not know of each other all nodes choose the one with the larger [Lamport
+//! stamp](crate::parts::clocks::Stamp), which is never smaller than that of a cause.
 //!
-//! Each answer comes with a *causal token*, the vector of what its node has seen. A client that moves to another node brings it along, and
-//! that node answers when it has seen as much.
+//! Each answer comes with a *causal token*, the vector of what its node has seen. A client that moves to another node
+//! brings it along, and that node answers when it has seen as much.
 //!
-//! **What it promises.** Causal convergence, for a client that stays at its node or brings its token: what is causally related is seen in that
-//! order, and all nodes agree in the end. It is the strongest promise that a node can keep while it hears of nobody.
+//! **What it promises.** Causal convergence, for a client that stays at its node or brings its token: what is causally
+//! related is seen in that order, and all nodes agree in the end. It is the strongest promise that a node can keep
+//! while it hears of nobody.
 //!
-//! **Where it comes from.** Ahamad et al., *Causal Memory*, 1995; Ladin et al., *Lazy Replication*, TOCS 1992; Lloyd et al., *COPS*, SOSP 2011.
+//! **Where it comes from.** Ahamad et al., *Causal Memory*, 1995; Ladin et al., *Lazy Replication*, TOCS 1992; Lloyd et
+//! al., *COPS*, SOSP 2011.
 
 use crate::catalog::BugKind;
 use crate::error;

@@ -1,8 +1,9 @@
-//! Conflict-free replicated data types: every node changes its own copy, and copies that have seen the same changes are equal.
+//! Conflict-free replicated data types: every node changes its own copy, and copies that have seen the same changes are
+//! equal.
 //!
-//! **What it is.** A node answers from its own state and tells the others later ([`gossip`](crate::parts::gossip)). The data are made of
-//! cells with a *join*: it takes the same two cells to the same result whatever their order, and a cell that comes twice changes
-//! nothing. That is all it takes to agree.
+//! **What it is.** A node answers from its own state and tells the others later ([`gossip`](crate::parts::gossip)). The
+//! data are made of cells with a *join*: it takes the same two cells to the same result whatever their order, and a
+//! cell that comes twice changes nothing. That is all it takes to agree.
 //!
 //! | data | cell | join |
 //! |---|---|---|
@@ -10,8 +11,9 @@
 //! | set (OR-set) | for each element, the tags of its additions, and those that a removal saw | both unions; the element is there if a tag is left |
 //! | register (LWW-register) | a value with its [stamp](crate::parts::clocks::Stamp) | the value with the later stamp |
 //!
-//! **What it promises.** Strong eventual consistency: nodes that know of the same changes say the same, and every acknowledged change
-//! reaches every node. A removal takes away the additions that it saw, so an addition at the same time wins. Reads may be old.
+//! **What it promises.** Strong eventual consistency: nodes that know of the same changes say the same, and every
+//! acknowledged change reaches every node. A removal takes away the additions that it saw, so an addition at the same
+//! time wins. Reads may be old.
 //!
 //! **Where it comes from.** Shapiro, Preguiça, Baquero and Zawirski, *Conflict-free Replicated Data Types*, SSS 2011.
 
@@ -108,7 +110,8 @@ impl Crdt {
     }
 
     fn add_to_counter(&mut self, core: &mut Core, op_set: &str, by: i64) {
-        // Broken under the bug: of two nodes that count in one cell, the join takes the larger sum, and the smaller is lost.
+        // Broken under the bug: of two nodes that count in one cell, the join takes the larger sum, and the smaller is
+        // lost.
         let owner = if core.has(BugKind::CounterShared) { "all" } else { core.me() };
         let name = format!("counter/{op_set}/{owner}");
         let (up, down) = match self.cells.get(&name) {

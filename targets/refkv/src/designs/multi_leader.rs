@@ -1,16 +1,17 @@
 //! Several leaders: every node takes writes of every key, and the last write wins.
 //!
-//! **What it is.** A node writes to its own copy and tells the others later ([`gossip`](crate::parts::gossip)), as databases with a leader in
-//! each data centre do. Two writes that did not know of each other conflict, and every node must choose the same one: the one with
-//! the later time. Wall clocks would choose wrongly where one is behind: a client that overwrites what it just read would lose.
-//! So time is a [hybrid clock](crate::parts::clocks::Hybrid): never behind anything that the node has seen, and otherwise close to the
-//! wall clock, so that *last* means what users expect.
+//! **What it is.** A node writes to its own copy and tells the others later ([`gossip`](crate::parts::gossip)), as
+//! databases with a leader in each data centre do. Two writes that did not know of each other conflict, and every node
+//! must choose the same one: the one with the later time. Wall clocks would choose wrongly where one is behind: a
+//! client that overwrites what it just read would lose. So time is a [hybrid clock](crate::parts::clocks::Hybrid):
+//! never behind anything that the node has seen, and otherwise close to the wall clock, so that *last* means what users
+//! expect.
 //!
-//! **What it promises.** All nodes agree in the end. A client that stays at its node reads its own writes and nothing older than
-//! before. Of two writes at the same time one is lost, though both were acknowledged.
+//! **What it promises.** All nodes agree in the end. A client that stays at its node reads its own writes and nothing
+//! older than before. Of two writes at the same time one is lost, though both were acknowledged.
 //!
-//! **Where it comes from.** Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014; last write wins: Thomas and Johnson, *The Maintenance of
-//! Duplicate Databases*, RFC 677, 1975.
+//! **Where it comes from.** Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014; last write wins: Thomas and
+//! Johnson, *The Maintenance of Duplicate Databases*, RFC 677, 1975.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -23,8 +24,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// A value, when it was written, and where. The later one wins; at the same time, the one of the node with the larger name.
-/// `None` says that the key was deleted: a delete is a write, or an older value would come back.
+/// A value, when it was written, and where. The later one wins; at the same time, the one of the node with the larger
+/// name. `None` says that the key was deleted: a delete is a write, or an older value would come back.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Written {
     at: (Hybrid, NodeId),

@@ -1,18 +1,20 @@
 //! Paxos without a log: one register of consensus for each key.
 //!
-//! **What it is.** Any node serves any operation on a key in one *round* of two phases. It asks a majority to promise that they take
-//! nothing from older rounds, learns the newest state of the key from their answers, changes it, and has a majority accept
-//! the result. There is no leader, no log and no failover: a node that does not answer costs nothing. Rounds of several nodes on one
-//! key get in each other's way, so a node serves all operations that wait for a key in one round, and waits a random while
-//! after a clash.
+//! **What it is.** Any node serves any operation on a key in one *round* of two phases. It asks a majority to promise
+//! that they take nothing from older rounds, learns the newest state of the key from their answers, changes it, and has
+//! a majority accept the result. There is no leader, no log and no failover: a node that does not answer costs nothing.
+//! Rounds of several nodes on one key get in each other's way, so a node serves all operations that wait for a key in
+//! one round, and waits a random while after a clash.
 //!
-//! **What it promises.** Every operation on one key or object is linearizable. There are no transactions over several keys.
+//! **What it promises.** Every operation on one key or object is linearizable. There are no transactions over several
+//! keys.
 //!
-//! **Where it comes from.** Lamport, *The Part-Time Parliament*, TOCS 1998; Rystsov, *CASPaxos: Replicated State Machines without logs*,
-//! 2018.
+//! **Where it comes from.** Lamport, *The Part-Time Parliament*, TOCS 1998; Rystsov, *CASPaxos: Replicated State
+//! Machines without logs*, 2018.
 //!
-//! A round that lost its second phase may still have taken effect: the next one finds its state at some acceptor and brings it to
-//! a majority. So the state holds a [table of sessions](crate::state::session), and an operation that is tried again takes effect once.
+//! A round that lost its second phase may still have taken effect: the next one finds its state at some acceptor and
+//! brings it to a majority. So the state holds a [table of sessions](crate::state::session), and an operation that is
+//! tried again takes effect once.
 
 use crate::catalog::{BugKind, Bugs};
 use crate::error;

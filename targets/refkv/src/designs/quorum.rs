@@ -1,7 +1,8 @@
 //! Quorums without a leader: any node serves any key by asking the key's replicas.
 //!
-//! **What it is.** Each key lives on N nodes (`--replicas`) of a [ring](crate::parts::ring). A write must reach W of them and a read hears R,
-//! both a majority. So each read meets each earlier write in at least one replica, and the newest version wins.
+//! **What it is.** Each key lives on N nodes (`--replicas`) of a [ring](crate::parts::ring). A write must reach W of
+//! them and a read hears R, both a majority. So each read meets each earlier write in at least one replica, and the
+//! newest version wins.
 //!
 //! **What it promises.** Two designs differ in who says which version is the newest:
 //!
@@ -10,14 +11,15 @@
 //! | `quorum` | a write first asks R replicas for the newest version and takes the next number; a read first brings what it found to W replicas | reads and writes of a key are linearizable |
 //! | `quorum-lww` | a write takes the wall clock of the node that serves it; a read repairs old replicas later | replicas agree in the end; a write can lose to an earlier one of a node whose clock is ahead |
 //!
-//! Questions are *hedged*: at first as many replicas are asked as must answer, by turns, and all others when that takes long. So one slow
-//! replica delays few requests, and three do not work for what two can say.
+//! Questions are *hedged*: at first as many replicas are asked as must answer, by turns, and all others when that takes
+//! long. So one slow replica delays few requests, and three do not work for what two can say.
 //!
 //! Neither can compare and set: two clients that both find the old value would both succeed. That takes consensus
 //! (as in the design `paxos`).
 //!
-//! **Where it comes from.** Gifford, *Weighted Voting for Replicated Data*, SOSP 1979; Attiya, Bar-Noy and Dolev, *Sharing Memory
-//! Robustly in Message-Passing Systems*, JACM 1995 (`quorum`); DeCandia et al., *Dynamo*, SOSP 2007, and Cassandra (`quorum-lww`); hedged requests: Dean and Barroso, *The Tail at Scale*, CACM 2013.
+//! **Where it comes from.** Gifford, *Weighted Voting for Replicated Data*, SOSP 1979; Attiya, Bar-Noy and Dolev,
+//! *Sharing Memory Robustly in Message-Passing Systems*, JACM 1995 (`quorum`); DeCandia et al., *Dynamo*, SOSP 2007,
+//! and Cassandra (`quorum-lww`); hedged requests: Dean and Barroso, *The Tail at Scale*, CACM 2013.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -148,7 +150,8 @@ impl<const LWW: bool> Quorum<LWW> {
         if version.stamp > work.newest.stamp {
             work.newest = version;
         }
-        // Broken under the bug: answers are counted, and not the replicas that gave them, so that one which is asked twice counts as two.
+        // Broken under the bug: answers are counted, and not the replicas that gave them, so that one which is asked
+        // twice counts as two.
         let again =
             if core.has(BugKind::AnswersCounted) { work.heard.len().to_string() } else { String::new() };
         work.heard.insert(from + &again);

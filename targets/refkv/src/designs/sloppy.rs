@@ -1,17 +1,21 @@
 //! Shopping carts that always take one more thing: sloppy quorums, hinted handoff and vector clocks.
 //!
-//! **What it is.** A set is spread over *carts*, each of which lives on N nodes of a [ring](crate::parts::ring). The node that a client asks
-//! changes its own copy of the cart, and the change is done when W nodes have it: those of the ring, or, where they do not answer, the
-//! next ones. Whoever has a cart that belongs to another node keeps a *hint*, and hands the cart over when that node is back.
-//! So a write succeeds as long as W nodes hear each other, whichever they are.
+//! **What it is.** A set is spread over *carts*, each of which lives on N nodes of a [ring](crate::parts::ring). The
+//! node that a client asks changes its own copy of the cart, and the change is done when W nodes have it: those of the
+//! ring, or, where they do not answer, the next ones. Whoever has a cart that belongs to another node keeps a *hint*,
+//! and hands the cart over when that node is back. So a write succeeds as long as W nodes hear each other, whichever
+//! they are.
 //!
-//! Two clients may change a cart on two sides of a partition. [Vector clocks](crate::parts::clocks::Vector) tell whether a version has seen the other;
-//! if neither has, both stay as *siblings*, and the next change starts from their union.
+//! Two clients may change a cart on two sides of a partition. [Vector clocks](crate::parts::clocks::Vector) tell
+//! whether a version has seen the other; if neither has, both stay as *siblings*, and the next change starts from their
+//! union.
 //!
-//! **What it promises.** All nodes agree in the end, and nothing that was added and acknowledged is lost. But the union brings back what one side
-//! had removed meanwhile: the anomaly for which the paper is famous. The [CRDT](crate::designs::crdt) does not have it.
+//! **What it promises.** All nodes agree in the end, and nothing that was added and acknowledged is lost. But the union
+//! brings back what one side had removed meanwhile: the anomaly for which the paper is famous. The
+//! [CRDT](crate::designs::crdt) does not have it.
 //!
-//! **Where it comes from.** DeCandia et al., *Dynamo: Amazon's Highly Available Key-value Store*, SOSP 2007, §4.3 to §4.6.
+//! **Where it comes from.** DeCandia et al., *Dynamo: Amazon's Highly Available Key-value Store*, SOSP 2007, §4.3 to
+//! §4.6.
 
 use crate::catalog::BugKind;
 use crate::error;

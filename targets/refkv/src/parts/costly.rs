@@ -1,10 +1,11 @@
 //! A value that takes time to compute, and is kept for a while: one computation serves all who wait for it.
 //!
-//! When a copy expires that many read, all of them would compute the value anew at the same time (a *thundering herd*, or cache
-//! stampede). Two rules prevent that:
+//! When a copy expires that many read, all of them would compute the value anew at the same time (a *thundering herd*,
+//! or cache stampede). Two rules prevent that:
 //! - who comes while the value is computed waits for that result (*coalescing*; `singleflight` in groupcache, 2013);
-//! - shortly before a copy expires, a reader computes the next one while the others still use the old one. The nearer the end, the
-//!   likelier it does (*early expiry*; Vattani, Chierichetti and Lowenstein, *Optimal Probabilistic Cache Stampede Prevention*, VLDB 2015).
+//! - shortly before a copy expires, a reader computes the next one while the others still use the old one. The nearer
+//!   the end, the likelier it does (*early expiry*; Vattani, Chierichetti and Lowenstein, *Optimal Probabilistic Cache
+//!   Stampede Prevention*, VLDB 2015).
 
 use super::{Core, Kept};
 use crate::catalog::BugKind;

@@ -1,8 +1,9 @@
 //! The phi-accrual failure detector (Hayashibara et al., *The φ Accrual Failure Detector*, SRDS 2004).
 //!
-//! A time-out says *alive* or *dead*. This detector says how surprising the present silence is, given the pace at which signs of life
-//! came before: φ = 1 means that such a silence comes by chance once in ten times, φ = 3 once in a thousand. So a slow
-//! network raises the mean and not the alarm. Intervals are taken as exponentially distributed, as Cassandra does.
+//! A time-out says *alive* or *dead*. This detector says how surprising the present silence is, given the pace at which
+//! signs of life came before: φ = 1 means that such a silence comes by chance once in ten times, φ = 3 once in a
+//! thousand. So a slow network raises the mean and not the alarm. Intervals are taken as exponentially distributed, as
+//! Cassandra does.
 
 /// Watches one other node.
 #[derive(Debug, Clone)]

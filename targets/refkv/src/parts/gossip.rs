@@ -1,9 +1,9 @@
-//! Exchange between replicas that all take writes (anti-entropy; Demers et al., *Epidemic Algorithms for Replicated Database
-//! Maintenance*, PODC 1987).
+//! Exchange between replicas that all take writes (anti-entropy; Demers et al., *Epidemic Algorithms for Replicated
+//! Database Maintenance*, PODC 1987).
 //!
-//! The data are *cells* with names. What changed is sent to every other node until that one says that it has it, and whoever learns
-//! something passes it on, so that it spreads though its source is gone. After a restart all cells count as changed. For replicas to
-//! agree, it must not matter in which order, or how often, they take in the same cells.
+//! The data are *cells* with names. What changed is sent to every other node until that one says that it has it, and
+//! whoever learns something passes it on, so that it spreads though its source is gone. After a restart all cells count
+//! as changed. For replicas to agree, it must not matter in which order, or how often, they take in the same cells.
 
 use super::Core;
 use crate::catalog::BugKind;

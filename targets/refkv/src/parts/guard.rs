@@ -1,8 +1,11 @@
 //! A circuit breaker and a bulkhead for each node that is asked (Nygard, *Release It!*, 2nd edition, 2018, chapter 5).
 //!
-//! A request that waits for a dead node takes a place. When all places wait for dead nodes, a node that is sound serves nobody. So
-//! - only so many requests may wait for one node (`--places`), and the others go on whatever that one does (*bulkhead*);
-//! - a node that the [members](super::swim) take for dead is not asked at all, until their pings find that it is back (*circuit breaker*).
+//! A request that waits for a dead node takes a place. When all places wait for dead nodes, a node that is sound serves
+//! nobody. So
+//! - only so many requests may wait for one node (`--places`), and the others go on whatever that one does
+//!   (*bulkhead*);
+//! - a node that the [members](super::swim) take for dead is not asked at all, until their pings find that it is back
+//!   (*circuit breaker*).
 //!
 //! What is refused here was not sent, so it surely had no effect.
 

@@ -28,51 +28,57 @@ const fn part(
 pub static PARTS: &[Part] = &[
     part(
         "backoff",
-        "A link that broke is tried again after a pause that doubles each time. Jitter makes the pauses differ, so that callers do not all return at once.",
+        "A link that broke is tried again after a pause that doubles each time. Jitter makes the pauses differ, so \
+         that callers do not all return at once.",
         ("raft", None),
         "Metcalfe and Boggs, Ethernet, CACM 1976",
     ),
     part(
         "bulkhead",
-        "Only so many requests may wait for one node; more are refused at once. So a dead node takes no more than its share of a sound one.",
+        "Only so many requests may wait for one node; more are refused at once. So a dead node takes no more than its \
+         share of a sound one.",
         ("cache", Some("places-kept")),
         "Nygard, Release It!, 2nd edition, 2018, chapter 5",
     ),
     part(
         "causal-token",
-        "An answer says what its node has seen. A client that goes to another node brings that along, and is answered when the node has seen \
-         as much.",
+        "An answer says what its node has seen. A client that goes to another node brings that along, and is answered \
+         when the node has seen as much.",
         ("causal", Some("token-ignored")),
         "Terry et al., Session guarantees, PDIS 1994",
     ),
     part(
         "circuit-breaker",
-        "A node that is known to be dead is not asked. Requests for it fail at once, and it is not flooded when it comes back.",
+        "A node that is known to be dead is not asked. Requests for it fail at once, and it is not flooded when \
+         it comes back.",
         ("cache", Some("dead-for-ever")),
         "Nygard, Release It!, 2nd edition, 2018, chapter 5",
     ),
     part(
         "coalescing",
-        "A client that asks for a value while it is computed waits for that result. Else all who find its copy expired compute it at the same time: a \
-         thundering herd.",
+        "A client that asks for a value while it is computed waits for that result. Else all who find its copy \
+         expired compute it at the same time: a thundering herd.",
         ("cache", Some("each-computes")),
         "singleflight in groupcache, 2013",
     ),
     part(
         "consistent-hashing",
-        "Nodes stand at many places of a ring, and a key belongs to those that follow it. When a node comes or goes, few keys move.",
+        "Nodes stand at many places of a ring, and a key belongs to those that follow it. When a node comes or goes, \
+         few keys move.",
         ("quorum", None),
         "Karger et al., STOC 1997; DeCandia et al., Dynamo, SOSP 2007",
     ),
     part(
         "dead-letters",
-        "An element that was delivered twice without an acknowledgement is set aside, so that it holds up no other and is not lost.",
+        "An element that was delivered twice without an acknowledgement is set aside, so that it holds up no other \
+         and is not lost.",
         ("queue", Some("dead-letter-dropped")),
         "Hohpe and Woolf, Enterprise Integration Patterns, 2003",
     ),
     part(
         "deadlines",
-        "A request says how long its client waits (Timeout-Ms). The node answers by then, and does not begin work whose client has left.",
+        "A request says how long its client waits (Timeout-Ms). The node answers by then, and does not begin work \
+         whose client has left.",
         ("raft", None),
         "Beyer et al., Site Reliability Engineering, 2016",
     ),
@@ -84,49 +90,57 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "gossip",
-        "Nodes send each other the changes that the other has not confirmed, again and again, until all have all (anti-entropy).",
+        "Nodes send each other the changes that the other has not confirmed, again and again, until all have all \
+         (anti-entropy).",
         ("crdt", Some("gossip-sent-once")),
         "Demers et al., Epidemic algorithms, PODC 1987",
     ),
     part(
         "hedged-requests",
-        "First as many replicas are asked as must answer. The others are asked when that takes long, so that one slow node delays few requests.",
+        "First as many replicas are asked as must answer. The others are asked when that takes long, so that one slow \
+         node delays few requests.",
         ("quorum", Some("answers-counted")),
         "Dean and Barroso, The tail at scale, CACM 2013",
     ),
     part(
         "hinted-handoff",
-        "A node that takes a write in place of a node that does not answer keeps a hint, and hands the write over when that node is back.",
+        "A node that takes a write in place of a node that does not answer keeps a hint, and hands the write over \
+         when that node is back.",
         ("quorum-sloppy", Some("sloppy-forgets-hints")),
         "DeCandia et al., Dynamo, SOSP 2007, 4.6",
     ),
     part(
         "hybrid-clock",
-        "A clock that is close to wall time and never behind what its node has seen, so that the last write is the one that users call so.",
+        "A clock that is close to wall time and never behind what its node has seen, so that the last write is the \
+         one that users call so.",
         ("multi-leader", Some("last-by-wall-clock")),
         "Kulkarni et al., Logical physical clocks, OPODIS 2014",
     ),
     part(
         "idempotency-key",
-        "A write carries the name of its client and a number. A write that comes again gets the first reply and has no second effect.",
+        "A write carries the name of its client and a number. A write that comes again gets the first reply and has \
+         no second effect.",
         ("raft", Some("double-apply")),
         "Ongaro's thesis, 2014, 6.3",
     ),
     part(
         "lamport-clock",
-        "A counter that grows with each event and past every count that its node hears of. So an effect has a later time than its cause.",
+        "A counter that grows with each event and past every count that its node hears of. So an effect has a later \
+         time than its cause.",
         ("causal", Some("lamport-stands-still")),
         "Lamport, Time, Clocks, and the Ordering of Events, CACM 1978",
     ),
     part(
         "load-shedding",
-        "Queues have a bound, and a request that finds one full is refused at once. So the others are still answered in time.",
+        "Queues have a bound, and a request that finds one full is refused at once. So the others are still \
+         answered in time.",
         ("cache", Some("places-kept")),
         "Nygard, Release It!, 2nd edition, 2018, chapter 5",
     ),
     part(
         "outbox",
-        "A change and the message that tells of it are one record on disk, and the message is sent from there until it is answered.",
+        "A change and the message that tells of it are one record on disk, and the message is sent from there until \
+         it is answered.",
         ("saga", Some("published-before-commit")),
         "Helland, Life beyond Distributed Transactions, CIDR 2007",
     ),
@@ -144,21 +158,22 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "read-repair",
-        "A read that finds an old version at a replica writes the newest one there. Done before the answer, it keeps later reads from going back.",
+        "A read that finds an old version at a replica writes the newest one there. Done before the answer, it keeps \
+         later reads from going back.",
         ("quorum", Some("read-without-write-back")),
         "Attiya, Bar-Noy and Dolev, JACM 1995; DeCandia et al., Dynamo, SOSP 2007",
     ),
     part(
         "swim",
-        "Members ping each other in turn, ask others to try when one is silent, and pass on whom they suspect. A node that hears that it is dead \
-         says so with a later incarnation.",
+        "Members ping each other in turn, ask others to try when one is silent, and pass on whom they suspect. A node \
+         that hears that it is dead says so with a later incarnation.",
         ("cache", Some("dead-for-ever")),
         "Das, Gupta and Motivala, DSN 2002",
     ),
     part(
         "three-phase-commit",
-        "Before anybody commits, a majority remembers that the transaction may. So a shard that hears nothing of its coordinator asks the \
-         others, and need not wait.",
+        "Before anybody commits, a majority remembers that the transaction may. So a shard that hears nothing of its \
+         coordinator asks the others, and need not wait.",
         ("txn-3pc", Some("shard-guesses")),
         "Skeen, 1981 and 1982; Gray and Lamport, TODS 2006",
     ),

@@ -1,7 +1,7 @@
 //! The common half of a node. A design is written as [`Rules`]; [`Node`] makes a [`Protocol`] of them.
 //!
-//! A node keeps *named values*: a record says that a value replaces the one kept under its name before. A message that a node
-//! sends to itself arrives at once, so that a rule for all replicas needs no exception for its own.
+//! A node keeps *named values*: a record says that a value replaces the one kept under its name before. A message that
+//! a node sends to itself arrives at once, so that a rule for all replicas needs no exception for its own.
 
 use crate::catalog::BugKind;
 use crate::error::{self, ErrorCode};
@@ -105,8 +105,8 @@ impl Core {
         self.out.messages.extend(others.map(|id| (id.clone(), json.clone())));
     }
 
-    /// Keeps a value on disk, in place of the one that had this name before; `null` removes that one. Nothing that follows from this step leaves the node
-    /// earlier.
+    /// Keeps a value on disk, in place of the one that had this name before; `null` removes that one. Nothing that
+    /// follows from this step leaves the node earlier.
     pub fn keep(&mut self, name: &str, value: &impl Serialize) {
         self.out.records.push(Record { json: json(&(name, value)), replaces_all: false });
         self.out.sync = true;

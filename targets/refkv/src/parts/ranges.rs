@@ -1,8 +1,8 @@
 //! Partitioning by ranges, beside the [ring](super::ring) of hashes (Chang et al., *Bigtable*, OSDI 2006, §5).
 //!
-//! A key is `table/row`, or a row alone. Each table is cut into as many ranges as there are nodes, by the first digit of the row. So rows that
-//! follow each other lie on one node, where one request can read them all; a ring would spread them. The price is that keys which all
-//! begin alike load one node.
+//! A key is `table/row`, or a row alone. Each table is cut into as many ranges as there are nodes, by the first digit
+//! of the row. So rows that follow each other lie on one node, where one request can read them all; a ring would spread
+//! them. The price is that keys which all begin alike load one node.
 
 use crate::protocol::NodeId;
 

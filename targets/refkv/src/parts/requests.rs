@@ -67,8 +67,8 @@ impl<W> Requests<W> {
         self.open.values().filter(move |open| now >= open.since_ms + limit).map(|open| &open.work)
     }
 
-    /// Answers those whose time is up, which may have had an effect, and gives the numbers of those whose messages are to be
-    /// sent again because nothing came of them for a while.
+    /// Answers those whose time is up, which may have had an effect, and gives the numbers of those whose messages are
+    /// to be sent again because nothing came of them for a while.
     pub fn tend(&mut self, core: &mut Core) -> Vec<u64> {
         let (now, patience) = (core.now.ms, 2 * core.setup.heartbeat_ms);
         let limit = core.setup.request_timeout_ms;

@@ -1,8 +1,8 @@
-//! Consistent hashing with virtual nodes (Karger et al., *Consistent Hashing and Random Trees*, STOC 1997; DeCandia et al.,
-//! *Dynamo*, SOSP 2007, §4.2).
+//! Consistent hashing with virtual nodes (Karger et al., *Consistent Hashing and Random Trees*, STOC 1997; DeCandia et
+//! al., *Dynamo*, SOSP 2007, §4.2).
 //!
-//! Each node stands at many places of a ring, and a key belongs to the nodes that follow it there. When a node comes or goes, only the
-//! keys next to its places move, and they come from all others or go to all others.
+//! Each node stands at many places of a ring, and a key belongs to the nodes that follow it there. When a node comes or
+//! goes, only the keys next to its places move, and they come from all others or go to all others.
 
 use crate::protocol::NodeId;
 

@@ -1,12 +1,12 @@
-//! Membership by gossip (Das, Gupta and Motivala, *SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol*,
-//! DSN 2002).
+//! Membership by gossip (Das, Gupta and Motivala, *SWIM: Scalable Weakly-consistent Infection-style Process Group
+//! Membership Protocol*, DSN 2002).
 //!
-//! In each period a node pings one other node. If that does not answer, the others are asked to ping it: perhaps only the way there is cut.
-//! If none of them hears it either, it is *suspected*, and some periods later it is *dead*. What is known of all nodes travels with
-//! each ping and answer.
+//! In each period a node pings one other node. If that does not answer, the others are asked to ping it: perhaps only
+//! the way there is cut. If none of them hears it either, it is *suspected*, and some periods later it is *dead*. What
+//! is known of all nodes travels with each ping and answer.
 //!
-//! A node that hears that it is suspected, or dead, says that it is alive, and raises its *incarnation*. Only it can do that, so of two
-//! messages about a node the one with the higher incarnation is the newer one.
+//! A node that hears that it is suspected, or dead, says that it is alive, and raises its *incarnation*. Only it can do
+//! that, so of two messages about a node the one with the higher incarnation is the newer one.
 
 use super::Core;
 use crate::catalog::BugKind;

@@ -17,8 +17,8 @@ pub struct Args {
     /// The name of this node
     #[arg(long)]
     pub id: NodeId,
-    /// All nodes as NAME=HOST[:PEERPORT], separated by commas; HOST is an IPv4 address, an IPv6 address in brackets or a
-    /// name
+    /// All nodes as NAME=HOST[:PEERPORT], separated by commas; HOST is an IPv4 address, an IPv6 address in brackets or
+    /// a name
     #[arg(long, value_name = "LIST")]
     pub cluster: String,
     /// Start without being a member, to be added by a membership change; the list then says whom to know

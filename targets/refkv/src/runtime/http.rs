@@ -1,5 +1,5 @@
-//! The HTTP API for clients: the same routes for every design. A design that does not serve an operation answers it with the
-//! definite error `not-served`.
+//! The HTTP API for clients: the same routes for every design. A design that does not serve an operation answers it
+//! with the definite error `not-served`.
 //!
 //! | route | what it does |
 //! |---|---|
@@ -13,17 +13,19 @@
 //! | `GET /health`, `GET`, `POST /leader`, `GET /metrics` | the state of the node; hands leadership over |
 //! | `GET /health/live`, `GET /health/ready` | whether the process answers; whether the node can serve |
 //!
-//! `POST /v1/op` takes `{"op_set": "queue", "f": "enqueue", "value": 5}` and answers `{"value": …}`, the value of the completion.
-//! Names and arguments are those of [`crate::state::objects::OP_SETS`]; `op_set` may be left out where `f` alone tells it.
+//! `POST /v1/op` takes `{"op_set": "queue", "f": "enqueue", "value": 5}` and answers `{"value": …}`, the value of the
+//! completion. Names and arguments are those of [`crate::state::objects::OP_SETS`]; `op_set` may be left out where `f`
+//! alone tells it.
 //!
-//! Designs with a causal token answer with `seen` beside the value. A client that brings it along as `Causal-Token: …` finds all that it has
-//! seen at any other node.
+//! Designs with a causal token answer with `seen` beside the value. A client that brings it along as `Causal-Token: …`
+//! finds all that it has seen at any other node.
 //!
-//! A request may carry its deadline as `Timeout-Ms: 200`. It is answered by then, and dropped if it still waits for the node. A write
-//! that times out is logged with its idempotency key.
+//! A request may carry its deadline as `Timeout-Ms: 200`. It is answered by then, and dropped if it still waits for the
+//! node. A write that times out is logged with its idempotency key.
 //!
-//! A write may carry `Idempotency-Key: <client>:<number>`: repeated with the same key it takes effect once. Every error is
-//! `{"error": …, "definite": …, "message": …}` (see [`crate::error`]): if `definite`, the operation surely had no effect.
+//! A write may carry `Idempotency-Key: <client>:<number>`: repeated with the same key it takes effect once. Every error
+//! is `{"error": …, "definite": …, "message": …}` (see [`crate::error`]): if `definite`, the operation surely had no
+//! effect.
 
 use crate::error::{self, ApiError};
 use crate::protocol::{Answer, Change, Op, Request, Status};

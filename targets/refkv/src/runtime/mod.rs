@@ -1,4 +1,5 @@
-//! The process around a design: [`wal`] keeps its records, [`peer`] and [`http`] carry its messages, and [`server`] drives it.
+//! The process around a design: [`wal`] keeps its records, [`peer`] and [`http`] carry its messages, and [`server`]
+//! drives it.
 
 pub mod args;
 pub mod event;

@@ -1,7 +1,7 @@
 //! Links between nodes: TCP, one connection in each direction, length-prefixed JSON frames.
 //!
-//! The first frame says who calls; each frame after it is a message of the design. A link never blocks the node: what does not
-//! fit into its queue is dropped, as a network may, and the protocol sends it again.
+//! The first frame says who calls; each frame after it is a message of the design. A link never blocks the node: what
+//! does not fit into its queue is dropped, as a network may, and the protocol sends it again.
 
 use crate::protocol::NodeId;
 use rand::rngs::SmallRng;

@@ -52,8 +52,8 @@ impl Wal {
     ///
     /// # Errors
     ///
-    /// When the disk fails, when the file is something else, when a record before the last one is damaged, or when `replay`
-    /// refuses a record.
+    /// When the disk fails, when the file is something else, when a record before the last one is damaged, or when
+    /// `replay` refuses a record.
     pub fn recover(dir: &Path, bugs: Bugs, replay: Replay<'_>) -> Result<Wal> {
         std::fs::create_dir_all(dir)
             .with_context(|| format!("cannot make the data directory {}", dir.display()))?;
@@ -75,7 +75,8 @@ impl Wal {
         Ok(Wal { path, file, buffer: Vec::new(), stats: WalStats::default(), bugs })
     }
 
-    /// Takes records in. They are on disk after the next [`Wal::sync`]; one that replaces all others is on disk at once.
+    /// Takes records in. They are on disk after the next [`Wal::sync`]; one that replaces all others is on disk at
+    /// once.
     ///
     /// # Errors
     ///

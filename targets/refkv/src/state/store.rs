@@ -188,7 +188,8 @@ impl Store {
         }
     }
 
-    /// Turns a compare-and-set that would succeed in the present state into a plain write. Only a broken leader does so.
+    /// Turns a compare-and-set that would succeed in the present state into a plain write. Only a broken leader does
+    /// so.
     pub(crate) fn judge(&self, command: Command) -> Command {
         match command {
             Command::Cas { key, old, new } if *self.keys.get(&key).unwrap_or(&Value::Null) == old => {

@@ -1,5 +1,5 @@
-//! Clients: each is a process at one node that does one thing at a time. After an unknown outcome, or when its node is gone, a new
-//! process takes its place at the next node, as in the harness.
+//! Clients: each is a process at one node that does one thing at a time. After an unknown outcome, or when its node is
+//! gone, a new process takes its place at the next node, as in the harness.
 
 use super::World;
 use rand::Rng;

@@ -1,5 +1,5 @@
-//! A cluster of any design in one thread: pure nodes, a bad network, disks that keep what was synced, and clients whose history
-//! the harness's own checkers judge. Everything follows from one seed.
+//! A cluster of any design in one thread: pure nodes, a bad network, disks that keep what was synced, and clients whose
+//! history the harness's own checkers judge. Everything follows from one seed.
 
 pub(crate) mod clients;
 

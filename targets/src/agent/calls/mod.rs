@@ -1,10 +1,10 @@
 //! System calls of the target that a fault answers in the kernel's place, by seccomp user notification (seccomp(2),
 //! `seccomp_unotify(2)`).
 //!
-//! A filter is put into each process of the target before its program starts, and its children inherit it: what it selects
-//! waits until the agent has answered (about 10 µs), all else costs next to nothing. There is no way to take a filter off: a
-//! fault that is not in force lets calls pass. When the agent dies the kernel answers ENOSYS to what was selected: no matter,
-//! since the target dies with its agent.
+//! A filter is put into each process of the target before its program starts, and its children inherit it: what it
+//! selects waits until the agent has answered (about 10 µs), all else costs next to nothing. There is no way to take a
+//! filter off: a fault that is not in force lets calls pass. When the agent dies the kernel answers ENOSYS to what was
+//! selected: no matter, since the target dies with its agent.
 
 mod filter;
 mod supervisor;
@@ -115,7 +115,8 @@ impl Calls {
         self.answers.is_empty()
     }
 
-    /// Has them watched in the process that this command starts, and in those that it starts: until the last one has ended.
+    /// Has them watched in the process that this command starts, and in those that it starts: until the last one has
+    /// ended.
     pub fn watch(&self, command: &mut Command) -> Result<()> {
         let (own, its) = socketpair(AddressFamily::Unix, SockType::Datagram, None, SockFlag::SOCK_CLOEXEC)?;
         supervisor::start(own, self.answers.clone())?;

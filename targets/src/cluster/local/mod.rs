@@ -3,8 +3,8 @@
 //! [`enter`] moves the program into a *cell* of namespaces; [`LocalCluster::start`] makes nodes inside it. No root is
 //! needed where unprivileged user namespaces are allowed; [`probe`] says what is missing.
 //!
-//! After a cut TCP waits up to [`TCP_RTO_MAX_MS`] between retransmissions where the kernel can be told so (Linux 6.15 and
-//! later), in the nodes and in the cell. Elsewhere the back-off of a long cut may outlast it by many seconds.
+//! After a cut TCP waits up to [`TCP_RTO_MAX_MS`] between retransmissions where the kernel can be told so (Linux 6.15
+//! and later), in the nodes and in the cell. Elsewhere the back-off of a long cut may outlast it by many seconds.
 //!
 //! Interfaces in the cell: the bridge [`BRIDGE`], with the controller's own addresses, and one port for each node,
 //! named as the node is. A node sees `lo` and `eth0`.

@@ -54,8 +54,8 @@ pub(super) fn run() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An empty `/tmp` that still shows the folder in which squall was started, if that is below it: programs of the user's may lie
-/// there.
+/// An empty `/tmp` that still shows the folder in which squall was started, if that is below it: programs of the user's
+/// may lie there.
 pub(super) fn tmp() -> anyhow::Result<()> {
     let here =
         std::env::current_dir().ok().filter(|here| here.starts_with("/tmp") && here != Path::new("/tmp"));

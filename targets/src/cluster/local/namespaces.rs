@@ -34,8 +34,8 @@ pub(super) fn unshare_cell() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Why a file that sets up a user namespace cannot be written. AppArmor on Ubuntu lets a program make the namespace and takes its
-/// rights there, which is told only here: by EACCES for `setgroups`, by EPERM for the maps.
+/// Why a file that sets up a user namespace cannot be written. AppArmor on Ubuntu lets a program make the namespace and
+/// takes its rights there, which is told only here: by EACCES for `setgroups`, by EPERM for the maps.
 fn unwritten(file: &str, error: io::Error) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::PermissionDenied => forbidden(Errno::EPERM).into(),

@@ -42,8 +42,8 @@ pub fn ip6(number: u8) -> Ipv6Addr {
 pub struct LocalCluster;
 
 impl LocalCluster {
-    /// Starts nodes `n1` … `n9`, each a set of namespaces with an agent as its init, connected by a bridge, and an agent
-    /// for the switch between them. Logs go to `<log_dir>/<node>/`. One cluster at a time in a cell.
+    /// Starts nodes `n1` … `n9`, each a set of namespaces with an agent as its init, connected by a bridge, and an
+    /// agent for the switch between them. Logs go to `<log_dir>/<node>/`. One cluster at a time in a cell.
     ///
     /// A node resolves the names of all nodes (`n1`, and `n1-v6` for the second address) and `controller`. `/tmp`,
     /// `/run`, `/dev/shm` and the data directory are its own, in memory, and gone with it.

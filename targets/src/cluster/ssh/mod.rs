@@ -3,8 +3,8 @@
 //!
 //! Each node gets the binary (once: it is known by its hash) and one resident agent, over one connection, with a
 //! [guard](crate::agent::Guard) beside it. When the connection ends the agent heals and ends; when it is cut so that it
-//! never ends, the agent does so after a [lease](LEASE) without a word from the controller. Everything of a run lies in a
-//! directory of its own on the node, which goes with the agent.
+//! never ends, the agent does so after a [lease](LEASE) without a word from the controller. Everything of a run lies in
+//! a directory of its own on the node, which goes with the agent.
 
 mod address;
 mod leftovers;
@@ -123,8 +123,8 @@ pub struct SshCluster;
 
 impl SshCluster {
     /// Starts an agent on each node, for a run with this id. When the cluster is closed, logs are fetched to
-    /// `<log_dir>/<node>/`. There is no switch: each node drops what it receives. The faults of the kinds in `prepare` are
-    /// prepared on every node: see [`Setup`].
+    /// `<log_dir>/<node>/`. There is no switch: each node drops what it receives. The faults of the kinds in `prepare`
+    /// are prepared on every node: see [`Setup`].
     ///
     /// # Errors
     /// [`Unavailable`] that says which node cannot be used, why, and what to do. What was begun is ended.

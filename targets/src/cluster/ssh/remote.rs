@@ -111,7 +111,8 @@ impl Remote {
         self.end(running, within).await
     }
 
-    /// Runs a script that reads this file. It gets nothing before it has begun: some ways to a node would answer with an echo.
+    /// Runs a script that reads this file. It gets nothing before it has begun: some ways to a node would answer with
+    /// an echo.
     pub(super) async fn feed(&self, script: &str, file: File, within: Duration) -> Result<Ended> {
         let mut running = self.start(script, Stdio::piped()).await?;
         let mut input = running.child.stdin.take().expect("its input is a pipe");
@@ -228,8 +229,9 @@ pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// A command line that runs a POSIX shell script, whatever shell reads it: sh, fish, csh and others. In single quotes they
-/// differ in a few characters only (csh allows no newline, fish has escapes), so `printf` writes those on the node.
+/// A command line that runs a POSIX shell script, whatever shell reads it: sh, fish, csh and others. In single quotes
+/// they differ in a few characters only (csh allows no newline, fish has escapes), so `printf` writes those on the
+/// node.
 fn for_any_shell(script: &str) -> String {
     let mut escaped = String::new();
     for byte in script.bytes() {

@@ -13,7 +13,8 @@ const KEPT: usize = 20;
 pub(super) struct Said(Arc<Mutex<VecDeque<String>>>);
 
 impl Said {
-    /// Listens until the command and all that it started are silent, which may be never: wait for the task within a bound.
+    /// Listens until the command and all that it started are silent, which may be never: wait for the task within a
+    /// bound.
     pub(super) fn listen(&self, stderr: ChildStderr) -> JoinHandle<()> {
         let said = self.clone();
         tokio::spawn(async move {

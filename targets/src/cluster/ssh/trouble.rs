@@ -34,8 +34,8 @@ pub(super) fn of_ssh(remote: &Remote, said: &[String]) -> Unavailable {
         (
             "ssh may not log in there",
             format!(
-                "make `{ssh} -o BatchMode=yes true` work: with the right user (USER@HOST), and a key without a password \
-                 or in an agent"
+                "make `{ssh} -o BatchMode=yes true` work: with the right user (USER@HOST), and a key \
+                 without a password or in an agent"
             ),
         )
     } else if has(&["Could not resolve hostname"]) {
@@ -113,12 +113,13 @@ pub(super) fn of_command(node: &str, address: &SshAddress, doing: &str, said: &[
     } else if has(&["must have a tty"]) {
         "take `requiretty` out of sudoers there, or log in as root: --nodes root@…"
     } else if has(&SUDO_REFUSALS) {
-        "let that user run sudo without a password, for every command (in sudoers: USER ALL=(root) NOPASSWD: ALL), or log \
-         in as root: --nodes root@…"
+        "let that user run sudo without a password, for every command (in sudoers: USER ALL=(root) NOPASSWD: \
+         ALL), or log in as root: --nodes root@…"
     } else if has(&["sudo: not found", "sudo: command not found"]) {
         "install sudo there, or log in as root: --nodes root@…"
     } else if has(&["GLIBC_", "cannot execute: required file not found", "libgcc_s"]) {
-        "its C library does not fit: give a squall that is built on the node's system, or a static one, with --agent FILE"
+        "its C library does not fit: give a squall that is built on the node's system, or a static one, \
+         with --agent FILE"
     } else if has(&["Exec format error", "cannot execute binary file", "syntax error"]) {
         "give a squall that is built for that machine with --agent FILE"
     } else if has(&["Permission denied", "Read-only file system", "cannot execute"]) {

@@ -14,7 +14,8 @@ use super::TIMEOUT;
 /// How long to wait before the next try to connect.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Error of a cas that found its key changed since it had compared the value. Which value the key had then nobody knows.
+/// Error of a cas that found its key changed since it had compared the value. Which value the key had then nobody
+/// knows.
 pub(super) const CHANGED: &str = "the key was changed meanwhile";
 
 /// How a system is spoken to.

@@ -26,8 +26,8 @@ use super::endpoints::Endpoints;
 use super::login::Login;
 use super::stream::{self, Stream};
 
-/// How long a client waits for an answer: below the 5 s after which a run gives an operation up, so that a read that brings
-/// nothing is known to have failed.
+/// How long a client waits for an answer: below the 5 s after which a run gives an operation up, so that a read that
+/// brings nothing is known to have failed.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// What a client is made for.

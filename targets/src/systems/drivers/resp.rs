@@ -37,7 +37,8 @@ impl Server {
         Server(BufReader::new(Stream::Plain(stream)))
     }
 
-    /// Sends these commands at once, and returns the reply to the last. Where that is that a transaction was given up, the reason.
+    /// Sends these commands at once, and returns the reply to the last. Where that is that a transaction was given up,
+    /// the reason.
     pub(super) async fn ask(&mut self, commands: &[Vec<String>]) -> Result<Reply> {
         let bytes: Vec<u8> = commands.iter().flat_map(|words| command(words)).collect();
         self.0.write_all(&bytes).await?;

@@ -64,7 +64,8 @@ fn field<'a>(reply: &'a Reply, name: &str) -> &'a str {
     value.unwrap_or_default()
 }
 
-/// The nodes whose Sentinel names a primary on their own host. Nodes that share a host cannot be told apart, and are left out.
+/// The nodes whose Sentinel names a primary on their own host. Nodes that share a host cannot be told apart, and are
+/// left out.
 pub(in crate::systems) async fn primaries(purpose: &Purpose, cluster: &Cluster) -> Vec<String> {
     let ip = |node: &Node| purpose.address(node, PORT).ip().to_string();
     let asked = cluster.nodes.iter().map(|handle| async {

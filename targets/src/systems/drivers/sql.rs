@@ -1,7 +1,7 @@
 //! Operations as SQL, for PostgreSQL and for MySQL and MariaDB.
 //!
-//! A table `squall` of keys and texts holds registers, lists and counters. Transactions send one statement after the other, as
-//! programs do, so that those of several clients overlap.
+//! A table `squall` of keys and texts holds registers, lists and counters. Transactions send one statement after the
+//! other, as programs do, so that those of several clients overlap.
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;

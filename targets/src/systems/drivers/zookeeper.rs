@@ -92,7 +92,8 @@ fn text(bytes: &[u8]) -> Vec<u8> {
 impl Session {
     async fn open(stream: Stream, login: &Login) -> Result<Session> {
         let mut session = Session { stream: BufReader::new(stream), asked: 0, used: Instant::now() };
-        // Version, last transaction seen, time-out, session and its password, and no reads from a server without a quorum.
+        // Version, last transaction seen, time-out, session and its password, and no reads from a server without a
+        // quorum.
         let hello = [&[0; 12][..], &SESSION_MS.to_be_bytes(), &[0; 8], &text(&[0; 16]), &[0]].concat();
         session.stream.write_all(&text(&hello)).await?;
         let mut answer = session.frame().await?;

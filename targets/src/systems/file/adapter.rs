@@ -1,7 +1,7 @@
 //! A client that is a program of its own: one process for each client, JSON lines on its standard input and output.
 //!
-//! It is started with the node's address in `SQUALL_IP`, its name in `SQUALL_NODE`, the op set in `SQUALL_OP_SET` and the name of
-//! the run in `SQUALL_RUN`, and is asked one operation at a time:
+//! It is started with the node's address in `SQUALL_IP`, its name in `SQUALL_NODE`, the op set in `SQUALL_OP_SET` and
+//! the name of the run in `SQUALL_RUN`, and is asked one operation at a time:
 //!
 //! ```text
 //! {"id":1,"f":"write","value":[3,7]}
@@ -12,11 +12,11 @@
 //! {"id":3,"type":"fail","error":"no match"}
 //! ```
 //!
-//! Before the clock of the run starts, it is asked a read that is not recorded, and may load until it answers. `type` is `ok`,
-//! `fail` (it surely had no effect, and never will) or `info` (nobody knows). A program that ends, or says something else, makes
-//! the operation `info`. After an `info`, and after a `fail` whose error is a refused connection or that has `"lost_node":true`,
-//! the program is ended and another is started for the next node. What it says on its standard error is kept beside the logs of
-//! the node.
+//! Before the clock of the run starts, it is asked a read that is not recorded, and may load until it answers. `type`
+//! is `ok`, `fail` (it surely had no effect, and never will) or `info` (nobody knows). A program that ends, or says
+//! something else, makes the operation `info`. After an `info`, and after a `fail` whose error is a refused connection
+//! or that has `"lost_node":true`, the program is ended and another is started for the next node. What it says on its
+//! standard error is kept beside the logs of the node.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -143,8 +143,8 @@ impl Client for Adapter {
         Ok(Completion { kind: answer.outcome.into(), value, error: answer.error })
     }
 
-    /// Whatever it answers, it has loaded. A program of its own is asked nothing where no operation leaves all as it is; one that is
-    /// shared is asked whether it is ready.
+    /// Whatever it answers, it has loaded. A program of its own is asked nothing where no operation leaves all as it
+    /// is; one that is shared is asked whether it is ready.
     async fn ready(&mut self) -> Result<()> {
         let known = OpSet::find(&self.op_set).and_then(OpSet::question);
         let Some(question) = known.or_else(|| self.shared.as_ref().map(|_| Op::new("ready"))) else {

@@ -45,7 +45,8 @@ impl Complaints {
         Complaints { tail, reader }
     }
 
-    /// The last line that is not empty, once the program has closed it; its children may hold it open for longer than that.
+    /// The last line that is not empty, once the program has closed it; its children may hold it open for longer than
+    /// that.
     pub(super) async fn last(&mut self, within: Duration) -> Option<String> {
         if !self.reader.is_finished() {
             let _ = timeout(within, &mut self.reader).await;

@@ -1,5 +1,5 @@
-//! A target from a TOML file: which processes run on a node, when it is ready, who leads, and a client of one's own in any
-//! language. So a system is tried with no line of Rust. Some files are built in.
+//! A target from a TOML file: which processes run on a node, when it is ready, who leads, and a client of one's own in
+//! any language. So a system is tried with no line of Rust. Some files are built in.
 
 mod adapter;
 mod complaints;

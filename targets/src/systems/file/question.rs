@@ -1,5 +1,5 @@
-//! A question to a node that is answered by yes or no: an HTTP call, a command or a line over TCP and what the answer must hold,
-//! or a port that accepts.
+//! A question to a node that is answered by yes or no: an HTTP call, a command or a line over TCP and what the answer
+//! must hold, or a port that accepts.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -184,7 +184,8 @@ impl Asker {
     }
 }
 
-/// Whether the answer to a line holds, as soon as it does: the server may keep the connection. Without a line it only connects.
+/// Whether the answer to a line holds, as soon as it does: the server may keep the connection. Without a line it only
+/// connects.
 async fn over_tcp(
     address: SocketAddr,
     say: Option<&str>,

@@ -1,4 +1,5 @@
-//! A program that serves all clients of a node at a time. Requests do not wait for each other, and answers may come in any order.
+//! A program that serves all clients of a node at a time. Requests do not wait for each other, and answers may come in
+//! any order.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -32,8 +32,8 @@ pub fn shipped(name: &str) -> Option<&'static str> {
     FILES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 
-/// The file that describes the target of this name, if one does: a file of the user's wins over one of the same name that is
-/// built in.
+/// The file that describes the target of this name, if one does: a file of the user's wins over one of the same name
+/// that is built in.
 pub fn file_of(name: &str) -> Option<PathBuf> {
     let own = shipped(name).map(|_| PathBuf::from(format!("{name}.toml"))).filter(|own| own.is_file());
     let file = own.unwrap_or_else(|| PathBuf::from(name));

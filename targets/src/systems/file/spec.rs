@@ -21,8 +21,8 @@ pub(super) struct Spec {
     /// How many nodes it takes; without it, any number.
     #[serde(default)]
     pub(super) nodes: Option<usize>,
-    /// What `-o KEY=VALUE` can set: for each `{key}` the values that it may have, or one that stands for any text. The first
-    /// is the default.
+    /// What `-o KEY=VALUE` can set: for each `{key}` the values that it may have, or one that stands for any text. The
+    /// first is the default.
     #[serde(default)]
     pub(super) options: BTreeMap<String, Choice>,
     /// Programs that a node needs, and how to get each.
@@ -62,7 +62,8 @@ pub(super) enum Choice {
     Any(String),
 }
 
-/// The text of a file, or under `first` or `others` the texts of files of which the first node, or all others, have more.
+/// The text of a file, or under `first` or `others` the texts of files of which the first node, or all others, have
+/// more.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
 pub(super) enum FileText {
@@ -282,7 +283,8 @@ mod tests {
 
     #[test]
     fn options_are_chosen_among_those_that_the_file_lists() {
-        let text = "options = { fsync = [\"everysec\", \"always\"], user = \"me\" }\n[[process]]\nname = \"a\"\nargv = [\"{fsync}\", \"{user}\"]";
+        let text = "options = { fsync = [\"everysec\", \"always\"], user = \"me\" }\n[[process]]\nname = \"a\"\nargv \
+            = [\"{fsync}\", \"{user}\"]";
         let spec = Spec::parse(text).unwrap();
         let chosen = |options: &[&str]| {
             let chosen = spec.chosen(&TargetOptions::parse(options).unwrap());

@@ -1,5 +1,5 @@
-//! What the controller does for each node while a run lasts: it tells a program that starts who it is, and answers for the
-//! services. The controller is never part of a cut, so nodes always reach them, as in Maelstrom.
+//! What the controller does for each node while a run lasts: it tells a program that starts who it is, and answers for
+//! the services. The controller is never part of a cut, so nodes always reach them, as in Maelstrom.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

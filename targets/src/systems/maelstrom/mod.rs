@@ -1,5 +1,5 @@
-//! Nodes that speak [Maelstrom](https://github.com/jepsen-io/maelstrom)'s protocol on their standard input and output. They run
-//! unchanged: a relay on each node carries their messages over the network of the cluster.
+//! Nodes that speak [Maelstrom](https://github.com/jepsen-io/maelstrom)'s protocol on their standard input and output.
+//! They run unchanged: a relay on each node carries their messages over the network of the cluster.
 
 mod attendant;
 mod client;

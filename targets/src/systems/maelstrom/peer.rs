@@ -11,8 +11,8 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
-/// How long the other node may be silent, at the start of a connection or within one. What was sent meanwhile is lost: in a
-/// partition TCP would deliver it when that has healed.
+/// How long the other node may be silent, at the start of a connection or within one. What was sent meanwhile is lost:
+/// in a partition TCP would deliver it when that has healed.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Sends lines to the relay of another node, over a connection that is made when it is needed.
@@ -41,8 +41,8 @@ async fn connect(to: SocketAddr) -> Option<TcpStream> {
     Some(stream)
 }
 
-/// Whether the other side has not ended the connection: a line would go to a process that is gone, and no error would tell. It never
-/// sends anything.
+/// Whether the other side has not ended the connection: a line would go to a process that is gone, and no error would
+/// tell. It never sends anything.
 fn is_open(stream: &TcpStream) -> bool {
     let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
     recv(stream.as_raw_fd(), &mut [0], flags) == Err(Errno::EAGAIN)

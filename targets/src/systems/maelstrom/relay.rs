@@ -1,5 +1,5 @@
-//! What runs on each node: it starts the node's program and carries messages between its standard input and output and the
-//! network of the cluster. So every fault of squall's acts on real packets and processes.
+//! What runs on each node: it starts the node's program and carries messages between its standard input and output and
+//! the network of the cluster. So every fault of squall's acts on real packets and processes.
 //!
 //! One loop knows everything. All else are tasks that read and send it what they read, or write what it sends them.
 
@@ -201,8 +201,8 @@ impl Relay {
         let id = &self.id;
         let envelope: Envelope = serde_json::from_str(&line).map_err(|error| {
             anyhow!(
-                "{id} wrote a line to standard output that is no message ({error}): {line:?}; what is meant for people goes to \
-                 standard error"
+                "{id} wrote a line to standard output that is no message ({error}): {line:?}; what is meant for \
+                 people goes to standard error"
             )
         })?;
         let dest = envelope.dest;
@@ -212,7 +212,8 @@ impl Relay {
         if !self.forward(&dest, format!("{line}\n")) {
             let services = SERVICES.join(", ");
             bail!(
-                "{id} sent a message to {dest:?}, which is no node, no client and none of the services {services}: {line}"
+                "{id} sent a message to {dest:?}, which is no node, no client and none of the services \
+                 {services}: {line}"
             );
         }
         Ok(())

@@ -1,5 +1,5 @@
-//! The services that Maelstrom offers to nodes: three stores and a source of timestamps. They run beside the clients, where no
-//! fault reaches them.
+//! The services that Maelstrom offers to nodes: three stores and a source of timestamps. They run beside the clients,
+//! where no fault reaches them.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -89,8 +89,8 @@ impl Services {
     }
 }
 
-/// A store in which all see one order of changes, some of them late. What would change nothing may be answered from a past state, but
-/// from none before what the node has seen.
+/// A store in which all see one order of changes, some of them late. What would change nothing may be answered from a
+/// past state, but from none before what the node has seen.
 #[derive(Default)]
 struct Sequential {
     /// The values of each key, with the number of the change that wrote each.

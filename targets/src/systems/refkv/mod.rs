@@ -39,8 +39,8 @@ const LEADER: &[&str] = &["leader"];
 const HEALTH: &[&str] = &["health"];
 const CLIENT_PORT: u16 = 8080;
 const PEER_PORT: u16 = 7080;
-/// Above the server's own 3 s, so that it is the server that says what it knows; below the 5 s after which a run gives an
-/// operation up, so that a read that brings nothing is known to have failed.
+/// Above the server's own 3 s, so that it is the server that says what it knows; below the 5 s after which a run gives
+/// an operation up, so that a read that brings nothing is known to have failed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
 /// For questions that a node answers at once or not at all.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -218,8 +218,8 @@ impl Target for RefKv {
         }
         if let OpSet::Object(name) = op_set {
             bail!(
-                "the reference KV has one {name} for all runs, so this one would read what others wrote; take a workload \
-                 with keys, such as register, append or set"
+                "the reference KV has one {name} for all runs, so this one would read what others wrote; \
+                 take a workload with keys, such as register, append or set"
             );
         }
         Ok(Box::new(client.of_run(run)))
@@ -279,8 +279,8 @@ impl Flags for RefKv {
     async fn start_with(&self, cluster: &Cluster, node: &NodeHandle, flags: &[String]) -> Result<()> {
         let join = self.was_removed(cluster, node).await;
         let argv = self.argv(cluster, node.name(), join, flags);
-        // A Rust program that is out of memory while it prints a backtrace never ends, for both take the same lock: it would
-        // hang, rather than crash, under a memory limit.
+        // A Rust program that is out of memory while it prints a backtrace never ends, for both take the same lock: it
+        // would hang, rather than crash, under a memory limit.
         let env = [("RUST_BACKTRACE".to_owned(), "0".to_owned())].into();
         node.spawn(Spawn { name: NAME.into(), argv, env }).await?;
         Ok(())

@@ -1,5 +1,6 @@
-//! The op sets that a design serves, and the model that it promises there, where that is not linearizability. Designs that serve every
-//! op set and promise that are not here. The server has the same table (`squall_refkv::catalog::DESIGNS`); a test compares them.
+//! The op sets that a design serves, and the model that it promises there, where that is not linearizability. Designs
+//! that serve every op set and promise that are not here. The server has the same table
+//! (`squall_refkv::catalog::DESIGNS`); a test compares them.
 
 /// What a design serves.
 #[derive(Clone, Copy)]

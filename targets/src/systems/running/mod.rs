@@ -49,8 +49,8 @@ pub async fn somebody_accepts(addresses: &[SocketAddr]) -> Result<()> {
         if began.elapsed() > REFUSE_MAX {
             let all: Vec<String> = addresses.iter().map(ToString::to_string).collect();
             bail!(
-                "nothing accepts connections at {} ({error:#}): start the system, or correct the addresses, which are those \
-                 for clients",
+                "nothing accepts connections at {} ({error:#}): start the system, or correct the addresses, \
+                 which are those for clients",
                 all.join(", ")
             );
         }
@@ -121,8 +121,8 @@ impl Target for Running {
         let survivors = self.survivors.lock().unwrap_or_else(PoisonError::into_inner);
         let warning = |address| {
             format!(
-                "{address} still accepted connections after its node was killed: unless a proxy listens there, [running] names \
-                 another server, and the faults tested nothing."
+                "{address} still accepted connections after its node was killed: unless a proxy listens there, \
+                 [running] names another server, and the faults tested nothing."
             )
         };
         survivors.iter().map(warning).chain(self.target.warnings()).collect()

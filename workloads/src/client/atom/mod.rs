@@ -22,8 +22,8 @@ pub enum Fault {
     LostWrite(u64),
 }
 
-/// A store inside the process that is as correct as a mutex makes it: a harness can be tested on it without a cluster, as on
-/// Jepsen's atom. With a [`Fault`] it must be found out.
+/// A store inside the process that is as correct as a mutex makes it: a harness can be tested on it without a cluster,
+/// as on Jepsen's atom. With a [`Fault`] it must be found out.
 ///
 /// It knows the op sets `register-delete`, `set` and `txn` together, and any other one after [`AtomClient::serving`].
 ///

@@ -128,7 +128,8 @@ fn agree(kind: Kind, seed: u64) {
         }
     }
     println!(
-        "{kind:?}: {all} random histories of up to 10 operations, {legal} legal, {unsure} left to a search, {cores} cores"
+        "{kind:?}: {all} random histories of up to 10 operations, {legal} legal, {unsure} left to a search, \
+         {cores} cores"
     );
     assert!(legal > all / 10 && legal < all * 9 / 10 && unsure < all / 50 && cores > all / 20);
 }
@@ -205,7 +206,8 @@ fn agree_with_search<M: Model + Copy + 'static>(
         }
     }
     println!(
-        "{kind:?}: {all} random histories of up to 20 operations, {decided} decided by both, {legal} legal, {repeated} with values inserted more than once"
+        "{kind:?}: {all} random histories of up to 20 operations, {decided} decided by both, {legal} legal, \
+         {repeated} with values inserted more than once"
     );
     assert!(decided > all / 2 && legal > all / 10 && legal < decided);
 }

@@ -31,8 +31,8 @@ pub(super) struct Shape {
     pub(super) crash_every: usize,
 }
 
-/// A random execution of a model, in which every operation is legal where it takes effect, and half the time one operation of
-/// it replaced by another.
+/// A random execution of a model, in which every operation is legal where it takes effect, and half the time one
+/// operation of it replaced by another.
 pub(super) fn random<M: Model>(
     model: &M,
     ops: &[M::Op],

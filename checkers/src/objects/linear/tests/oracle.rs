@@ -87,8 +87,8 @@ fn random_kvs_agree_with_brute_force() {
     agree_at_random("kv", &Kv, &kv_ops(), 3);
 }
 
-/// Where an order is cut short by a later read, the first return that none passes is found by halving. Each probe of it had
-/// all the configurations again, and one that gave up passed for legal: what was said to be linearizable was not.
+/// Where an order is cut short by a later read, the first return that none passes is found by halving. Each probe of it
+/// had all the configurations again, and one that gave up passed for legal: what was said to be linearizable was not.
 #[test]
 fn halving_spends_no_more_than_there_is_and_knows_what_it_does_not() {
     let histories: usize = cases(100_000);
@@ -121,8 +121,8 @@ fn halving_spends_no_more_than_there_is_and_knows_what_it_does_not() {
     assert!(illegal > histories / 10 && gave_up > cases(100), "{illegal} {gave_up}");
 }
 
-/// Clients that all write one of a few values at once, and a read of another one: equal operations were told apart, so that there
-/// were 2^48 configurations, and it gave up after 5 * 10^7.
+/// Clients that all write one of a few values at once, and a read of another one: equal operations were told apart, so
+/// that there were 2^48 configurations, and it gave up after 5 * 10^7.
 #[test]
 fn many_clients_on_few_values_are_decided() {
     let values = [A, B, Symbol(3)];

@@ -85,9 +85,9 @@ fn random_history<O: Clone>(random: &mut Random, ops: &[O], count: usize, width:
 
 #[test]
 fn a_contended_lock_has_a_witness_of_which_nothing_can_be_taken() {
-    // A witness of 131 operations was not said to be minimal: an attempt to leave something out tried the subsets of the clients
-    // that wait, and counted as needed what it could not decide. Under contention every acquire is needed still, for
-    // without it the release that overlaps the next one could have come after that.
+    // A witness of 131 operations was not said to be minimal: an attempt to leave something out tried the subsets of
+    // the clients that wait, and counted as needed what it could not decide. Under contention every acquire is needed
+    // still, for without it the release that overlaps the next one could have come after that.
     let mut random = Random::of(18);
     let mut sizes = Vec::new();
     for (clients, ops) in [(2, 20), (3, 60), (5, 100), (7, 140), (9, 180)] {

@@ -85,8 +85,9 @@ fn a_cycle_in_one_process_has_its_own_name() {
     assert_eq!(weak.valid, Valid::True);
 }
 
-/// A process went on after an operation of unknown outcome, which others than Jepsen do: what came after was of the same
-/// session for Elle's edges and for the isolation levels, so that a valid history was invalid, while the searches began a new one.
+/// A process went on after an operation of unknown outcome, which others than Jepsen do: what came after was of the
+/// same session for Elle's edges and for the isolation levels, so that a valid history was invalid, while the searches
+/// began a new one.
 #[test]
 fn an_operation_of_unknown_outcome_ends_its_session() {
     use crate::{Isolation, IsolationLevel, Polygraph, PolygraphModel};
@@ -114,7 +115,8 @@ fn an_operation_of_unknown_outcome_ends_its_session() {
             assert_eq!(valid(Some(json!([[write, 1, 2]]))), Valid::True, "{}", checker.name());
         }
     }
-    // The operation that the next one is in doubt about was read: it is in its session, and nothing comes after it there.
+    // The operation that the next one is in doubt about was read: it is in its session, and nothing comes after it
+    // there.
     let seen: Vec<_> = [json!([["append", 0, 1]]), json!([["append", 1, 1]])]
         .into_iter()
         .zip([Type::Ok, Type::Info])
@@ -125,8 +127,8 @@ fn an_operation_of_unknown_outcome_ends_its_session() {
     assert_eq!(Append::new(model).check(&history(&seen)).valid, Valid::True);
 }
 
-/// No execution of snapshot isolation explains these, whatever the order of the two appends that nobody read, and yet nothing is
-/// found: the verdict was valid without a word that this is not the whole truth.
+/// No execution of snapshot isolation explains these, whatever the order of the two appends that nobody read, and yet
+/// nothing is found: the verdict was valid without a word that this is not the whole truth.
 #[test]
 fn a_verdict_that_is_not_complete_says_so() {
     let txns = [

@@ -1,7 +1,8 @@
 //! The models straight from their definitions, by trying everything on a tiny history.
 //!
-//! Serial models try all orders of transactions. The others of Cerone, Bernardi and Gotsman (CONCUR 2015) try all arbitrations and
-//! visibilities and test the axioms; those of Adya (1999) try all version orders and look at the serialization graph.
+//! Serial models try all orders of transactions. The others of Cerone, Bernardi and Gotsman (CONCUR 2015) try all
+//! arbitrations and visibilities and test the axioms; those of Adya (1999) try all version orders and look at the
+//! serialization graph.
 
 use crate::{Consistency, History, Op, Process, Type};
 
@@ -145,8 +146,8 @@ fn axioms(model: Consistency) -> Option<Axioms> {
     })
 }
 
-/// Whether the transactions, in the order of arbitration, see what they must: `seen` has a set of earlier ones for each that is
-/// settled.
+/// Whether the transactions, in the order of arbitration, see what they must: `seen` has a set of earlier ones for each
+/// that is settled.
 fn sees(axioms: Axioms, txns: &[&TinyTxn], store: Store, seen: &mut Vec<u32>) -> bool {
     let at = seen.len();
     let Some(txn) = txns.get(at) else { return true };
@@ -177,8 +178,8 @@ fn sees(axioms: Axioms, txns: &[&TinyTxn], store: Store, seen: &mut Vec<u32>) ->
     })
 }
 
-/// Whether the reads of a transaction follow from what it sees (EXT) and what it did (INT). A version of a list holds all
-/// appends up to it in the order of arbitration, and its reader sees the transactions of all of them.
+/// Whether the reads of a transaction follow from what it sees (EXT) and what it did (INT). A version of a list holds
+/// all appends up to it in the order of arbitration, and its reader sees the transactions of all of them.
 fn explains(txn: &TinyTxn, earlier: &[&TinyTxn], set: u32, store: Store) -> bool {
     if txn.kind != Type::Ok {
         return true;
@@ -331,8 +332,8 @@ pub(super) fn permutations(n: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Whether some order of the acknowledged transactions and some of those of unknown outcome explains every read. Serial models
-/// only, but for more transactions than [`holds`] can take.
+/// Whether some order of the acknowledged transactions and some of those of unknown outcome explains every read. Serial
+/// models only, but for more transactions than [`holds`] can take.
 pub(super) fn has_serial_order(model: Consistency, txns: &[TinyTxn]) -> bool {
     let txns = &by_session(txns)[..];
     place(model, txns, 0, &[const { Vec::new() }; KEYS])

@@ -74,7 +74,8 @@ fn an_aborted_write_must_not_be_read() {
     assert_eq!(RwRegister::new(Consistency::ReadUncommitted).check(&history).valid, Valid::True);
 }
 
-/// A read of what nobody wrote was called valid with a remark, so that a store that made values up passed under every model.
+/// A read of what nobody wrote was called valid with a remark, so that a store that made values up passed under every
+/// model.
 #[test]
 fn what_nobody_wrote_comes_out_of_thin_air() {
     let history = one_by_one(&[json!([["w", 0, 1]]), json!([["r", 0, 9]])]);
@@ -115,8 +116,8 @@ pub(crate) fn judged(checker: &RwRegister, history: &History) -> Verdict {
     checker.judge(&Txns::parse(history, Shape::Registers, &budget).unwrap(), &budget).unwrap()
 }
 
-/// A cycle was told as its transactions alone. Forty of 2,000 were valid by themselves: two updates of a value whose writer
-/// was left out, versions whose order only the readers show by the time at which they read.
+/// A cycle was told as its transactions alone. Forty of 2,000 were valid by themselves: two updates of a value whose
+/// writer was left out, versions whose order only the readers show by the time at which they read.
 #[test]
 fn every_witness_of_registers_fails_by_itself() {
     let mut rng = Random::of(33);

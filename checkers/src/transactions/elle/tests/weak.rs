@@ -7,8 +7,8 @@ use crate::testing::{Random, cases};
 use TinyMop::{Append as A, Read as R};
 use std::collections::BTreeMap;
 
-/// Transactions whose reads return versions of one order of transactions: often the newest, sometimes any, now and then one that is
-/// not whole.
+/// Transactions whose reads return versions of one order of transactions: often the newest, sometimes any, now and then
+/// one that is not whole.
 pub(super) fn random(rng: &mut Random, most: usize) -> Vec<TinyTxn> {
     generate(rng, most, false)
 }
@@ -96,7 +96,8 @@ fn share_processes(rng: &mut Random, txns: &mut [TinyTxn]) {
     }
 }
 
-/// Whether a transaction reads a key that it has appended to: what it then sees of others is not told apart by weak models.
+/// Whether a transaction reads a key that it has appended to: what it then sees of others is not told apart by weak
+/// models.
 pub(super) fn reads_its_own(txns: &[TinyTxn]) -> bool {
     let own = |txn: &TinyTxn, at: usize| matches!(&txn.mops[at], R(key, _) if txn.mops[..at].iter().any(|mop| matches!(mop, A(to, _) if to == key)));
     txns.iter().any(|txn| (0..txn.mops.len()).any(|at| own(txn, at)))
@@ -218,8 +219,9 @@ fn larger_histories_agree() {
     compare(&models, 25, 10_000, 5, false);
 }
 
-/// A lost update was told as its two transactions, of which one had only appended: nobody in it told that its element came
-/// before the other's, so that the witness was valid by itself. So it was where only others showed that one committed.
+/// A lost update was told as its two transactions, of which one had only appended: nobody in it told that its element
+/// came before the other's, so that the witness was valid by itself. So it was where only others showed that one
+/// committed.
 #[test]
 fn witnesses_of_lists_fail_by_themselves() {
     let history = one_by_one(&[

@@ -27,7 +27,8 @@ impl Known<'_> {
         }
     }
 
-    /// Where `txn` read a version and another that wrote the key came before the read, the other came before the writer.
+    /// Where `txn` read a version and another that wrote the key came before the read, the other came before the
+    /// writer.
     fn infer_overwritten(&mut self, txn: u32, grown: &[u32]) {
         let (layout, problem) = (self.layout, self.problem);
         let begin = layout.begin(txn);
@@ -77,7 +78,8 @@ impl Known<'_> {
         }
     }
 
-    /// Where `txn` wrote a key and another writer of it began before `txn` committed, the other committed before `txn` began.
+    /// Where `txn` wrote a key and another writer of it began before `txn` committed, the other committed before `txn`
+    /// began.
     fn infer_apart(&mut self, txn: u32, grown: &[u32]) {
         let (layout, problem) = (self.layout, self.problem);
         for version in problem.entries[txn as usize].writes.clone() {

@@ -1,11 +1,11 @@
 //! The known graph: edges that every order must keep, and its growth by whatever it implies.
 //!
-//! Each session is a chain, so reachability is one number for each node and session: how far into the session the past of
-//! the node reaches. That takes O(nodes × sessions) memory, and an edge is followed in O(sessions).
+//! Each session is a chain, so reachability is one number for each node and session: how far into the session the past
+//! of the node reaches. That takes O(nodes × sessions) memory, and an edge is followed in O(sessions).
 //!
 //! An edge is implied where the other order of two writers of a key would close a cycle (the pruning of Tan et al.,
-//! *Cobra*, OSDI 2020, and Huang et al., *PolySI*, VLDB 2023). Along a session it is enough to look at the last such writer,
-//! so that no pair of writers is ever written down.
+//! *Cobra*, OSDI 2020, and Huang et al., *PolySI*, VLDB 2023). Along a session it is enough to look at the last such
+//! writer, so that no pair of writers is ever written down.
 
 mod infer;
 
@@ -296,8 +296,8 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Finds an order of all nodes, as near as may be to that in which they were recorded. False if there is a cycle; then
-    /// the order ends before it.
+    /// Finds an order of all nodes, as near as may be to that in which they were recorded. False if there is a cycle;
+    /// then the order ends before it.
     fn sort(&mut self, budget: &Budget) -> Result<bool, Spent> {
         let nodes = self.nodes();
         let mut waiting = vec![0u32; nodes];

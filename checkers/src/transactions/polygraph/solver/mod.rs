@@ -1,12 +1,14 @@
-//! Orders the writers of a key where the known graph leaves it open: a search with learning, over a graph without cycles.
+//! Orders the writers of a key where the known graph leaves it open: a search with learning, over a graph without
+//! cycles.
 //!
-//! A literal says that of two transactions that wrote the same keys, the one comes before the other; then so do those who
-//! read its versions. The search keeps an order of all events ([`Order`]) that follows all edges so far and looks for a
-//! version that was overwritten before it was read. Only such a pair becomes a variable. So a history whose
+//! A literal says that of two transactions that wrote the same keys, the one comes before the other; then so do those
+//! who read its versions. The search keeps an order of all events ([`Order`]) that follows all edges so far and looks
+//! for a version that was overwritten before it was read. Only such a pair becomes a variable. So a history whose
 //! recorded order explains it takes no decision at all, and no list of all pairs is ever made.
 //!
-//! A cycle is a clause: not all of its literals. What is learned from a conflict is that of the first unique implication
-//! point (Marques-Silva and Sakallah, *GRASP*, 1996), with two watched literals a clause (Moskewicz et al., *Chaff*, 2001).
+//! A cycle is a clause: not all of its literals. What is learned from a conflict is that of the first unique
+//! implication point (Marques-Silva and Sakallah, *GRASP*, 1996), with two watched literals a clause (Moskewicz et al.,
+//! *Chaff*, 2001).
 
 mod violations;
 
@@ -22,8 +24,8 @@ use crate::{Budget, Lease, Spent};
 
 /// A tag with this bit is a literal.
 pub(super) const LITERAL: u32 = 1 << 31;
-/// A tag with this bit is a read of what the end of the edge is known to have overwritten. Others are edges of the known
-/// graph.
+/// A tag with this bit is a read of what the end of the edge is known to have overwritten. Others are edges of the
+/// known graph.
 pub(super) const READ: u32 = 1 << 30;
 
 /// Edges between two looks at the budget.
@@ -84,8 +86,8 @@ impl<'a> Solver<'a> {
             }
             order.insert(edge.from, edge.to, tag).expect("the known graph has no cycle");
         }
-        // One lane is that of the initial version. Reads of a key with one more bind others only where the order of all writes
-        // is not the order of all events.
+        // One lane is that of the initial version. Reads of a key with one more bind others only where the order of all
+        // writes is not the order of all events.
         let few = if known.model == PolygraphModel::ParallelSnapshotIsolation { 1 } else { 2 };
         let written = &problem.written;
         let contended = written.keys.iter().map(|lanes| {
@@ -248,8 +250,8 @@ impl<'a> Solver<'a> {
         self.marks.truncate(level as usize);
     }
 
-    /// Draws the edges of all literals and assigns what the clauses then leave no choice in. A clause of which no literal
-    /// is left, if it comes to that.
+    /// Draws the edges of all literals and assigns what the clauses then leave no choice in. A clause of which no
+    /// literal is left, if it comes to that.
     fn propagate(&mut self) -> Option<Vec<u32>> {
         while let Some(&literal) = self.trail.get(self.head) {
             self.head += 1;
@@ -318,8 +320,8 @@ impl<'a> Solver<'a> {
         conflict
     }
 
-    /// Learns from a clause of which no literal is left, and goes back to where that would have helped. False if nothing
-    /// would.
+    /// Learns from a clause of which no literal is left, and goes back to where that would have helped. False if
+    /// nothing would.
     fn learn(&mut self, conflict: Vec<u32>) -> bool {
         let level_of = |solver: &Solver, literal: &u32| solver.levels[(literal / 2) as usize];
         let level = conflict.iter().map(|literal| level_of(self, literal)).max().unwrap_or(0);

@@ -44,7 +44,8 @@ impl Solver<'_> {
         }
     }
 
-    /// Puts the versions of a key in order from `at` on, as far as the first two that are wrong: where, and their writers.
+    /// Puts the versions of a key in order from `at` on, as far as the first two that are wrong: where, and their
+    /// writers.
     fn walk(&mut self, versions: &mut [u32], mut at: usize) -> Option<(usize, (u32, u32))> {
         let txn = |version: u32| self.problem.versions[version as usize].txn;
         let place = |version: u32| self.order.place(self.layout.commit(txn(version)));
@@ -89,8 +90,8 @@ impl Solver<'_> {
             })
     }
 
-    /// For parallel snapshot isolation, where all writers of a key are in order: the cycles of a read and a way to it from
-    /// whoever overwrote what it saw.
+    /// For parallel snapshot isolation, where all writers of a key are in order: the cycles of a read and a way to it
+    /// from whoever overwrote what it saw.
     pub(super) fn torn(&mut self) -> Vec<Cycle> {
         let pasts = self.pasts();
         let sessions = self.problem.sessions.len();

@@ -35,7 +35,8 @@ fn shapes() -> Vec<[TinyMop; 2]> {
     all.iter().flat_map(|&a| all.map(|b| [a, b])).collect()
 }
 
-/// All histories of three transactions of two micro-operations on two keys, at once or one after the other, in any sessions.
+/// All histories of three transactions of two micro-operations on two keys, at once or one after the other, in any
+/// sessions.
 #[test]
 fn all_tiny_histories_agree_with_the_axioms() {
     let shapes = shapes();

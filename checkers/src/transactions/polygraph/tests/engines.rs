@@ -50,15 +50,15 @@ fn both_engines_agree_on_random_histories() {
     });
     let [decisions, given_up] = [decisions.into_inner(), given_up.into_inner()];
     println!(
-        "{rounds} histories of 10 to 60 transactions by 4 models and two engines, of which {given_up} were too many frontiers; \
-         the models held {held:?} times, with {decisions} decisions"
+        "{rounds} histories of 10 to 60 transactions by 4 models and two engines, of which {given_up} were too \
+         many frontiers; the models held {held:?} times, with {decisions} decisions"
     );
     assert!(held.iter().all(|&held| held > rounds / 50 && held < rounds * 19 / 20));
     assert!(decisions > cases(10_000) && given_up < rounds / 20);
 }
 
-/// Every process whose transaction had an unknown outcome made all that is known of each transaction longer: 2,000 of them, one
-/// after the other, were too much for this memory.
+/// Every process whose transaction had an unknown outcome made all that is known of each transaction longer: 2,000 of
+/// them, one after the other, were too much for this memory.
 #[test]
 fn processes_that_take_turns_need_no_memory() {
     let txn = |n: u64| {

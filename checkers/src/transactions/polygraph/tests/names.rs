@@ -52,8 +52,8 @@ fn a_lost_update_is_told_as_it_happened() {
     let verdict = Polygraph::new(PolygraphModel::SnapshotIsolation).check(&history(&txns));
     assert_eq!(
         verdict.summary,
-        "not snapshot isolation: process 0's transaction at event 2 and process 1's transaction at event 3 both read the \
-         initial value of key \"x\", and both overwrote it: one of the two updates is lost"
+        "not snapshot isolation: process 0's transaction at event 2 and process 1's transaction at event 3 \
+         both read the initial value of key \"x\", and both overwrote it: one of the two updates is lost"
     );
 }
 

@@ -39,7 +39,8 @@ pub(super) struct ChaosMesh {
 type Flows = Vec<(BTreeSet<usize>, BTreeSet<usize>, Value)>;
 
 impl ChaosMesh {
-    /// An address that stands for a pod: pods may be reached through one that they share, and this one is nobody's (RFC 5737).
+    /// An address that stands for a pod: pods may be reached through one that they share, and this one is nobody's (RFC
+    /// 5737).
     pub(super) fn address(at: usize) -> IpAddr {
         Ipv4Addr::new(192, 0, 2, u8::try_from(at + 1).unwrap_or(u8::MAX)).into()
     }

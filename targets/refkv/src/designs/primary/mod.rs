@@ -1,7 +1,8 @@
 //! One primary and its backups.
 //!
-//! **What it is.** The primary orders all operations, and sends them to its backups. The nodes take turns: the primary of *view* v is
-//! node v mod n. When the primary has been silent for [surprisingly](crate::parts::detector) long, the others go to the next view.
+//! **What it is.** The primary orders all operations, and sends them to its backups. The nodes take turns: the primary
+//! of *view* v is node v mod n. When the primary has been silent for [surprisingly](crate::parts::detector) long, the
+//! others go to the next view.
 //!
 //! **What it promises.** The two designs are the same machine with another quorum:
 //!
@@ -10,8 +11,8 @@
 //! | `primary-sync` | a majority has it, or agrees to it | linearizable; serves nothing without a majority |
 //! | `primary-async` | the primary alone has it, or wants it | every node goes on alone, so two primaries may serve at a time; when they meet, the one of the later view wins, and what the other acknowledged is lost |
 //!
-//! **Where it comes from.** Liskov and Cowling, *Viewstamped Replication Revisited*, 2012 (`primary-sync`), with disks. Most databases
-//! with asynchronous replicas and automatic failover do as `primary-async` does.
+//! **Where it comes from.** Liskov and Cowling, *Viewstamped Replication Revisited*, 2012 (`primary-sync`), with disks.
+//! Most databases with asynchronous replicas and automatic failover do as `primary-async` does.
 //!
 //! | file | what it holds |
 //! |---|---|
@@ -69,8 +70,8 @@ pub(crate) enum Message {
     Ask(u64, Asked),
     /// The answer.
     Told(u64, Reply),
-    /// From the primary of a view: operations after a given one, how many are committed, and the round of this message. Without
-    /// operations, a sign of life.
+    /// From the primary of a view: operations after a given one, how many are committed, and the round of this message.
+    /// Without operations, a sign of life.
     Prepare { view: u64, after: u64, entries: Vec<Entry>, committed: u64, round: u64 },
     /// A backup has all operations up to this one, and heard this round.
     Prepared { view: u64, last: u64, round: u64 },
@@ -78,7 +79,8 @@ pub(crate) enum Message {
     Missing { view: u64 },
     /// Let us go to this view.
     Suspect { view: u64 },
-    /// To the primary of a view: I am in no earlier one any more. This is what I have, from the last view that I took part in.
+    /// To the primary of a view: I am in no earlier one any more. This is what I have, from the last view that I took
+    /// part in.
     Join { view: u64, from: u64, state: State },
     /// From the primary of a view: it begins with this.
     Start { view: u64, state: State },
@@ -88,7 +90,8 @@ pub(crate) enum Message {
 #[derive(Debug)]
 pub(crate) struct Primary<const ASYNC: bool> {
     view: u64,
-    /// The last view in which this node took part; if it is an earlier one, the node waits for the present one to begin.
+    /// The last view in which this node took part; if it is an earlier one, the node waits for the present one to
+    /// begin.
     joined: u64,
     state: State,
     /// Watches the primary.

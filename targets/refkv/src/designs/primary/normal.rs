@@ -21,7 +21,8 @@ pub(super) struct Work(pub(super) Asked);
 #[derive(Debug)]
 pub(super) struct Lead {
     backups: BTreeMap<NodeId, Backup>,
-    /// The number of the last round of messages. A round that a majority answered proves that no later view had begun before it.
+    /// The number of the last round of messages. A round that a majority answered proves that no later view had begun
+    /// before it.
     round: u64,
     /// A round is to be sent.
     due: bool,

@@ -1,5 +1,5 @@
-//! The way to the next view. Its primary begins with the newest state of a majority: each operation that was committed is in one of
-//! these, for a majority had it, and a node that has joined a view takes nothing from earlier ones.
+//! The way to the next view. Its primary begins with the newest state of a majority: each operation that was committed
+//! is in one of these, for a majority had it, and a node that has joined a view takes nothing from earlier ones.
 
 use super::{Message, Primary, State};
 use crate::catalog::BugKind;
@@ -8,7 +8,8 @@ use crate::parts::detector::Detector;
 use crate::protocol::NodeId;
 
 impl<const ASYNC: bool> Primary<ASYNC> {
-    /// A backup whose primary has been silent for too long goes to the next view; so does a node whose new view does not begin.
+    /// A backup whose primary has been silent for too long goes to the next view; so does a node whose new view does
+    /// not begin.
     pub(super) fn watch(&mut self, core: &mut Core) {
         // With signs of life at their usual pace, this is the silence of one election time-out.
         let limit = core.setup.election_timeout_ms as f64 / core.setup.heartbeat_ms as f64

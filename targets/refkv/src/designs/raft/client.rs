@@ -311,8 +311,8 @@ impl Node {
         self.tend_reads();
     }
 
-    /// A write is sent again when the leader has changed, or when nothing was heard of it for two heartbeats, then four,
-    /// then eight.
+    /// A write is sent again when the leader has changed, or when nothing was heard of it for two heartbeats, then
+    /// four, then eight.
     fn retry_writes(&mut self) {
         let Some(leader) = &self.leader else { return };
         let patience_ms = |write: &PendingWrite| self.config.heartbeat_ms << write.copies.min(16);

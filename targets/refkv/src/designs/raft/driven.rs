@@ -170,8 +170,8 @@ mod tests {
     use super::super::message::{Entry, LogPos, Payload};
     use super::*;
 
-    /// An older file was put back under a node that went on writing: it started, and panicked or, built for release, took the
-    /// entries for others.
+    /// An older file was put back under a node that went on writing: it started, and panicked or, built for release,
+    /// took the entries for others.
     #[test]
     fn missing_entries_are_refused() {
         let entry = |index| {

@@ -2,13 +2,14 @@
 //!
 //! A node that hears from a leader votes for nobody else for an election time-out by its own clock. So a leader that a
 //! majority answered knows that it leads for that long *after it had asked them*, and may answer reads from its own
-//! state. Its clock may be slow and theirs fast: if each runs at a rate within 1 ± d of the true one, a promise of T lasts at
-//! least T/(1+d), and a lease that the leader measures as L lasts at most L/(1-d); so L = T × (1-d)/(1+d).
+//! state. Its clock may be slow and theirs fast: if each runs at a rate within 1 ± d of the true one, a promise of T
+//! lasts at least T/(1+d), and a lease that the leader measures as L lasts at most L/(1-d); so L = T × (1-d)/(1+d).
 //!
-//! A leader that hands over (see [`transfer`](super::transfer)) frees its followers from their promise, and so ends its lease.
+//! A leader that hands over (see [`transfer`](super::transfer)) frees its followers from their promise, and so ends its
+//! lease.
 //!
-//! Beyond that bound, or when a clock jumps, a new leader may be elected while the old one still trusts its lease: reads
-//! are then stale.
+//! Beyond that bound, or when a clock jumps, a new leader may be elected while the old one still trusts its lease:
+//! reads are then stale.
 
 use super::node::{Node, Role};
 use super::replication::Leadership;

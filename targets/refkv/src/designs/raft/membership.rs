@@ -8,8 +8,8 @@
 //! may stop the cluster, but never mislead it.
 //!
 //! A node that has lost its disk has forgotten its votes and the entries that it acknowledged. It must come back under
-//! another name: a node that has missed its removal still counts on what the old one knew, and with enough such nodes it
-//! can lead without entries that are committed.
+//! another name: a node that has missed its removal still counts on what the old one knew, and with enough such nodes
+//! it can lead without entries that are committed.
 
 use super::message::{Change, Entry, Members, NodeId, Payload, Refusal};
 use super::node::Node;

@@ -81,8 +81,8 @@ impl Node {
     }
 
     fn next_message_for(&mut self, peer: &NodeId, broadcast: bool) -> Option<Body> {
-        // Part of the bug: until a client's write gives it an entry of its own term, the leader's heartbeats say that it
-        // leads and nothing about the log. The entry that is missing here would have told it what is committed.
+        // Part of the bug: until a client's write gives it an entry of its own term, the leader's heartbeats say that
+        // it leads and nothing about the log. The entry that is missing here would have told it what is committed.
         let no_barrier = self.bugs().has(BugKind::CommitOldTerm) && !self.knows_what_is_committed();
         // Broken under the bug: a snapshot that was lost is never sent again, and without it the peer can take nothing.
         let sent_once = self.bugs().has(BugKind::SnapshotSentOnce);
@@ -130,8 +130,8 @@ impl Node {
         }
         let result = self.append_after(prev, entries);
         if let Ok(matched) = result {
-            // Rule 5: only what is known to be the leader's is known to be committed. Broken under the bug: entries after
-            // that may be those of an older leader.
+            // Rule 5: only what is known to be the leader's is known to be committed. Broken under the bug: entries
+            // after that may be those of an older leader.
             let own = if self.bugs().has(BugKind::CommitPastMatch) { self.log.last().index } else { matched };
             self.commit = self.commit.max(commit.min(own));
             self.apply_committed();

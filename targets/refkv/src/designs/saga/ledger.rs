@@ -1,10 +1,10 @@
 //! A bank by sagas: a transfer is a debit on one node and, later, a credit on another.
 //!
-//! The debit and the message for the credit are one record on disk. The debit comes first because it alone can be refused, so that
-//! nothing needs a compensation. Credits are numbered for each receiver, which takes each number once.
+//! The debit and the message for the credit are one record on disk. The debit comes first because it alone can be
+//! refused, so that nothing needs a compensation. Credits are numbered for each receiver, which takes each number once.
 //!
-//! Sagas have no isolation: money under way is in no account. So a read collects the outboxes with the balances, and asks again
-//! unless they form a consistent cut (Chandy and Lamport, *Distributed Snapshots*, TOCS 1985).
+//! Sagas have no isolation: money under way is in no account. So a read collects the outboxes with the balances, and
+//! asks again unless they form a consistent cut (Chandy and Lamport, *Distributed Snapshots*, TOCS 1985).
 
 use crate::catalog::BugKind;
 use crate::parts::{Core, Kept, Requests};

@@ -1,19 +1,21 @@
 //! Sagas: work in steps on several nodes, each of which can be undone.
 //!
-//! **What it is.** A client hands in work, say a journey, that needs a seat on one node and a payment on another. There is no transaction over
-//! both. The node that is responsible for the work writes it down and answers. Then it asks for the seat, and for the payment. If that is
-//! refused, it gives the seat back (a *compensation*) and begins again; if not, it confirms the seat. Nobody else sees a seat
-//! that is not confirmed.
+//! **What it is.** A client hands in work, say a journey, that needs a seat on one node and a payment on another. There
+//! is no transaction over both. The node that is responsible for the work writes it down and answers. Then it asks for
+//! the seat, and for the payment. If that is refused, it gives the seat back (a *compensation*) and begins again; if
+//! not, it confirms the seat. Nobody else sees a seat that is not confirmed.
 //!
 //! Three things make each journey happen once, though nodes die and messages are lost or come twice:
-//! - the work, and the message that begins it, are one record on disk (a *transactional outbox*): there is never one without the other;
+//! - the work, and the message that begins it, are one record on disk (a *transactional outbox*): there is never one
+//!   without the other;
 //! - a message is sent until it is answered (*at-least-once delivery*);
 //! - whoever gets it remembers its name, and does nothing twice (*deduplication*).
 //!
-//! **What it promises.** Work that was acknowledged is done in the end, once; work that is handed in again with the same id is the same work.
-//! Transfers of a bank (`saga/ledger.rs`) neither make nor lose money.
+//! **What it promises.** Work that was acknowledged is done in the end, once; work that is handed in again with the
+//! same id is the same work. Transfers of a bank (`saga/ledger.rs`) neither make nor lose money.
 //!
-//! **Where it comes from.** Garcia-Molina and Salem, *Sagas*, SIGMOD 1987; Helland, *Life beyond Distributed Transactions*, CIDR 2007.
+//! **Where it comes from.** Garcia-Molina and Salem, *Sagas*, SIGMOD 1987; Helland, *Life beyond Distributed
+//! Transactions*, CIDR 2007.
 
 mod ledger;
 
@@ -85,8 +87,8 @@ pub(crate) struct Sagas {
     ring: Ring,
     /// The work that this node is responsible for, by id.
     sagas: BTreeMap<String, Saga>,
-    /// Seats on this node: the journey and the try, and whether it is confirmed. A seat that was given back stays, without a
-    /// journey, for the message that reserved it may come again.
+    /// Seats on this node: the journey and the try, and whether it is confirmed. A seat that was given back stays,
+    /// without a journey, for the message that reserved it may come again.
     seats: BTreeMap<String, (Value, bool)>,
     /// Payments on this node, by journey and try, and whether they were made.
     payments: BTreeMap<String, bool>,
@@ -107,7 +109,8 @@ impl Sagas {
     }
 
     fn keep(&mut self, core: &mut Core, saga: Saga) {
-        // Broken under the bug: until the journey is done, it stands in memory alone, though the client was told that it is in hand.
+        // Broken under the bug: until the journey is done, it stands in memory alone, though the client was told that
+        // it is in hand.
         if saga.step == Step::Done || !core.has(BugKind::OutboxInMemory) {
             core.keep(&format!("saga/{}", saga.id), &saga);
         }

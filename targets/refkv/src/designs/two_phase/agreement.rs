@@ -1,8 +1,9 @@
 //! The third phase: a majority of the nodes remembers each decision, so that nobody must wait for one node.
 //!
-//! Every node keeps a *vote* for each transaction. A decision is taken when a majority has accepted it in one *round*, as in Paxos. The
-//! coordinator has the first round and proposes to commit. Whoever misses the decision begins a later round: it asks all nodes for
-//! their votes, and proposes what the latest of them says; if there is none, the transaction is given up.
+//! Every node keeps a *vote* for each transaction. A decision is taken when a majority has accepted it in one *round*,
+//! as in Paxos. The coordinator has the first round and proposes to commit. Whoever misses the decision begins a later
+//! round: it asks all nodes for their votes, and proposes what the latest of them says; if there is none, the
+//! transaction is given up.
 
 use super::{Message, Txn};
 use crate::catalog::BugKind;

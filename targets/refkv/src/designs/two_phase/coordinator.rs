@@ -66,7 +66,8 @@ impl Coordinator {
     fn home(&self, core: &Core, key: &str, asked: &Asked) -> NodeId {
         match &self.ranges {
             None => self.ring.walk(key).remove(0),
-            // Broken under the bug: who reads thinks that a border belongs to the range before it, who writes, to the one after it.
+            // Broken under the bug: who reads thinks that a border belongs to the range before it, who writes, to the
+            // one after it.
             Some(ranges) if core.has(BugKind::BorderOfBoth) && matches!(asked, Asked::Read(_)) => {
                 ranges.home_before_border(key).clone()
             }
@@ -127,7 +128,8 @@ impl Coordinator {
         let Some((id, work)) = self.work(&txn, false) else { return };
         let Some(values) = values else { return self.give_up(core, id) };
         let reads = matches!(work.asked, Asked::Read(_));
-        // Broken under the bug: a writer leaves the shards at which it only reads, and what it read may change before it commits.
+        // Broken under the bug: a writer leaves the shards at which it only reads, and what it read may change before
+        // it commits.
         let skews = core.has(BugKind::ReadsUnprotected);
         let left = work.shards.iter().filter(|(_, keys)| skews && work.asked.writes_elsewhere(keys));
         let left: BTreeSet<NodeId> = left.map(|(shard, _)| shard.clone()).collect();

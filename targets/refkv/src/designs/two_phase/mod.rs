@@ -1,22 +1,24 @@
 //! Transactions over shards: two-phase locking and two-phase commit.
 //!
-//! **What it is.** A [ring](crate::parts::ring) gives each key to one node, its *shard*. The node that a client asks *coordinates* the
-//! transaction: it locks all keys at their shards, which tell it the values, computes the result, and asks every shard to prepare. A
-//! shard that has prepared has the new values on disk and can no longer say no. When all have, the coordinator writes down that
-//! the transaction is committed: from then on it is, whoever fails. A shard that finds a lock taken refuses at once, and the
-//! coordinator tries again a random while later, so there are no deadlocks.
+//! **What it is.** A [ring](crate::parts::ring) gives each key to one node, its *shard*. The node that a client asks
+//! *coordinates* the transaction: it locks all keys at their shards, which tell it the values, computes the result, and
+//! asks every shard to prepare. A shard that has prepared has the new values on disk and can no longer say no. When all
+//! have, the coordinator writes down that the transaction is committed: from then on it is, whoever fails. A shard that
+//! finds a lock taken refuses at once, and the coordinator tries again a random while later, so there are no deadlocks.
 //!
-//! The design `txn-3pc` adds a phase: before anybody commits, a majority of the nodes remembers that the transaction may. So a shard that
-//! hears nothing of its coordinator [asks the others](agreement). It also gives keys to nodes by [ranges](crate::parts::ranges).
+//! The design `txn-3pc` adds a phase: before anybody commits, a majority of the nodes remembers that the transaction
+//! may. So a shard that hears nothing of its coordinator [asks the others](agreement). It also gives keys to nodes by
+//! [ranges](crate::parts::ranges).
 //!
-//! **What it promises.** Transactions are strictly serializable. There is one copy of each key: what a dead node has waits for it. A shard that
-//! has prepared and hears nothing of its coordinator must wait, too, with its keys locked: that is the price of two phases.
-//! With three, it waits only until it hears a majority.
+//! **What it promises.** Transactions are strictly serializable. There is one copy of each key: what a dead node has
+//! waits for it. A shard that has prepared and hears nothing of its coordinator must wait, too, with its keys locked:
+//! that is the price of two phases. With three, it waits only until it hears a majority.
 //!
-//! **Where it comes from.** Gray, *Notes on Data Base Operating Systems*, 1978; Mohan, Lindsay and Obermarck, *Transaction Management in the R\* Distributed
-//! Database Management System*, TODS 1986 (presumed abort: a coordinator that knows nothing of a transaction has not committed
-//! it). Three phases: Skeen, *Nonblocking Commit Protocols*, SIGMOD 1981, whose shards decide by a time-out, and so in two ways when the
-//! network is cut; with a majority: Skeen, *A Quorum-Based Commit Protocol*, 1982; Gray and Lamport, *Consensus on Transaction Commit*, TODS 2006.
+//! **Where it comes from.** Gray, *Notes on Data Base Operating Systems*, 1978; Mohan, Lindsay and Obermarck,
+//! *Transaction Management in the R\* Distributed Database Management System*, TODS 1986 (presumed abort: a coordinator
+//! that knows nothing of a transaction has not committed it). Three phases: Skeen, *Nonblocking Commit Protocols*,
+//! SIGMOD 1981, whose shards decide by a time-out, and so in two ways when the network is cut; with a majority: Skeen,
+//! *A Quorum-Based Commit Protocol*, 1982; Gray and Lamport, *Consensus on Transaction Commit*, TODS 2006.
 //!
 //! | file | what it holds |
 //! |---|---|
@@ -63,7 +65,8 @@ pub(crate) enum Message {
     Decided(Txn, bool),
     /// A shard has done as decided.
     Finished(Txn),
-    /// A shard that has prepared hears nothing: what was decided? To the coordinator, or, with three phases, to its own node.
+    /// A shard that has prepared hears nothing: what was decided? To the coordinator, or, with three phases, to its own
+    /// node.
     Ask(Txn),
     /// Third phase, to all: what have you accepted before this round? Or, with a proposal: accept this.
     Vote(Txn, Stamp, Option<bool>),

@@ -63,7 +63,8 @@ impl Shard {
         Some(values)
     }
 
-    /// Writes down the new values. False if the locks are gone, because the node was restarted or had given the transaction up.
+    /// Writes down the new values. False if the locks are gone, because the node was restarted or had given the
+    /// transaction up.
     pub(super) fn prepare(&mut self, core: &mut Core, txn: &Txn, mut values: Values) -> bool {
         let Some(part) = self.parts.get_mut(txn) else { return false };
         if part.prepared.is_none() {
@@ -96,8 +97,8 @@ impl Shard {
         core.keep(&name(txn), &Value::Null);
     }
 
-    /// A transaction that has not prepared is given up when nothing was heard of it for long; one that has must ask its coordinator, or,
-    /// with three phases, its own node, which asks them all.
+    /// A transaction that has not prepared is given up when nothing was heard of it for long; one that has must ask its
+    /// coordinator, or, with three phases, its own node, which asks them all.
     pub(super) fn tick(&mut self, core: &mut Core, three: bool) {
         let (now, limit) = (core.now.ms, core.setup.election_timeout_ms);
         let late: Vec<Part> =

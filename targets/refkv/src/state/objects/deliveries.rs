@@ -1,10 +1,11 @@
 //! A queue that delivers each element at least once, as RabbitMQ and SQS do.
 //!
-//! A consumer takes an element with `dequeue` and says `ack` once it has it. An element whose consumer never did is delivered again
-//! after a time-out, or when nothing else waits: so an answer that got lost costs a repetition and no element.
+//! A consumer takes an element with `dequeue` and says `ack` once it has it. An element whose consumer never did is
+//! delivered again after a time-out, or when nothing else waits: so an answer that got lost costs a repetition and no
+//! element.
 //!
-//! After its second delivery an element is a *dead letter*: it is set aside, so that it holds up no other, and comes again only when
-//! the queue has nothing else. `purge` deletes the dead letters.
+//! After its second delivery an element is a *dead letter*: it is set aside, so that it holds up no other, and comes
+//! again only when the queue has nothing else. `purge` deletes the dead letters.
 
 use super::{Call, Outcome};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! A lock that expires, with fencing tokens, and the store that it guards (Kleppmann, *How to do distributed locking*, 2016).
+//! A lock that expires, with fencing tokens, and the store that it guards (Kleppmann, *How to do distributed locking*,
+//! 2016).
 
 use super::{Call, Outcome, Refusal};
 use serde::{Deserialize, Serialize};
@@ -7,8 +8,8 @@ use serde_json::json;
 /// How long a holder keeps the lock unless it gives it back.
 const LEASE_MS: u64 = 3_000;
 
-/// A lock. Time is that of the nodes that take requests, whose clocks may differ: so two clients may hold the lock, and only the
-/// tokens keep the store safe.
+/// A lock. Time is that of the nodes that take requests, whose clocks may differ: so two clients may hold the lock, and
+/// only the tokens keep the store safe.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Lock {
     /// The last token that was given out.

@@ -1,4 +1,5 @@
-//! Logs that are only appended to, and how far each session has read: messages as in Kafka, and the changes of a watched value.
+//! Logs that are only appended to, and how far each session has read: messages as in Kafka, and the changes of a
+//! watched value.
 
 use super::{Call, Outcome};
 use serde::{Deserialize, Serialize};

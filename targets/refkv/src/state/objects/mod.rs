@@ -1,7 +1,8 @@
-//! The objects behind `POST /v1/op`: for each op set that the key-value routes do not have, a small sequential data type.
+//! The objects behind `POST /v1/op`: for each op set that the key-value routes do not have, a small sequential data
+//! type.
 //!
-//! A design that applies commands in one order (Raft, a primary) gets them all from here. To add an op set: a variant of
-//! [`Object`], its row in [`OP_SETS`] and its operations in [`Object::change`] and [`Object::read`].
+//! A design that applies commands in one order (Raft, a primary) gets them all from here. To add an op set: a variant
+//! of [`Object`], its row in [`OP_SETS`] and its operations in [`Object::change`] and [`Object::read`].
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

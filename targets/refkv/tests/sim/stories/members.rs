@@ -27,8 +27,8 @@ pub(super) fn two_leave_and_a_third_restarts(seed: u64, bugs: Bugs) -> Result<()
     world.end()
 }
 
-/// The change of the first leader is in its own log only. The second one makes another before it has committed anything:
-/// the majorities of the two sets share no member.
+/// The change of the first leader is in its own log only. The second one makes another before it has committed
+/// anything: the majorities of the two sets share no member.
 pub(super) fn two_leaders_remove_one_each(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, Plan { nodes: 4, ..three(bugs) })?;
     world.cut(&["n1"], &["n2", "n3", "n4"]);

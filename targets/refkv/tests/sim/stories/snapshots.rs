@@ -44,7 +44,8 @@ pub(super) fn a_node_restarts_after_transactions(seed: u64, bugs: Bugs) -> Resul
     Ok(())
 }
 
-/// A client that does not trust the first answer sends its write again. A node starts from a snapshot that ends between.
+/// A client that does not trust the first answer sends its write again. A node starts from a snapshot that ends
+/// between.
 pub(super) fn a_write_comes_again_after_a_snapshot(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     let append = || {

@@ -1,4 +1,5 @@
-//! A lock: a key with a lease, which its holder renews in the background. The revision that made the key is its fencing token.
+//! A lock: a key with a lease, which its holder renews in the background. The revision that made the key is its fencing
+//! token.
 
 use std::time::Duration;
 

@@ -20,8 +20,8 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Etcd { gateway: Gateway::new(purpose)?, held: None }))
 }
 
-/// A write fails only if no connection was made; else its outcome is unknown. A read that brings no result fails: it had no
-/// effect.
+/// A write fails only if no connection was made; else its outcome is unknown. A read that brings no result fails: it
+/// had no effect.
 struct Etcd {
     gateway: Gateway,
     held: Option<lock::Held>,

@@ -1,4 +1,5 @@
-//! NATS with JetStream, by its text protocol: a stream holds the last value of each key, all elements of a set, or logs.
+//! NATS with JetStream, by its text protocol: a stream holds the last value of each key, all elements of a set, or
+//! logs.
 
 mod log;
 

@@ -68,8 +68,8 @@ impl OpSet {
 /// nodes pass on twice takes effect once.
 ///
 /// A write fails if the server says so for certain, or if no connection was made; else it is unknown. A read that
-/// brings no result fails, whatever the reason: it had no effect. So does a delivery of a queue that nobody received, for the
-/// element comes again.
+/// brings no result fails, whatever the reason: it had no effect. So does a delivery of a queue that nobody received,
+/// for the element comes again.
 pub(super) struct RefKvClient {
     op_set: OpSet,
     http: Http,
