@@ -1,3 +1,5 @@
+//! The file formats of histories.
+
 use std::fmt;
 
 /// The formats in which histories are read.

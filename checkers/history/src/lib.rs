@@ -24,109 +24,61 @@
 //!
 //! A run is recorded with [`JsonlWriter`].
 
-mod about;
-mod awdit;
 mod budget;
-mod canonical;
 pub mod checker;
-mod csv;
-mod cursor;
-mod date;
-mod dbcop;
-mod dbcop_json;
-mod dbcop_text;
-mod detect;
-mod edn;
-mod edn_file;
-mod edn_op;
-mod edn_writer;
-mod error;
-mod etcd_report;
-mod fastlin;
-mod fault;
-mod faults;
-mod fields;
-mod file_order;
+mod compat;
 mod format;
-mod frames;
-mod fressian;
-mod fressian_tags;
-#[doc(hidden)]
-pub mod intern;
-mod jepsen_blocks;
-mod jepsen_log;
-mod jepsen_test;
-mod json;
-mod json_op;
-mod jsonl;
-mod jsonl_writer;
-mod keying;
-mod keys;
-mod label;
-mod lines;
-mod loader;
-mod moment;
+mod journal;
+mod meaning;
 mod op;
-mod open_ops;
-mod plain;
-mod plume;
-mod process_names;
 #[cfg(test)]
 #[path = "../../tests/common/random.rs"]
 mod random;
-mod raw;
 mod read;
-mod recovery;
-mod refusal;
-mod released;
-mod repeated_keys;
-mod scan;
-mod sessions;
-mod shape;
-mod spans;
-mod synonyms;
+mod store;
+mod syntax;
 pub mod unknown;
-mod utf16;
-mod validate;
-mod value;
 pub mod verdict;
+mod write;
 
 use std::fmt;
 use std::sync::OnceLock;
 
-use about::About;
-pub use about::Origin;
 pub use budget::{Budget, Lease, Spent};
 pub use checker::{Checker, from_fn};
-pub use edn_writer::write_edn;
-pub use error::ReadError;
-pub use fault::{FaultEvent, Phase, Receipt};
-pub use faults::{Fault, FaultCount, FaultSummary, faults};
 pub use format::FileFormat;
-pub use jsonl_writer::{JsonlWriter, write_jsonl};
+pub use journal::event::{FaultEvent, Phase, Receipt};
+pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
+pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
-pub use keying::{Keying, Kind, PEEKS, adds};
-pub use keys::oks_by_key;
+pub use meaning::keying::{Keying, Kind, PEEKS, adds};
+pub use meaning::keys::oks_by_key;
 #[doc(hidden)]
-pub use keys::{split_input, split_output};
-use label::Labels;
+pub use meaning::keys::{split_input, split_output};
+pub use meaning::refusal::CAS_MISMATCH;
+#[doc(hidden)]
+pub use meaning::refusal::COMPARED_TWICE;
+pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
-use open_ops::OpenOps;
-pub use raw::{Entries, Items, Raw};
 pub use read::{Parsed, read, read_file, read_from, read_in};
-pub use recovery::{Expected, FinalRecovery, Recovery};
-pub use refusal::CAS_MISMATCH;
-#[doc(hidden)]
-pub use refusal::COMPARED_TWICE;
-#[doc(hidden)]
-pub use scan::{Does, Scan};
 pub use serde_json::Value;
+use store::about::About;
+pub use store::about::Origin;
+#[doc(hidden)]
+pub use store::intern;
+use store::label::Labels;
+use store::open_ops::OpenOps;
+pub use store::raw::{Entries, Items, Raw};
+#[doc(hidden)]
+pub use store::scan::{Does, Scan};
+use store::value::{Arena, PackedValue};
+pub use syntax::error::ReadError;
 pub use unknown::Unknown;
-pub use validate::{Problem, validate};
-use value::{Arena, PackedValue};
 pub use verdict::{Anomaly, Edge, Valid, Verdict};
+pub use write::edn::write_edn;
+pub use write::jsonl::{JsonlWriter, write_jsonl};
 #[expect(deprecated)]
-pub use {read::read_as, released::Format};
+pub use {compat::Format, read::read_as};
 
 /// A completion that never came.
 const NONE: u32 = u32::MAX;
@@ -147,7 +99,7 @@ pub struct History {
     /// Whether its operations carry keys, once somebody has asked.
     keying: OnceLock<Keying>,
     /// The cache of [`History::canonical`] and [`History::habits`].
-    canonical: OnceLock<Option<Box<canonical::Rewritten>>>,
+    canonical: OnceLock<Option<Box<meaning::canonical::Rewritten>>>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -1,3 +1,5 @@
+//! One event of a history, as an owned value.
+
 use std::borrow::Cow;
 use std::fmt;
 

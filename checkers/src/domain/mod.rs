@@ -26,28 +26,16 @@ pub mod fencing;
 mod findings;
 pub mod herd;
 pub mod kafka;
-mod kafka_log;
-mod kafka_mops;
-mod kafka_ops;
-#[cfg(test)]
-mod kafka_tests;
 pub mod long_fork;
 pub(crate) mod maelstrom;
 pub mod monotonic;
 pub mod queue;
 pub mod set;
-mod set_elements;
-mod set_order;
-#[cfg(test)]
-mod set_tests;
 pub mod staleness;
 #[cfg(test)]
 mod testing;
 pub mod unique_ids;
 pub mod watch;
-mod watch_ops;
-#[cfg(test)]
-mod watch_tests;
 
 pub use answered::Answered;
 pub use bank::Bank;

@@ -1,3 +1,5 @@
+//! One operation, as a specification receives it.
+
 use std::fmt;
 
 use serde_json::Value;

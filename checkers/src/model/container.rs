@@ -1,3 +1,5 @@
+//! The operations that queues, stacks and priority queues share.
+
 use super::{Operation, Outcome, RawCall, Symbol, Values};
 use crate::history::{PEEKS, Raw};
 

@@ -1,3 +1,5 @@
+//! Hints for the search about states that only grow.
+
 /// How an operation bears on a state that grows, such as a string to which pieces are appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Growth {

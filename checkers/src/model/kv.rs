@@ -1,3 +1,5 @@
+//! The specification of a map of strings.
+
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 

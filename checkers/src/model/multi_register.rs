@@ -1,3 +1,5 @@
+//! The specification of several registers that transactions read and write.
+
 use std::sync::Arc;
 
 use serde_json::Value;

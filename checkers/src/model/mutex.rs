@@ -1,3 +1,5 @@
+//! The specification of a lock.
+
 use serde_json::Value;
 
 use super::{Model, Operation, Outcome, RawCall, Values};

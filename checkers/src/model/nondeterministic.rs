@@ -1,3 +1,5 @@
+//! Specifications in which an operation can lead to several states.
+
 use serde_json::Value;
 
 use super::{Call, Model, Operation, RawCall};

@@ -1,3 +1,5 @@
+//! The specification of a priority queue.
+
 use std::sync::Arc;
 
 use super::{CollectionKind, ContainerOp, Model};

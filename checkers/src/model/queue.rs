@@ -1,3 +1,5 @@
+//! The specification of a FIFO queue.
+
 use std::sync::Arc;
 
 use super::{CollectionKind, ContainerOp, Model, Symbol};

@@ -1,3 +1,5 @@
+//! The specification of a register with compare-and-set.
+
 use serde_json::Value;
 
 use super::{Call, Model, Operation, Outcome, RawCall, Symbol, Values};

@@ -1,3 +1,5 @@
+//! The specification of a semaphore.
+
 use serde_json::Value;
 
 use super::{Model, Operation, Outcome, RawCall, Values};

@@ -1,3 +1,5 @@
+//! The specification of a set.
+
 use std::sync::Arc;
 
 use super::{CollectionKind, Model, Operation, Outcome, RawCall, Symbol, Values};

@@ -1,3 +1,5 @@
+//! The specification of a stack.
+
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 

@@ -1,3 +1,5 @@
+//! Interned values for specifications.
+
 use serde_json::Value;
 
 use crate::history::Raw;

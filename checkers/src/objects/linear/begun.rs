@@ -1,3 +1,5 @@
+//! A specification that starts from a given initial value.
+
 use serde_json::Value;
 
 use crate::model::{Call, Growth, Model, RawCall, RegisterNames, RegisterOp};

@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::engine::Report;
 use super::longest::{self, Longest};
 use super::meter::Limit;
 use super::misread;
 use super::problem::{Entry, NEVER, Problem, Step};
+use super::search::engine::Report;
 use super::shape;
 use super::split::{Keys, Part};
 use super::witness::{self, Core};

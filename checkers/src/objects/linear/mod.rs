@@ -10,22 +10,15 @@
 //! are pending at once and linear in the length of the history. A failure is explained by a small witness.
 
 mod begun;
-mod breadth;
-mod cache;
 pub(crate) mod clusters;
-mod crashed_ops;
-mod cursor;
-mod demand;
-mod depth;
-mod engine;
 mod explain;
 mod interner;
 mod longest;
-mod lookahead;
 pub(crate) mod meter;
 mod misread;
 mod portfolio;
 mod problem;
+pub(crate) mod search;
 mod sentence;
 mod shape;
 mod sharing;
@@ -34,7 +27,6 @@ mod split;
 mod tests;
 mod transitions;
 mod unique_writes;
-mod window;
 mod witness;
 mod zones;
 
@@ -45,9 +37,9 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use begun::Begun;
-use engine::{Found, Report};
 use explain::Explainer;
 use meter::{Limit, Limits};
+use search::engine::{Found, Report};
 pub(super) use split::Keys;
 use split::{Objects, Part, Refusal};
 

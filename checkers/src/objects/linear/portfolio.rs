@@ -1,11 +1,12 @@
 //! The choice of engines for an object, and their turns.
 
-use super::engine::{Found, Report};
-use super::lookahead::Lookahead;
 use super::meter::{Limit, Limits, WIDTH_MAX};
+use super::misread;
 use super::problem::Problem;
+use super::search::engine::{Found, Report};
+use super::search::lookahead::Lookahead;
+use super::search::{breadth, depth};
 use super::zones::UniqueWrites;
-use super::{breadth, depth, misread};
 use crate::Spent;
 
 /// Which search to run.

@@ -2,10 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::engine::Found;
 use super::meter::Limits;
 use super::portfolio::{Engine, run};
 use super::problem::{Problem, Step};
+use super::search::engine::Found;
 use crate::Budget;
 use crate::model::{RegisterOp, Symbol};
 use crate::shrink::without_pieces;

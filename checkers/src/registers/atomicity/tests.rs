@@ -1,3 +1,5 @@
+//! Tests of k- and Δ-atomicity against brute force.
+
 use super::*;
 use crate::Valid;
 use crate::registers::tiny::{self, Timed};

@@ -1,3 +1,5 @@
+//! Tests of the causal checkers against brute force.
+
 use super::oracle;
 use super::*;
 use crate::registers::tiny::{self, Tiny};

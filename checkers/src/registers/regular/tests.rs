@@ -1,3 +1,5 @@
+//! Tests of regular and safe registers against brute force.
+
 use super::*;
 use crate::Valid;
 use crate::registers::tiny::{self, Timed};

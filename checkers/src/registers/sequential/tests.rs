@@ -1,3 +1,5 @@
+//! Tests of sequential consistency against brute force.
+
 use serde_json::json;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests of the session guarantees against brute force.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;

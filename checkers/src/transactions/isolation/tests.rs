@@ -1,3 +1,5 @@
+//! Tests of the weak isolation levels against brute force.
+
 use serde_json::json;
 
 use super::oracle::{TinyMop, TinyTxn, by_session, holds, record};

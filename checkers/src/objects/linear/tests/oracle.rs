@@ -7,10 +7,10 @@ use crate::Budget;
 use crate::model::{
     Counter, Kv, Model, MultiRegister, Mutex, MutexOp, Register, RegisterOp, Semaphore, Symbol,
 };
-use crate::objects::linear::engine::{Found, Report};
 use crate::objects::linear::meter::Limits;
 use crate::objects::linear::portfolio::{self, Engine};
 use crate::objects::linear::problem::{NEVER, Problem, Step};
+use crate::objects::linear::search::engine::{Found, Report};
 use crate::testing::{Random, cases};
 
 const STEPS: u64 = 1 << 16;

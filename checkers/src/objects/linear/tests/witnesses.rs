@@ -5,8 +5,8 @@ use super::oracle::{show, solve};
 use super::{Timed, brute, problem};
 use crate::Budget;
 use crate::model::{Kv, Model, Mutex, MutexOp, Register};
-use crate::objects::linear::engine::Found;
 use crate::objects::linear::problem::{NEVER, Step};
+use crate::objects::linear::search::engine::Found;
 use crate::objects::linear::{longest, misread, witness};
 use crate::testing::Random;
 

@@ -1,3 +1,5 @@
+//! Tests of the checkers that search dependency graphs for cycles.
+
 mod kinds;
 mod oracle;
 mod registers;

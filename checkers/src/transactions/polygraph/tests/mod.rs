@@ -1,3 +1,5 @@
+//! Tests of the polygraph checkers against brute force.
+
 mod axioms;
 mod engines;
 mod names;

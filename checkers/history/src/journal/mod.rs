@@ -1,0 +1,5 @@
+//! The record of a run's faults and of the cluster's recovery.
+
+pub(crate) mod event;
+pub(crate) mod faults;
+pub(crate) mod recovery;

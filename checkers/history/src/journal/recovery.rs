@@ -1,0 +1,93 @@
+//! The record of how a cluster recovered after its faults were healed.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{History, Process, Type};
+
+/// How long a cluster took to answer again after a healing, as the nemesis' operation `recover` found out.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// Seconds until every node had answered, or until that was given up.
+    pub took_s: f64,
+    /// Seconds until each node answered.
+    pub nodes: BTreeMap<String, f64>,
+    /// The nodes that did not, and why.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub silent: BTreeMap<String, String>,
+}
+
+/// The recovery at the end of a run, which the verdict judges.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FinalRecovery {
+    /// Which nodes answered, and when.
+    #[serde(flatten)]
+    pub recovery: Recovery,
+    /// Duties of the cluster by then; none in histories of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<Expected>,
+}
+
+/// What a cluster owes once all faults are healed: every node answers, and data can be written.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Expected {
+    /// How long it had for that, in seconds.
+    pub within_s: f64,
+    /// Since what event each node should answer, as in "since it was started again".
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub since: BTreeMap<String, String>,
+    /// Nodes that need not answer, and why: "its files were damaged".
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub excused: BTreeMap<String, String>,
+    /// The last error, where operations that change data were tried and none succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_error: Option<String>,
+    /// Whether the user allowed the cluster not to recover.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allowed: bool,
+}
+
+impl Recovery {
+    /// The reason given for a `silent` node where no process of the target lives on it.
+    pub const ENDED: &str = "it has ended";
+
+    /// The start of the first node's reason where all nodes answer and a failover or the like goes on.
+    pub const UNSETTLED: &str = "the cluster has not settled: ";
+
+    /// The last one in a history: where the run came to its end, that after the final healing.
+    pub fn last(history: &History) -> Option<Recovery> {
+        FinalRecovery::last(history).map(|last| last.recovery)
+    }
+
+    /// Whether every node answered.
+    pub fn is_complete(&self) -> bool {
+        self.silent.is_empty()
+    }
+}
+
+impl FinalRecovery {
+    /// That of a history.
+    pub fn last(history: &History) -> Option<FinalRecovery> {
+        FinalRecovery::last_event(history).map(|(_, recovery)| recovery)
+    }
+
+    /// The same with the index of its event.
+    #[doc(hidden)]
+    pub fn last_event(history: &History) -> Option<(usize, FinalRecovery)> {
+        if !history.labels().any(|label| label.f == "recover") {
+            return None;
+        }
+        let ended = |op: &crate::OpRef<'_>| {
+            op.process() == Process::Nemesis && op.kind() == Type::Info && op.f() == "recover"
+        };
+        let op = history.iter().filter(ended).last()?;
+        Some((op.index(), serde_json::from_value(op.value()).ok()?))
+    }
+
+    /// Whether every node answered, and data could be written if that was tried.
+    pub fn is_complete(&self) -> bool {
+        let written = self.expected.as_ref().is_none_or(|expected| expected.write_error.is_none());
+        self.recovery.is_complete() && written
+    }
+}

@@ -1,0 +1,353 @@
+//! Habits of recorders that show only in the whole history, rewritten to the form that checkers read.
+//!
+//! Reading a file does not rewrite them: a model of one's own may want the events as they were recorded.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::sync::OnceLock;
+
+use serde_json::{Value, json};
+
+use crate::syntax::cursor::contains;
+use crate::{CAS_MISMATCH, History, Kind, Op, OpRef, Raw, Type, adds, split_input, split_output};
+
+/// A history without its habits, and their warnings.
+pub(crate) type Rewritten = (History, Vec<&'static str>);
+
+/// A change of the event with this index.
+enum Edit {
+    Value(usize, Value),
+    /// It becomes a failure with this error and value.
+    Refusal(usize, &'static str, Value),
+    /// It gets another function.
+    Rename(usize, &'static str),
+    /// Values are no longer `[key, value]`.
+    Unkeyed,
+}
+
+const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
+
+/// A habit's warning, and the edits that undo it.
+type Habit = (&'static str, fn(&History) -> Vec<Edit>);
+
+const HABITS: [Habit; 10] = [
+    ("a map with a key and a value is read as [key, value]", keys_in_maps),
+    ("a cas of three values is read as [key, old, new]", flat_cas),
+    ("a write that names only its key takes the value of its ok", named_writes),
+    ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
+    (
+        "reads return lists without their key, so a list that begins with the key is taken as it is",
+        bare_lists,
+    ),
+    ("a cas to null takes the new value of its ok", chosen_by_cas),
+    ("the empty string is read as a missing key, as in Porcupine's map", empty_strings),
+    ("a cas that is ok with the result false is read as a mismatch", false_cas),
+    ("an operation on a lock or a queue that is ok with the result false is read as refused", false_results),
+    ("an inc that returns nothing is read as an add of 1", silent_increments),
+];
+
+impl History {
+    /// The history as the built-in checkers read it: itself, or a copy without its [`habits`](History::habits). Events
+    /// keep their indices.
+    pub fn canonical(&self) -> &History {
+        self.rewritten().map_or(self, |rewritten| &rewritten.0)
+    }
+
+    /// A warning for each unusual form of its operations, such as a cas that is ok with the result `false`.
+    pub fn habits(&self) -> &[&'static str] {
+        self.rewritten().map_or(&[], |rewritten| &rewritten.1)
+    }
+
+    fn rewritten(&self) -> Option<&Rewritten> {
+        let rewrite = || {
+            let (mut history, mut warnings) = (Cow::Borrowed(self), Vec::new());
+            for (warning, edits) in HABITS {
+                let edits = edits(&history);
+                warnings.extend(edits.first().map(|_| warning));
+                edits.into_iter().for_each(|edit| history.to_mut().edit(edit));
+            }
+            let Cow::Owned(history) = history else { return None };
+            Some(Box::new((History { canonical: OnceLock::from(None), ..history }, warnings)))
+        };
+        self.canonical.get_or_init(rewrite).as_deref()
+    }
+
+    fn edit(&mut self, edit: Edit) {
+        let (at, value) = match edit {
+            Edit::Unkeyed => return self.set_keyed(false),
+            Edit::Value(at, value) => (at, value),
+            Edit::Refusal(at, error, value) => {
+                self.relabel(at, |op| Op { kind: Type::Fail, error: Some(error.to_owned()), ..op });
+                (at, value)
+            }
+            Edit::Rename(at, f) => {
+                self.relabel(at, |op| Op { f: f.into(), ..op });
+                (at, self.get(at).value())
+            }
+        };
+        self.records[at].value = self.arena.encode(&value);
+        if self.about.keyed.is_none() {
+            self.keying.take();
+        }
+    }
+
+    fn relabel(&mut self, at: usize, change: impl FnOnce(Op) -> Op) {
+        let op = change(self.get(at).to_op());
+        let label = self.labels.intern(op.kind, &op.f, || op.f.clone(), op.error.as_deref());
+        self.labels.replace(&mut self.records[at].label, label);
+    }
+
+    /// The clients' events of a type and of some functions. It costs no pass where there are none.
+    fn events(&self, kind: Type, f: fn(&str) -> bool) -> impl Iterator<Item = OpRef<'_>> {
+        let wanted: Vec<bool> = self.labels().map(|label| label.kind == kind && f(label.f)).collect();
+        let len = if wanted.contains(&true) { self.len() } else { 0 };
+        self.iter().take(len).filter(move |event| wanted[event.label()] && event.is_client())
+    }
+
+    /// Each of these events with its counterpart, if it has one.
+    fn paired<'h>(
+        &'h self,
+        events: impl Iterator<Item = OpRef<'h>>,
+    ) -> impl Iterator<Item = (OpRef<'h>, OpRef<'h>)> {
+        let mut pairs = None;
+        events.filter_map(move |event| {
+            Some((event, self.get(pairs.get_or_insert_with(|| self.pairs()).of(event.index())?)))
+        })
+    }
+}
+
+fn reads(f: &str) -> bool {
+    Kind::of(f) == Some(Kind::Read)
+}
+
+fn writes(f: &str) -> bool {
+    Kind::of(f) == Some(Kind::Write)
+}
+
+fn says_false(ok: &OpRef<'_>) -> bool {
+    ok.raw() == Raw::Bool(false) || ends_with(ok.raw(), b",false")
+}
+
+/// Whether the last scalar in a list is this one.
+fn ends_with(value: Raw<'_>, scalar: &[u8]) -> bool {
+    let Raw::Text(text) = value else { return false };
+    text[..text.len() - text.iter().rev().take_while(|&&byte| byte == b']').count()].ends_with(scalar)
+}
+
+/// `{"key": "x", "value": 1}`, and for a cas `{"key": "x", "from": 1, "to": 2}`, where reads ask for such a map too.
+fn keys_in_maps(history: &History) -> Vec<Edit> {
+    const FIELDS: [&str; 6] = ["key", "value", "from", "to", "old", "new"];
+    let is_request = |event: &OpRef<'_>| {
+        let is_known =
+            |(name, _): (Raw<'_>, Raw<'_>)| name.plain_str().is_some_and(|name| FIELDS.contains(&name));
+        event.raw().entry("key").is_some() && event.raw().entries().is_some_and(|mut all| all.all(is_known))
+    };
+    let of_registers = |kind| history.events(kind, |f| Kind::of(f).is_some());
+    if !history.events(Type::Invoke, reads).next().is_some_and(|read| is_request(&read))
+        || !of_registers(Type::Invoke).all(|event| is_request(&event))
+    {
+        return Vec::new();
+    }
+    let pairs = history.pairs();
+    let edit = |event: OpRef<'_>| {
+        let request =
+            if event.kind() == Type::Invoke { event } else { history.get(pairs.of(event.index())?) };
+        let Value::Object(map) = event.value() else { return None };
+        let first_of = |names: &[&str]| names.iter().find_map(|name| map.get(*name));
+        let value = match first_of(&["from", "old"]) {
+            Some(old) => json!([old, first_of(&["to", "new", "value"])]),
+            None => json!(map.get("value")),
+        };
+        let key = request.raw().entry("key").filter(|_| first_of(&FIELDS).is_some())?;
+        Some(Edit::Value(event.index(), json!([key.to_value(), value])))
+    };
+    TYPES.into_iter().flat_map(of_registers).filter_map(edit).collect()
+}
+
+/// `cas [key, old, new]`, as wrappers of key-value stores record it.
+fn flat_cas(history: &History) -> Vec<Edit> {
+    let edit = |event: OpRef<'_>| {
+        let mut items = event.raw().items()?;
+        let three = [items.next()?, items.next()?, items.next()?];
+        let [key, old, new] = items.next().is_none().then(|| three.map(Raw::to_value))?;
+        Some(Edit::Value(event.index(), json!([key, [old, new]])))
+    };
+    let edits = |kind| history.events(kind, |f| f == "cas").filter_map(edit);
+    if edits(Type::Invoke).next().is_none() {
+        return Vec::new();
+    }
+    TYPES.into_iter().flat_map(edits).collect()
+}
+
+/// `put "x"` completes as `["x", 5]`, and reads name keys.
+fn named_writes(history: &History) -> Vec<Edit> {
+    let names_keys =
+        || history.events(Type::Invoke, reads).next().is_some_and(|read| read.raw() != Raw::Null);
+    if history.about.keyed == Some(false) || history.is_keyed() || !names_keys() {
+        return Vec::new();
+    }
+    let named = || history.events(Type::Invoke, writes).filter(|write| write.raw().pair().is_none());
+    let mut oks = history.paired(named()).filter(|(_, end)| end.kind() == Type::Ok).peekable();
+    if oks.peek().is_none()
+        || !oks.all(|(write, ok)| ok.raw().pair().is_some_and(|(key, _)| key == write.raw()))
+    {
+        return Vec::new();
+    }
+    named().map(|write| Edit::Value(write.index(), json!([write.value(), null]))).collect()
+}
+
+/// `[key, [["r", x, null]]]`, as `jepsen.independent` records transactions.
+fn keyed_transactions(history: &History) -> Vec<Edit> {
+    let clients = || history.iter().filter(|event| event.is_client());
+    if !clients().next().and_then(|event| event.raw().pair()).is_some_and(|(_, mops)| mops.is_transaction()) {
+        return Vec::new();
+    }
+    let pairs = history.pairs();
+    let edit = |event: OpRef<'_>| {
+        let invocation =
+            if event.kind() == Type::Invoke { event } else { history.get(pairs.of(event.index())?) };
+        let (key, _) = invocation.raw().pair().filter(|(_, mops)| mops.is_transaction())?;
+        let mut mops = split_output(true, Some(key), event.raw()).1.to_value();
+        for inner in mops.as_array_mut()?.iter_mut().filter_map(|mop| mop.get_mut(1)) {
+            *inner = json!([key.to_value(), inner.take()]);
+        }
+        Some(Edit::Value(event.index(), mops))
+    };
+    clients().filter_map(edit).chain([Edit::Unkeyed]).collect()
+}
+
+/// A read of key 1 returns `[1, 2]`: that is the value 2, unless other reads or a write show that the list is meant.
+fn bare_lists(history: &History) -> Vec<Edit> {
+    if !history.is_keyed() {
+        return Vec::new();
+    }
+    let is_list = |write: &OpRef<'_>| matches!(write.raw(), Raw::Text([.., b']', b']']));
+    let written = || history.events(Type::Invoke, writes);
+    let lists: HashSet<Value> = written().filter(is_list).map(OpRef::value).collect();
+    if lists.is_empty() && !history.labels().any(|label| adds(label.f) || label.f == "drain") {
+        return Vec::new();
+    }
+    let answers = || {
+        let oks =
+            history.events(Type::Ok, |f| reads(f) || f == "drain").filter(|ok| ok.raw().items().is_some());
+        history.paired(oks).filter_map(|(ok, read)| Some((split_input(true, read.f(), read.raw()).0?, ok)))
+    };
+    let is_bare = |(key, ok): (Raw<'_>, OpRef<'_>)| split_output(true, Some(key), ok.raw()).1 == ok.raw();
+    let with_key = |(key, ok): (Raw<'_>, OpRef<'_>)| json!([key.to_value(), ok.value()]);
+    // One odd answer among lists that repeat their key is no habit. A drain returns no single element.
+    let bare = answers().filter(|&answer| is_bare(answer) && answer.1.raw() != Raw::Text(b"[]")).count();
+    let is_list = |(_, ok): &(Raw<'_>, OpRef<'_>)| {
+        ok.raw().pair().is_some_and(|(_, list)| list == Raw::Null || list.items().is_some())
+    };
+    let mostly_bare = match answers().filter(|&answer| !is_bare(answer)).filter(is_list).count() {
+        0 => answers().any(|answer| is_bare(answer) || answer.1.f() == "drain"),
+        repeating => bare > repeating,
+    };
+    if !mostly_bare && !answers().all(|answer| is_bare(answer) || lists.contains(&with_key(answer))) {
+        return Vec::new();
+    }
+    answers().map(|answer| Edit::Value(answer.1.index(), with_key(answer))).collect()
+}
+
+/// The key, the old value and the new value of a cas.
+fn change(cas: OpRef<'_>) -> Option<(Option<Raw<'_>>, Raw<'_>, Raw<'_>)> {
+    let (key, change) = split_input(cas.history().is_keyed(), "cas", cas.raw());
+    change.pair().map(|(old, new)| (key, old, new))
+}
+
+/// `cas [1, null]` completes as `[1, 2]`.
+fn chosen_by_cas(history: &History) -> Vec<Edit> {
+    let to_null = |cas: &OpRef<'_>| match cas.raw() {
+        Raw::Text(_) => ends_with(cas.raw(), b"null"),
+        packed => packed.pair().is_some_and(|(_, new)| new == Raw::Null),
+    };
+    let edit = |(cas, end): (OpRef<'_>, OpRef<'_>)| {
+        let ((key, old, new), (same_key, same_old, chosen)) = (change(cas)?, change(end)?);
+        let is_chosen =
+            new == Raw::Null && !matches!(chosen, Raw::Null | Raw::Bool(_)) && end.kind() != Type::Fail;
+        (is_chosen && chosen != old && (key, old) == (same_key, same_old))
+            .then(|| Edit::Value(cas.index(), end.value()))
+    };
+    history.paired(history.events(Type::Invoke, |f| f == "cas").filter(to_null)).filter_map(edit).collect()
+}
+
+/// A cas is ok with `false`, alone or after its key or its arguments. Where its old or new value is `false`, a result
+/// without the arguments may be that value.
+fn false_cas(history: &History) -> Vec<Edit> {
+    let edit = |(ok, cas): (OpRef<'_>, OpRef<'_>)| {
+        let (key, old, new) = change(cas)?;
+        let mut result = scalars([ok.raw()]);
+        result.pop();
+        let alone = (result.is_empty() || result == scalars(key)) && ![old, new].contains(&Raw::Bool(false));
+        let is_result = alone || result == scalars([cas.raw()]) || result == scalars([old, new]);
+        (is_result && ok.raw() != cas.raw()).then(|| Edit::Refusal(ok.index(), CAS_MISMATCH, cas.value()))
+    };
+    history.paired(history.events(Type::Ok, |f| f == "cas").filter(says_false)).filter_map(edit).collect()
+}
+
+/// A try-lock or an offer to a full queue is ok with `false`, alone or after its key.
+fn false_results(history: &History) -> Vec<Edit> {
+    let oks = history
+        .events(Type::Ok, |f| matches!(f, "acquire" | "release" | "enqueue" | "enq" | "push" | "offer"));
+    let edit = |(ok, asked): (OpRef<'_>, OpRef<'_>)| {
+        let (key, input) = split_input(history.is_keyed(), asked.f(), asked.raw());
+        let is_refused =
+            split_output(key.is_some(), key, ok.raw()).1 == Raw::Bool(false) && input != Raw::Bool(false);
+        is_refused.then(|| Edit::Refusal(ok.index(), "refused", asked.value()))
+    };
+    history.paired(oks.filter(says_false)).filter_map(edit).collect()
+}
+
+/// No `inc` returns the value that it saw, so only reads tell of a counter.
+fn silent_increments(history: &History) -> Vec<Edit> {
+    let events = || TYPES.into_iter().flat_map(|kind| history.events(kind, |f| f == "inc"));
+    let is_silent =
+        |event: OpRef<'_>| event.raw().pair().map_or(event.raw(), |(_, value)| value) == Raw::Null;
+    let is_counter =
+        || history.events(Type::Invoke, |f| !matches!(f, "inc" | "add" | "read")).next().is_none();
+    if events().all(|event| event.kind() != Type::Ok) || !events().all(is_silent) || !is_counter() {
+        return Vec::new();
+    }
+    events().map(|event| Edit::Rename(event.index(), "add")).collect()
+}
+
+/// A `get` returns `""` in a transaction, or beside transactions or functions of registers. For `get` and `put` alone,
+/// the checkers know it without a copy.
+fn empty_strings(history: &History) -> Vec<Edit> {
+    fn without(value: Value, depth: usize) -> Value {
+        match value {
+            Value::Array(items) if depth > 0 => {
+                items.into_iter().map(|item| without(item, depth - 1)).collect()
+            }
+            value if value == "" => Value::Null,
+            value => value,
+        }
+    }
+    let holds =
+        |event: &OpRef<'_>, part: &str| matches!(event.raw(), Raw::Text(text) if contains(text, part));
+    let has = |fs: &[&str]| history.labels().any(|label| fs.contains(&label.f));
+    let is_of_map = |event: OpRef<'_>| {
+        event.raw().is_transaction() && (holds(&event, "[\"get\",") || holds(&event, "[\"put\","))
+    };
+    if history.initial().is_some()
+        || !has(&["read", "write", "cas", "txn"])
+        || !history.arena.contains(b"\"\"")
+        || !has(&["get", "put"]) && !history.iter().any(is_of_map)
+    {
+        return Vec::new();
+    }
+    let edit = |event: OpRef<'_>| {
+        let depth = match event.raw().is_transaction() {
+            true => 2,
+            false => usize::from(history.is_keyed()) + usize::from(event.f() == "cas"),
+        };
+        let value = without(event.value(), depth);
+        (value != event.value()).then(|| Edit::Value(event.index(), value))
+    };
+    history.iter().filter(|event| holds(event, "\"\"")).filter_map(edit).collect()
+}
+
+/// The values with all lists flattened.
+fn scalars<'h>(values: impl IntoIterator<Item = Raw<'h>>) -> Vec<Raw<'h>> {
+    values.into_iter().flat_map(|value| value.items().map_or_else(|| vec![value], scalars)).collect()
+}

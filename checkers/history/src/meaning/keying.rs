@@ -1,0 +1,326 @@
+//! Detection of keys in a history: once, for all checkers.
+
+use std::collections::HashSet;
+use std::sync::OnceLock;
+
+use serde_json::Value;
+
+use crate::{History, OpRef, Raw, Type};
+
+/// The kinds of operations that a register has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Kind {
+    Read,
+    Write,
+    Delete,
+    Cas,
+}
+
+impl Kind {
+    /// The kind of this function.
+    #[doc(hidden)]
+    pub fn of(f: &str) -> Option<Kind> {
+        match f {
+            "read" | "get" => Some(Kind::Read),
+            "write" | "put" => Some(Kind::Write),
+            "cas" => Some(Kind::Cas),
+            "delete" => Some(Kind::Delete),
+            _ => None,
+        }
+    }
+}
+
+/// Names of a look at the next element of a queue or a stack.
+#[doc(hidden)]
+pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
+
+/// Whether the value of an invocation of this function may be a key alone.
+pub(crate) fn takes_no_argument(f: &str) -> bool {
+    matches!(f, "read" | "get" | "delete" | "dequeue" | "deq" | "pop" | "poll" | "take" | "receive" | "drain")
+        || matches!(f, "acquire" | "release" | "generate" | "inc")
+        || PEEKS.contains(&f)
+}
+
+/// Whether this function adds an element to a set. What is broadcast to a node is in what it has seen, as in Maelstrom.
+#[doc(hidden)]
+pub fn adds(f: &str) -> bool {
+    matches!(f, "add" | "broadcast")
+}
+
+/// Whether values are `[key, value]`, and of a cas `[key, [old, new]]`: in all operations or in none.
+///
+/// A client that reads one of several objects names it. So the invocations decide; a register may hold pairs if no read
+/// asks for a key. Some recorders write null for the argument of every read: there, pairs are keys and values if what
+/// comes first is always a text, if something is added to it, or if all that is read is lists.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct Keying {
+    keyed: bool,
+    guessed: bool,
+    /// An event with a key and an update without, where there are both.
+    clash: Option<(usize, usize)>,
+}
+
+/// What the events say.
+#[derive(Default)]
+struct Evidence {
+    /// The first update with a pair, and the first with something else.
+    with: Option<usize>,
+    without: Option<usize>,
+    /// The first read that asks for a pair; and whether one, or a delete, names anything else but null.
+    asks_pairs: Option<usize>,
+    asks_names: bool,
+    /// Reads ask for different pairs.
+    asks_several: bool,
+    /// A read returned a pair, or something else.
+    returns_pairs: bool,
+    returns_others: bool,
+    /// A read returned a list that is no pair.
+    returns_lists: bool,
+    /// What comes first in a pair is a list, or neither a list nor a text.
+    lists: bool,
+    others: bool,
+    /// What comes second in a pair that a read returned is neither a list nor null.
+    scalars: bool,
+    /// Something is added to numbers or sets.
+    adds: bool,
+    /// A `get` or a `delete` names a text, as those of maps do.
+    map_names: bool,
+    /// Invocations of other functions than those of registers: one has `[key, null]`, a name alone, neither a pair nor
+    /// a name.
+    other_keys: bool,
+    other_names: bool,
+    other_plain: bool,
+    /// There are transactions, whose objects have names.
+    transactions: bool,
+}
+
+impl Evidence {
+    fn note_other(&mut self, invocation: OpRef<'_>) {
+        match invocation.raw().pair() {
+            Some((_, Raw::Null)) => self.other_keys = true,
+            Some(_) => {}
+            None if is_name(invocation.raw()) && takes_no_argument(invocation.f()) => self.other_names = true,
+            None => self.other_plain = true,
+        }
+    }
+
+    fn note(&mut self, event: OpRef<'_>, kind: Kind) {
+        let value = event.raw();
+        self.map_names |= matches!(value, Raw::Text([b'"', ..]))
+            && event.kind() == Type::Invoke
+            && matches!(event.f(), "get" | "delete");
+        match (kind, event.kind()) {
+            (Kind::Read, Type::Invoke) => {
+                if value.pair().is_some() {
+                    let first = *self.asks_pairs.get_or_insert(event.index());
+                    self.asks_several = self.asks_several || event.history().get(first).raw() != value;
+                }
+                self.asks_names |= is_name(value);
+            }
+            (Kind::Read, Type::Ok) => match value.pair() {
+                Some((_, second)) => {
+                    self.first(value);
+                    self.returns_pairs = true;
+                    self.scalars |= second != Raw::Null && second.items().is_none();
+                }
+                None => {
+                    self.returns_others = true;
+                    self.returns_lists |= value.items().is_some();
+                }
+            },
+            (Kind::Delete, Type::Invoke) if value.pair().is_none() => self.asks_names |= is_name(value),
+            (_, Type::Invoke) => {
+                let keyed = match kind {
+                    Kind::Cas => value.pair().is_some_and(|(_, change)| change.pair().is_some()),
+                    _ => true,
+                };
+                let slot = if keyed && self.first(value) { &mut self.with } else { &mut self.without };
+                slot.get_or_insert(event.index());
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether it is a pair; notes what comes first in it.
+    #[inline]
+    fn first(&mut self, value: Raw<'_>) -> bool {
+        let Some((first, _)) = value.pair() else { return false };
+        self.lists |= first.items().is_some();
+        self.others |= !matches!(first, Raw::Text([b'"', ..])) && first.items().is_none();
+        true
+    }
+
+    fn keyed(&self, history: &History) -> bool {
+        let by_names = || (self.asks_names || self.other_names) && names_begin_pairs(history);
+        if self.without.is_some() || self.is_one_bare_set() && !by_names() {
+            return false;
+        }
+        let named = self.asks_pairs.is_some()
+            || self.asks_names && self.with.is_some()
+            || self.transactions
+                && (self.asks_names || self.with.is_some() || self.returns_pairs && !self.returns_others)
+            || !self.other_plain && (self.other_keys || self.map_names || by_names());
+        let told = match (self.returns_pairs, self.returns_others) {
+            (_, true) => false,
+            (true, false) => self.adds || !self.scalars || !(self.lists || self.others),
+            (false, false) => self.with.is_some(),
+        };
+        (named || told) && !(self.adds && self.lists && reads_sets_of_pairs(history))
+    }
+
+    /// Whether one set is read as a bare list. Jepsen then takes the elements as they were added, pairs or not.
+    fn is_one_bare_set(&self) -> bool {
+        self.adds && self.returns_lists && !self.asks_several
+    }
+
+    /// Whether pairs are written and read, and no read names a key; or the reads of one bare set name one.
+    fn is_ambiguous(&self) -> bool {
+        let all_pairs = self.with.is_some() && self.without.is_none() && self.returns_pairs;
+        all_pairs && self.asks_pairs.is_none() && !self.asks_names && !self.adds && !self.transactions
+            || self.is_one_bare_set() && self.asks_pairs.is_some()
+    }
+
+    /// An event with a key and one without. Where no read asks for a key, a register may hold pairs beside other
+    /// values.
+    fn clash(&self) -> Option<(usize, usize)> {
+        let reads = self.returns_pairs || self.returns_others;
+        let with = if reads && !self.asks_names { None } else { self.with };
+        self.asks_pairs.or(with).zip(self.without)
+    }
+}
+
+/// Whether a name that an operation takes alone comes first in the pair of another, as a key does and a time-out does
+/// not.
+fn names_begin_pairs(history: &History) -> bool {
+    let clients = || history.iter().filter(|event| event.is_client());
+    let firsts: HashSet<Raw<'_>> = clients()
+        .filter(|event| event.kind() == Type::Invoke)
+        .filter_map(|event| Some(event.raw().pair()?.0))
+        .collect();
+    clients().any(|event| {
+        event.kind() == Type::Invoke
+            && takes_no_argument(event.f())
+            && is_name(event.raw())
+            && firsts.contains(&event.raw())
+    })
+}
+
+/// Whether it can be the name of an object by itself.
+fn is_name(value: Raw<'_>) -> bool {
+    value != Raw::Null && value.items().is_none() && value.entries().is_none()
+}
+
+impl Keying {
+    /// That of a whole history.
+    pub(crate) fn of(history: &History) -> Keying {
+        let mut evidence = Evidence::default();
+        // What is added is told as a write is.
+        let kind = |f: &str| Kind::of(f).or(adds(f).then_some(Kind::Write));
+        let kinds: Vec<Option<Kind>> = history.labels().map(|label| kind(label.f)).collect();
+        evidence.adds = history.labels().any(|label| adds(label.f));
+        for event in history.iter().filter(|event| event.is_client()) {
+            match kinds[event.label()] {
+                None if event.kind() != Type::Invoke => {}
+                None if event.f() == "txn" => (evidence.other_plain, evidence.transactions) = (true, true),
+                None if evidence.other_plain => {}
+                _ if event.raw().is_transaction() => evidence.transactions = true,
+                Some(kind) => evidence.note(event, kind),
+                None => evidence.note_other(event),
+            }
+        }
+        Keying { keyed: evidence.keyed(history), guessed: evidence.is_ambiguous(), clash: evidence.clash() }
+    }
+
+    /// Of a history of which it is known.
+    pub(crate) fn told(keyed: bool) -> Keying {
+        Keying { keyed, guessed: false, clash: None }
+    }
+
+    /// Whether the operations fit both one register that holds pairs and a register for each key.
+    #[doc(hidden)]
+    pub fn is_guess(self) -> bool {
+        self.guessed
+    }
+
+    /// Whether there are keys; none where nothing tells.
+    #[doc(hidden)]
+    pub fn keyed(self) -> bool {
+        self.keyed
+    }
+
+    /// What to say where some values carry a key and some do not.
+    #[doc(hidden)]
+    pub fn clash(self, history: &History) -> Option<String> {
+        let (with, without) = self.clash?;
+        Some(format!(
+            "{} carries [key, value] and {} does not: give every read, write and cas a key, or none",
+            history.event_name(with),
+            history.event_name(without)
+        ))
+    }
+}
+
+/// Gives both events of an operation the key that stood beside the value of one of them.
+pub(crate) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool) {
+    let pairs = history.pairs();
+    let lender = |at: usize| pairs.of(at).filter(|&other| !has_key(at) && has_key(other));
+    // A recorder may write the key beside the value of one event and into the value of the other.
+    let is_inside = history
+        .iter()
+        .any(|event| lender(event.index()).is_some_and(|other| history.get(other).raw() == event.raw()));
+    let (mut with, mut without) = (None, None);
+    for at in 0..history.len() {
+        let event = history.get(at);
+        // A cas of `[key, old, new]` has its key already.
+        let is_flat = event.f() == "cas" && event.raw().items().is_some_and(|items| items.count() == 3);
+        if !event.is_client() || is_flat {
+            continue;
+        }
+        let first = |at: usize| Some(history.get(at).raw().pair()?.0);
+        let (own, invokes) = (first(at), event.kind() == Type::Invoke);
+        let key = match lender(at) {
+            Some(other) => first(other).filter(|&key| !(is_inside && own == Some(key))),
+            None if invokes && own.is_none() => pairs.of(at).and_then(first),
+            None => None,
+        };
+        if invokes {
+            (if own.or(key).is_some() { &mut with } else { &mut without }).get_or_insert(at);
+        }
+        // A completion needs the key only if its value is a list, which could pass for one with a key.
+        if let Some(key) = key.filter(|_| invokes || event.raw().items().is_some()) {
+            let value = Value::Array(vec![key.to_value(), event.value()]);
+            history.records[at].value = history.arena.encode(&value);
+        }
+    }
+    history.keying = OnceLock::from(Keying { clash: with.zip(without), ..Keying::told(true) });
+}
+
+/// Where every value is a pair, and the first item of some is a list: whether elements are pairs, of which a read
+/// returned two, and not keys lists. Elements were added as they are, and of a key something was added to it. Where
+/// neither is known of what was read, it tells that there are keys if something in it is no pair; and if nothing tells,
+/// keys are lists if all those are which something would be added to.
+fn reads_sets_of_pairs(history: &History) -> bool {
+    let (mut keys, mut elements, mut scalar) = (HashSet::new(), HashSet::new(), false);
+    let ops = || history.iter().filter(|op| op.is_client());
+    for add in ops().filter(|op| adds(op.f()) && op.kind() == Type::Invoke) {
+        elements.insert(add.value().to_string());
+        if let Some((key, _)) = add.raw().pair() {
+            scalar |= key.items().is_none();
+            keys.insert(key.to_value().to_string());
+        }
+    }
+    let mut pairs = None;
+    for read in ops().filter(|op| Kind::of(op.f()) == Some(Kind::Read) && op.kind() == Type::Ok) {
+        let Some((first, second)) = read.raw().pair() else { continue };
+        let [key, value] = [first, second].map(|item| item.to_value().to_string());
+        let added = [&key, &value].into_iter().filter(|&item| elements.contains(item)).count();
+        if added > usize::from(keys.contains(&key)) {
+            return true;
+        } else if keys.contains(&key) || [first, second].iter().any(|item| item.pair().is_none()) {
+            pairs = Some(false);
+        }
+    }
+    pairs.unwrap_or(scalar)
+}

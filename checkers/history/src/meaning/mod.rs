@@ -1,0 +1,8 @@
+//! The interpretation of a history: its keys, the habits of its recorder, and the meaning of errors.
+
+pub(crate) mod canonical;
+pub(crate) mod keying;
+pub(crate) mod keys;
+pub(crate) mod moment;
+pub(crate) mod refusal;
+pub(crate) mod validate;

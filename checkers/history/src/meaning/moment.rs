@@ -1,0 +1,140 @@
+//! The times of events, as sentences give them.
+
+use crate::{History, OpRef, Type};
+
+/// Events that are looked at on either side of one, at most.
+const NEAR: usize = 4096;
+
+/// Digits after the point, from the shortest form to nanoseconds.
+const DIGITS: [u32; 3] = [3, 6, 9];
+
+/// A time in seconds with so many digits.
+fn seconds(ns: u64, digits: u32) -> String {
+    let (whole, part) = rounded(ns, digits);
+    format!("{whole}.{part:0width$} s", width = digits as usize)
+}
+
+fn rounded(ns: u64, digits: u32) -> (u64, u64) {
+    let (unit, one) = (10_u64.pow(9 - digits), 10_u64.pow(digits));
+    let units = ns / unit + u64::from(ns % unit >= unit.div_ceil(2));
+    (units / one, units % one)
+}
+
+impl History {
+    /// When an event was: `1.204 s`, or `event 17` where nothing has a time.
+    #[doc(hidden)]
+    pub fn moment(&self, index: usize) -> String {
+        self.at(index, DIGITS[0])
+    }
+
+    /// The same, with more digits where its process did something else in the same millisecond, and with the number of
+    /// the event where no digits tell the two apart: operations that are named by it have names of their own.
+    #[doc(hidden)]
+    pub fn own_moment(&self, index: usize) -> String {
+        match self.digits(index) {
+            Some(digits) => self.at(index, digits),
+            None => format!("{} ({})", self.moment(index), self.event_name(index)),
+        }
+    }
+
+    /// `event 17 at 1.204 s`, or `event 17` alone where nothing has a time.
+    #[doc(hidden)]
+    pub fn when(&self, index: usize) -> String {
+        let name = self.event_name(index);
+        if self.is_timed() { format!("{name} at {}", self.moment(index)) } else { name }
+    }
+
+    /// Whether events have times. Those that count events, as a reader does where a file has none, tell nothing more.
+    #[doc(hidden)]
+    pub fn is_timed(&self) -> bool {
+        let events = (self.len() - self.about.synthetic) as u64;
+        self.about.timed.unwrap_or_else(|| self.records.last().is_some_and(|last| last.time_ns >= events))
+    }
+
+    /// The moments of two events, with as many digits as tell them apart.
+    #[doc(hidden)]
+    pub fn moments(&self, first: usize, second: usize) -> [String; 2] {
+        let ns = |index: usize| self.get(index).time_ns();
+        let apart = |&digits: &u32| rounded(ns(first), digits) != rounded(ns(second), digits);
+        let digits = DIGITS.into_iter().find(apart).unwrap_or(DIGITS[0]);
+        [first, second].map(|index| self.at(index, digits))
+    }
+
+    fn at(&self, index: usize, digits: u32) -> String {
+        if !self.is_timed() || index < self.about.synthetic {
+            return self.event_name(index);
+        }
+        seconds(self.get(index).time_ns(), digits)
+    }
+
+    /// The fewest digits that tell an event from those of other operations of its process.
+    fn digits(&self, index: usize) -> Option<u32> {
+        let event = self.get(index);
+        let close = |other: &OpRef<'_>| other.time_ns().abs_diff(event.time_ns()) < 1_000_000;
+        let own = |other: &OpRef<'_>| other.process() == event.process();
+        let before = (0..index).rev().take(NEAR).map(|at| self.get(at)).take_while(close).filter(own);
+        let after = (index + 1..self.len()).take(NEAR).map(|at| self.get(at)).take_while(close).filter(own);
+        // The nearest on one side is the other event of the same operation.
+        let invocation = event.kind() == Type::Invoke;
+        let others = before.skip(usize::from(!invocation)).chain(after.skip(usize::from(invocation)));
+        // The next operation may begin at the very time at which this one ends; both are named by their ends.
+        let differs = |other: &OpRef<'_>| {
+            other.time_ns() != event.time_ns() || (other.kind() == Type::Invoke) == invocation
+        };
+        let others: Vec<u64> = others.filter(differs).map(OpRef::time_ns).collect();
+        let unique =
+            |digits: &u32| others.iter().all(|&ns| rounded(ns, *digits) != rounded(event.time_ns(), *digits));
+        DIGITS.into_iter().find(unique)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Op, Process};
+
+    fn history(events: &[(u32, Type, u64)]) -> History {
+        let op = |&(process, kind, at)| Op::new("read").process(Process::Client(process)).kind(kind).at(at);
+        events.iter().map(op).collect()
+    }
+
+    #[test]
+    fn operations_of_one_process_have_names_of_their_own() {
+        // "Process 1's transaction of 1234.567 s came before process 1's transaction of 1234.567 s."
+        let quick = history(&[
+            (1, Type::Invoke, 1_500_000_000),
+            (1, Type::Ok, 1_500_060_000),
+            (2, Type::Invoke, 1_500_070_000),
+            (1, Type::Invoke, 1_500_100_000),
+            (1, Type::Ok, 1_500_160_000),
+            (2, Type::Ok, 1_500_200_000),
+            (1, Type::Invoke, 1_700_000_000),
+            (1, Type::Ok, 1_700_000_001),
+            (1, Type::Invoke, 1_700_000_002),
+        ]);
+        let names: Vec<String> = (0..9).map(|at| quick.own_moment(at)).collect();
+        assert_eq!(
+            names[..6],
+            ["1.500000 s", "1.500060 s", "1.500 s", "1.500100 s", "1.500160 s", "1.500 s"]
+        );
+        assert_eq!(names[6..], ["1.700000000 s", "1.700000001 s", "1.700000002 s"]);
+        assert_eq!([quick.moment(0), quick.moment(7)], ["1.500 s", "1.700 s"]);
+        assert_eq!(quick.moments(2, 5), ["1.500070 s", "1.500200 s"]);
+        assert_eq!(quick.moments(2, 7), ["1.500 s", "1.700 s"]);
+    }
+
+    #[test]
+    fn operations_at_one_time_are_told_apart_by_their_events() {
+        let coarse =
+            history(&[Type::Invoke, Type::Ok, Type::Invoke, Type::Ok].map(|kind| (1, kind, 2_000_000)));
+        assert_eq!([1, 3].map(|at| coarse.own_moment(at)), ["0.002 s (event 1)", "0.002 s (event 3)"]);
+    }
+
+    #[test]
+    fn events_without_times_have_numbers() {
+        let untimed = history(&[(1, Type::Invoke, 0), (1, Type::Ok, 0)]);
+        assert_eq!([untimed.moment(0), untimed.moment(1)], ["event 0", "event 1"]);
+        assert_eq!(seconds(999_999_999, 3), "1.000 s");
+        assert_eq!(seconds(1_234_567_890, 9), "1.234567890 s");
+    }
+}

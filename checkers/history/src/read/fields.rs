@@ -1,0 +1,159 @@
+//! The fields of one event, collected while it is parsed.
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use crate::store::value::PackedValue;
+use crate::syntax::date;
+use crate::{Process, Type};
+
+/// The fields of one event as a reader found them.
+#[derive(Clone, Debug)]
+pub(crate) struct Fields<'a> {
+    /// Where the event begins in the text.
+    pub(crate) at: usize,
+    pub(crate) index: Option<u64>,
+    pub(crate) time_ns: Option<u64>,
+    /// Whether the time was a date.
+    pub(crate) dated: bool,
+    pub(crate) process: Option<Process>,
+    /// The process, where it has a name instead of a number.
+    pub(crate) named: Option<Cow<'a, str>>,
+    pub(crate) kind: Option<Type>,
+    pub(crate) f: Option<Cow<'a, str>>,
+    pub(crate) value: PackedValue,
+    /// Whether a key stood beside the value: it is in the value now.
+    pub(crate) keyed: bool,
+    pub(crate) error: Option<Cow<'a, str>>,
+    /// Whether the next event of its shape must be parsed too, for fields of other names.
+    pub(crate) needs_parser: bool,
+}
+
+impl<'a> Fields<'a> {
+    pub(crate) fn new(at: usize) -> Fields<'a> {
+        Fields {
+            at,
+            index: None,
+            time_ns: None,
+            dated: false,
+            process: None,
+            named: None,
+            kind: None,
+            f: None,
+            value: PackedValue::NULL,
+            keyed: false,
+            error: None,
+            needs_parser: false,
+        }
+    }
+
+    /// Takes the value of a field other than `value`; on failure says what that field holds.
+    pub(crate) fn set(&mut self, field: Field, value: Value) -> Result<(), &'static str> {
+        if value.is_null() {
+            return Ok(());
+        }
+        match field {
+            // jepsen.history writes -1 for an event without an index.
+            Field::Index if value == -1 => {}
+            Field::Index => self.index = Some(value.as_u64().ok_or("an integer from 0")?),
+            Field::Time => (self.time_ns, self.dated) = (nanoseconds(&value)?, value.is_string()),
+            Field::Process => match (process(&value), value) {
+                (Some(process), _) => self.process = Some(process),
+                (None, Value::String(name)) if !name.is_empty() => self.named = Some(name.into()),
+                _ => return Err("an integer from 0 to 4294967294, a name, or nemesis"),
+            },
+            Field::Type => {
+                let kind = value.as_str().and_then(Type::from_name);
+                self.kind = Some(kind.ok_or("invoke, ok, fail or info")?);
+            }
+            Field::F => self.f = Some(Cow::Owned(text(value))),
+            Field::Error => self.error = Some(Cow::Owned(text(value))),
+            Field::Value | Field::Key => unreachable!("the readers take values and keys themselves"),
+        }
+        Ok(())
+    }
+}
+
+/// A name or message as it stands; anything richer as JSON.
+fn text(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }
+}
+
+/// A time, unless it says that there is none: jepsen.history writes -1 for that.
+fn nanoseconds(value: &Value) -> Result<Option<u64>, &'static str> {
+    /// Jepsen computed times as doubles for a while; a smaller one is of seconds, or of milliseconds.
+    const DOUBLE_MIN: f64 = 1e5;
+    const WANTED: &str =
+        "nanoseconds, an integer from 0, or a date with a time (multiply seconds by 1000000000)";
+    match value {
+        Value::Number(n) if n.as_i64() == Some(-1) => Ok(None),
+        Value::Number(n) => {
+            let double =
+                n.as_f64().filter(|ns| *ns == 0.0 || (DOUBLE_MIN..1e18).contains(ns) && ns.fract() == 0.0);
+            n.as_u64().or(double.map(|ns| ns as u64)).map(Some).ok_or(WANTED)
+        }
+        // JSON of JavaScript and of Protocol Buffers has large integers in quotes.
+        Value::String(text) => text.parse().ok().or_else(|| date::nanoseconds(text)).map(Some).ok_or(WANTED),
+        _ => Err(WANTED),
+    }
+}
+
+fn process(value: &Value) -> Option<Process> {
+    if value.as_str() == Some("nemesis") {
+        return Some(Process::Nemesis);
+    }
+    let id = value.as_u64().and_then(|id| u32::try_from(id).ok());
+    id.filter(|&id| id != u32::MAX).map(Process::Client)
+}
+
+/// The fields that are read; others are skipped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Field {
+    Index,
+    Time,
+    Process,
+    Type,
+    F,
+    Value,
+    Error,
+    /// In Porcupine's kv data.
+    Key,
+}
+
+impl Field {
+    /// Its bit in a set of fields.
+    pub(crate) fn bit(self) -> u32 {
+        1 << self as u32
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Field::Index => "index",
+            Field::Time => "time",
+            Field::Process => "process",
+            Field::Type => "type",
+            Field::F => "f",
+            Field::Value => "value",
+            Field::Error => "error",
+            Field::Key => "key",
+        }
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Field> {
+        const ALL: [Field; 8] = [
+            Field::Index,
+            Field::Time,
+            Field::Process,
+            Field::Type,
+            Field::F,
+            Field::Value,
+            Field::Error,
+            Field::Key,
+        ];
+        ALL.into_iter().find(|field| field.name() == name)
+    }
+}

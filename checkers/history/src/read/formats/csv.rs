@@ -1,0 +1,177 @@
+//! A table with a row for each event under a header, as `squall export --to csv` and spreadsheets write it.
+//!
+//! Columns are known by their names, in any order: `process`, `type`, `f`, `value`, `key`, `time` or `time_ns`,
+//! `index`, `error`. Others are skipped. Values are JSON; text that is none stands for itself, except for `None`,
+//! `True` and the like.
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use crate::read::fields::{Field, Fields};
+use crate::read::loader::Loader;
+use crate::read::synonyms::Synonyms;
+use crate::syntax::cursor::{Cursor, DEPTH_MAX};
+use crate::syntax::error::{LineCounter, Parse};
+use crate::syntax::json;
+
+/// What spreadsheets put between cells.
+const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
+
+/// The separator of a table whose header this line is, if it is one of events.
+pub(crate) fn separator(line: &[u8]) -> Option<u8> {
+    SEPARATORS.into_iter().find(|&separator| {
+        let is = |name: &str| {
+            line.split(|&byte| byte == separator)
+                .any(|cell| column(&String::from_utf8_lossy(cell)) == Field::from_name(name))
+        };
+        is("type") && is("f")
+    })
+}
+
+/// What a column holds, by its name.
+fn column(name: &str) -> Option<Field> {
+    match name.trim().trim_matches('"') {
+        "time_ns" => Some(Field::Time),
+        name => Field::from_name(name),
+    }
+}
+
+/// Reads the whole text.
+pub(crate) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+    while c.eat(b' ') || c.eat(b'\r') || c.eat(b'\n') {}
+    let header = c.rest().split(|&byte| byte == b'\n').next().unwrap_or_default();
+    let Some(separator) = separator(header) else {
+        return Err(c.misread("a header with the columns type and f, such as process,type,f,value"));
+    };
+    let names = row(c, separator)?;
+    let columns: Vec<Option<Field>> = names.iter().map(|name| column(name)).collect();
+    let named = columns.iter().flatten().fold(0, |bits, field| bits | field.bit());
+    let mut lines = LineCounter::new();
+    while !c.rest().is_empty() {
+        let at = c.at;
+        let cells = row(c, separator)?;
+        if cells.iter().all(|cell| cell.trim().is_empty()) {
+            continue;
+        }
+        if cells.len() > columns.len() {
+            return Err(c.misread_since(at, format!("a row of {} cells, as in the header", columns.len())));
+        }
+        let mut fields = Fields::new(at);
+        let (mut key, mut value, mut synonyms) = (None, Value::Null, Synonyms::default());
+        for ((column, name), cell) in
+            columns.iter().zip(&names).zip(cells).filter(|(_, cell)| !cell.is_empty())
+        {
+            match column {
+                None => synonyms.note(name.trim(), read_value(&cell)),
+                Some(Field::Key) => key = Some(read_value(&cell)),
+                Some(Field::Value) => value = read_value(&cell),
+                Some(field) => {
+                    let holds = match field {
+                        Field::Type | Field::F | Field::Error => Value::String(cell.into_owned()),
+                        _ => read_value(&cell),
+                    };
+                    let wrong = |holds| c.misread_since(at, loader.wrong(field.name(), holds));
+                    fields.set(*field, holds).map_err(wrong)?;
+                }
+            }
+        }
+        loader.set_value(&mut fields, (key, value), named, synonyms);
+        loader.push(&fields, lines.line(c.text, at))?;
+    }
+    Ok(())
+}
+
+/// The cells up to the end of the line, or of the text. In quotes a cell may hold anything, with quotes doubled.
+fn row<'a>(c: &mut Cursor<'a>, separator: u8) -> Parse<Vec<Cow<'a, str>>> {
+    let mut cells = Vec::new();
+    loop {
+        cells.push(if c.eat(b'"') { quoted(c)? } else { plain(c, separator) });
+        if c.eat(separator) {
+            continue;
+        }
+        c.eat(b'\r');
+        if c.eat(b'\n') || c.rest().is_empty() {
+            return Ok(cells);
+        }
+        return Err(c.misread("a separator or the end of the line after a cell in quotes"));
+    }
+}
+
+fn plain<'a>(c: &mut Cursor<'a>, separator: u8) -> Cow<'a, str> {
+    let rest = c.rest();
+    let end = rest.iter().position(|&byte| byte == separator || byte == b'\n').unwrap_or(rest.len());
+    c.at += end;
+    let cell = rest[..end].strip_suffix(b"\r").filter(|_| rest.get(end) != Some(&separator));
+    String::from_utf8_lossy(cell.unwrap_or(&rest[..end]))
+}
+
+/// The rest of a cell whose first quote has been read.
+fn quoted<'a>(c: &mut Cursor<'a>) -> Parse<Cow<'a, str>> {
+    let mut text = Cow::Borrowed("");
+    loop {
+        let rest = c.rest();
+        let Some(end) = rest.iter().position(|&byte| byte == b'"') else {
+            c.at = c.text.len();
+            return Err(c.misread("a quote at the end of the cell"));
+        };
+        text += String::from_utf8_lossy(&rest[..end]);
+        c.at += end + 1;
+        if !c.eat(b'"') {
+            return Ok(text);
+        }
+        text += "\"";
+    }
+}
+
+fn read_value(cell: &str) -> Value {
+    let c = &mut Cursor::new(cell.trim().as_bytes());
+    match json::value(c, DEPTH_MAX) {
+        Ok(value) if c.rest().is_empty() => value,
+        // As Python, SQL, Clojure and spreadsheets write them.
+        _ if matches!(cell, "None" | "NULL" | "nil") => Value::Null,
+        _ if matches!(cell, "True" | "TRUE" | "False" | "FALSE") => Value::Bool(cell.starts_with('T')),
+        _ => Value::String(cell.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{FileFormat, read};
+
+    fn ops(text: &str) -> Vec<String> {
+        let parsed = read(text.as_bytes(), "h.csv").unwrap();
+        assert_eq!(parsed.file_format(), FileFormat::Csv);
+        parsed.history.iter().map(|op| op.to_op().to_string()).collect()
+    }
+
+    #[test]
+    fn columns_go_by_their_names_and_cells_may_be_quoted() {
+        let comma = "process,type,f,note,value,error\r\n0,invoke,write,\"a, \"\"b\"\"\nc\",\"[1,\"\"x\"\"]\",\r\n\
+                     0,info,write,,\"[1,\"\"x\"\"]\",timed out\r\nnemesis,info,kill,,{},\r\n\r\n";
+        assert_eq!(
+            ops(comma),
+            [
+                "0\tinvoke\twrite\t[1,\"x\"]",
+                "0\tinfo\twrite\t[1,\"x\"]\ttimed out",
+                "nemesis\tinfo\tkill\t{}"
+            ]
+        );
+        let semicolon = "f;type;process;key;value\nwrite;invoke;3;x;some text\nwrite;ok;3;x;some text";
+        assert_eq!(
+            ops(semicolon),
+            ["invoke", "ok"].map(|kind| format!("3\t{kind}\twrite\t[\"x\",\"some text\"]"))
+        );
+    }
+
+    #[test]
+    fn a_row_that_is_none_is_told_with_its_place() {
+        let error =
+            |rows: &str| read(format!("process,type,f\n{rows}").as_bytes(), "h.csv").unwrap_err().to_string();
+        assert!(
+            error("0,invoke,read\n0,okay,read").starts_with("h.csv:3:1: expected \"type\" to be invoke, ok")
+        );
+        assert!(error("0,invoke,read,7").starts_with("h.csv:2:1: expected a row of 3 cells"));
+        assert!(error("0,invoke,\"read").contains("expected a quote at the end of the cell"));
+    }
+}

@@ -1,0 +1,162 @@
+//! The blocks of a `test.jepsen`: where each lies, and whether it is whole.
+//!
+//! Integers are big-endian. The file begins with `JEPSEN`, a version (4 bytes) and the offset of the index (8). A block
+//! has a header of 28 bytes: its length with the header (8), a CRC32 (4) and its type (2, then 14 zeros). The checksum
+//! covers the data, then the header with zeros for the checksum. The index is a block, too: the number of the root (4),
+//! then the number (4) and offset (8) of each block. Jepsen only appends: a later index replaces the one before.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use flate2::Crc;
+
+use crate::syntax::error::{Misread, Parse};
+
+/// What the file begins with.
+pub(crate) const MAGIC: &[u8] = b"JEPSEN";
+
+const VERSION_AT: usize = 6;
+const VERSION_MAX: u32 = 1;
+const INDEX_AT: usize = 10;
+const FIRST_BLOCK_AT: usize = 18;
+const HEADER_BYTES: usize = 28;
+const CHECKSUM: Range<usize> = 8..12;
+const TYPE_AT: usize = 12;
+
+/// How the data of a block are to be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Index,
+    /// One value.
+    Fressian,
+    /// The number of the block with the rest of the map, or 0; then a map.
+    PartialMap,
+    /// Values to the end of the block.
+    Stream,
+    /// The number of elements (8 bytes); then for each chunk its first element (8) and its block (4).
+    BigVector,
+}
+
+/// A whole block.
+#[derive(Clone, Debug)]
+pub(crate) struct Block {
+    pub(crate) kind: Kind,
+    /// Where its data lie in the file.
+    pub(crate) data: Range<usize>,
+}
+
+pub(crate) struct Blocks<'a> {
+    file: &'a [u8],
+    index: Block,
+    offsets: HashMap<u32, u64>,
+    /// The number of the block with the test, or 0.
+    pub(crate) root: u32,
+    /// Whether the file ends before the index that its header names: an older one is used.
+    pub(crate) cut: bool,
+}
+
+impl<'a> Blocks<'a> {
+    pub(crate) fn open(file: &'a [u8]) -> Parse<Blocks<'a>> {
+        if !file.starts_with(MAGIC) {
+            return Err(Misread::new(0, "a file that begins with JEPSEN", "another"));
+        }
+        let version = u32_at(file, VERSION_AT).ok_or_else(|| ends(VERSION_AT, "the version"))?;
+        if version > VERSION_MAX {
+            let expected = "version 0 or 1 of test.jepsen (try history.edn of the same test)";
+            return Err(Misread::new(VERSION_AT, expected, format!("version {version}")));
+        }
+        let offset = u64_at(file, INDEX_AT).ok_or_else(|| ends(INDEX_AT, "the offset of the index"))?;
+        let (index, cut) = match block_at(file, offset) {
+            Err(misread) if misread.at_end => (last_index(file).ok_or(misread)?, true),
+            index => (index?, false),
+        };
+        if index.kind != Kind::Index {
+            return Err(Misread::new(
+                index.data.start,
+                "the index",
+                format!("a block of type {:?}", index.kind),
+            ));
+        }
+        let data = &file[index.data.clone()];
+        let entries = data.get(4..).unwrap_or_default().as_chunks::<12>().0;
+        let offsets = entries.iter().filter_map(|entry| Some((u32_at(entry, 0)?, u64_at(entry, 4)?)));
+        Ok(Blocks { file, root: u32_at(data, 0).unwrap_or(0), offsets: offsets.collect(), index, cut })
+    }
+
+    /// The block of this number. Each can be taken once, so that blocks that name each other come to an end.
+    pub(crate) fn take(&mut self, number: u32) -> Parse<Block> {
+        let offset = self.offsets.remove(&number).ok_or_else(|| {
+            let expected = format!("block {number}, which another block names, once in the index");
+            Misread::new(self.index.data.start, expected, "none, or one that is in use already")
+        })?;
+        block_at(self.file, offset)
+    }
+
+    /// The data behind the index that it does not know: what Jepsen was writing when it ended. No checksum covers them.
+    /// To be asked before blocks are taken.
+    pub(crate) fn unfinished(&self) -> Option<Range<usize>> {
+        let at = self.index.data.end;
+        let start = at + HEADER_BYTES;
+        // The header is written last.
+        let end = match u64_at(self.file, at)? {
+            0 => self.file.len(),
+            len => at.saturating_add(usize::try_from(len).ok()?).min(self.file.len()),
+        };
+        let known = self.offsets.values().any(|&offset| offset == at as u64);
+        (start < end && !known).then_some(start..end)
+    }
+}
+
+/// The last whole index of a file that ends too early.
+fn last_index(file: &[u8]) -> Option<Block> {
+    let (mut at, mut last) = (FIRST_BLOCK_AT, None);
+    while let Ok(block) = block_at(file, at as u64) {
+        at = block.data.end;
+        last = if block.kind == Kind::Index { Some(block) } else { last };
+    }
+    last
+}
+
+fn block_at(file: &[u8], offset: u64) -> Parse<Block> {
+    let at = usize::try_from(offset).unwrap_or(usize::MAX);
+    let rest = file.get(at..).unwrap_or_default();
+    let len = u64_at(rest, 0).ok_or_else(|| ends(at, "a block"))?;
+    let whole = usize::try_from(len).ok().and_then(|len| rest.get(..len));
+    let block = whole.ok_or_else(|| ends(at, &format!("a block of {len} bytes")))?;
+    let Some((header, data)) = block.split_at_checked(HEADER_BYTES) else {
+        return Err(Misread::new(at, "a block of at least 28 bytes", format!("one of {len}")));
+    };
+    let mut crc = Crc::new();
+    for part in [data, &header[..CHECKSUM.start], &[0; 4], &header[CHECKSUM.end..]] {
+        crc.update(part);
+    }
+    let checksum = u32_at(header, CHECKSUM.start).unwrap_or_default();
+    if crc.sum() != checksum {
+        let expected = format!("a block with the checksum {checksum:08x}");
+        return Err(Misread::new(at, expected, format!("{:08x}: the file is damaged", crc.sum())));
+    }
+    let kind = match u16::from_be_bytes([header[TYPE_AT], header[TYPE_AT + 1]]) {
+        1 => Kind::Index,
+        2 => Kind::Fressian,
+        3 => Kind::PartialMap,
+        4 => Kind::Stream,
+        5 => Kind::BigVector,
+        other => return Err(Misread::new(at + TYPE_AT, "a block of type 1 to 5", other.to_string())),
+    };
+    Ok(Block { kind, data: at + HEADER_BYTES..at + block.len() })
+}
+
+/// The error of a file that ends before `what` does.
+fn ends(at: usize, what: &str) -> Box<Misread> {
+    let mut misread = Misread::new(at, what.to_owned(), "the end of the file");
+    misread.at_end = true;
+    misread
+}
+
+pub(crate) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
+    bytes.get(at..)?.first_chunk().map(|bytes| u32::from_be_bytes(*bytes))
+}
+
+pub(crate) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
+    bytes.get(at..)?.first_chunk().map(|bytes| u64::from_be_bytes(*bytes))
+}

@@ -1,0 +1,104 @@
+//! An event as a JSON object, and a JSON array of them.
+
+use crate::read::fields::{Field, Fields};
+use crate::read::loader::Loader;
+use crate::read::shape::Shapes;
+use crate::read::synonyms::Synonyms;
+use crate::syntax::cursor::{Cursor, DEPTH_MAX};
+use crate::syntax::error::{LineCounter, Parse};
+use crate::syntax::json;
+use crate::syntax::plain::Language;
+
+/// Reads the object under the cursor.
+pub(crate) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
+    let mut fields = Fields::new(c.at);
+    let (mut seen, mut key, mut synonyms) = (0u32, None, Synonyms::default());
+    c.expect(b'{', "an operation: a JSON object")?;
+    c.skip_space();
+    if c.eat(b'}') {
+        return Ok(fields);
+    }
+    loop {
+        let start = c.at;
+        let name = json::string(c, "a key in quotes")?;
+        let field = Field::from_name(&name);
+        if let Some(bit) = field.map(Field::bit) {
+            if seen & bit != 0 {
+                return Err(c.misread_since(start, "each key once"));
+            }
+            seen |= bit;
+        }
+        c.skip_space();
+        c.expect(b':', "\":\"")?;
+        c.skip_space();
+        match field {
+            Some(Field::Value) => fields.value = loader.history.arena.read_json(c)?,
+            Some(Field::Key) => key = Some(json::value(c, DEPTH_MAX)?),
+            Some(field) => other(c, field, &mut fields, loader)?,
+            None => synonyms.note(&name, json::value(c, DEPTH_MAX)?),
+        }
+        c.skip_space();
+        if !c.eat(b',') {
+            c.expect(b'}', "\",\" or \"}\"")?;
+            if key.as_ref().is_some_and(|key| !key.is_null()) || !synonyms.is_empty() {
+                let value = loader.history.arena.raw(fields.value).to_value();
+                loader.set_value(&mut fields, (key, value), seen, synonyms);
+            }
+            return Ok(fields);
+        }
+        c.skip_space();
+    }
+}
+
+/// Reads any field but the value and its key.
+fn other(c: &mut Cursor<'_>, field: Field, fields: &mut Fields<'_>, loader: &Loader) -> Parse<()> {
+    let start = c.at;
+    let value = json::value(c, DEPTH_MAX)?;
+    fields.set(field, value).map_err(|holds| c.misread_since(start, loader.wrong(field.name(), holds)))
+}
+
+/// Reads a JSON array of objects: the whole text, or what an object has under `history`.
+pub(crate) fn array(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+    c.skip_space();
+    if !c.eat(b'{') {
+        events(c, loader)?;
+    } else {
+        loop {
+            c.skip_space();
+            let name = json::string(c, "a key in quotes")?;
+            c.skip_space();
+            c.expect(b':', "\":\"")?;
+            match &*name {
+                "history" => events(c, loader)?,
+                _ => drop(json::value(c, DEPTH_MAX)?),
+            }
+            c.skip_space();
+            if !c.eat(b',') {
+                c.expect(b'}', "\",\" or \"}\"")?;
+                break;
+            }
+        }
+    }
+    c.skip_space();
+    if c.rest().is_empty() { Ok(()) } else { Err(c.misread("the end of the file after the history")) }
+}
+
+fn events(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+    c.skip_space();
+    c.expect(b'[', "a JSON array of operations")?;
+    c.skip_space();
+    let (mut lines, mut shapes) = (LineCounter::new(), Shapes::new(Language::Json));
+    if !c.eat(b']') {
+        loop {
+            c.skip_space();
+            let fields = shapes.read(c, loader, op)?;
+            loader.push(&fields, lines.line(c.text, fields.at))?;
+            c.skip_space();
+            if !c.eat(b',') {
+                c.expect(b']', "\",\" or \"]\"")?;
+                break;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! Reads a history from a file or a stream, in any format.
+
+pub(crate) mod fields;
+pub(crate) mod file_order;
+pub(crate) mod formats;
+pub(crate) mod frames;
+pub(crate) mod lines;
+pub(crate) mod loader;
+pub(crate) mod process_names;
+pub(crate) mod repeated_keys;
+pub(crate) mod sessions;
+pub(crate) mod shape;
+pub(crate) mod spans;
+pub(crate) mod synonyms;
+pub(crate) mod utf16;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use flate2::read::MultiGzDecoder;
+use lzma_rust2::XzReader;
+
+use super::{FileFormat, History};
+use crate::syntax::cursor::Cursor;
+use crate::syntax::error::{Parse, ReadError, unreadable};
+use formats::awdit::AwditTest;
+use formats::dbcop_text::DbcopText;
+use formats::fastlin::Fastlin;
+use formats::jepsen_log::JepsenLog;
+use formats::jsonl::JsonLines;
+use formats::plume::PlumeText;
+use formats::{csv, dbcop, dbcop_json, detect, edn_file, etcd_report, jepsen_test, json_op};
+use frames::Frames;
+use lines::read_lines;
+use loader::Loader;
+
+/// What the beginning of a text must show to tell its format.
+const HEAD_BYTES: usize = 4096;
+
+/// Some editors put it in front of a text in UTF-8.
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+/// What files of gzip and xz begin with.
+const GZIP: &[u8] = b"\x1f\x8b";
+const XZ: &[u8] = b"\xfd7zXZ\0";
+
+/// Memory that a file may ask for to be unpacked: `xz -9` needs an eighth.
+const XZ_KIB_MAX: u32 = 512 << 10;
+
+/// A history as it was read.
+#[derive(Clone, Debug)]
+pub struct Parsed {
+    /// The events.
+    pub history: History,
+    #[doc(hidden)]
+    #[deprecated(note = "use `file_format`")]
+    #[expect(deprecated)]
+    pub format: super::Format,
+    /// Warnings about the file, such as times that run backwards.
+    pub warnings: Vec<String>,
+    /// The file ended in the middle of a record, as after a crash. What was whole is in the history.
+    pub torn: bool,
+}
+
+impl Parsed {
+    /// The format that it was read in.
+    pub fn file_format(&self) -> FileFormat {
+        self.history.about.format.unwrap_or(FileFormat::Jsonl)
+    }
+}
+
+/// Reads a history in any format, plain or compressed with zstd, gzip or xz, in UTF-8 or UTF-16. `name` is the file's,
+/// for messages.
+pub fn read(bytes: &[u8], name: &str) -> Result<Parsed, ReadError> {
+    read_in(bytes, name, None)
+}
+
+/// As [`read`], from a stream. JSON lines are not held in memory.
+pub fn read_from(source: impl Read, name: &str) -> Result<Parsed, ReadError> {
+    read_in(source, name, None)
+}
+
+/// As [`read`], from a file.
+pub fn read_file(path: impl AsRef<Path>) -> Result<Parsed, ReadError> {
+    let name = path.as_ref().display().to_string();
+    read_from(File::open(path).map_err(|e| unreadable(&name, &e))?, &name)
+}
+
+/// As [`read_from`], in the format given or, if none is, the one that the content shows.
+pub fn read_in(mut source: impl Read, name: &str, format: Option<FileFormat>) -> Result<Parsed, ReadError> {
+    let mut magic = Vec::new();
+    (&mut source).take(XZ.len() as u64).read_to_end(&mut magic).map_err(|e| unreadable(name, &e))?;
+    let (is_gzip, is_xz) = (magic.starts_with(GZIP), magic == XZ);
+    let packed = io::Cursor::new(magic).chain(source);
+    let source: Box<dyn Read> = match (is_gzip, is_xz) {
+        (true, _) => Box::new(MultiGzDecoder::new(packed)),
+        (_, true) => Box::new(XzReader::new_mem_limit(packed, true, XZ_KIB_MAX)),
+        _ => Box::new(packed),
+    };
+    let mut frames = Frames::new(source).map_err(|e| unreadable(name, &e))?;
+    let mut head = Vec::new();
+    (&mut frames).take(HEAD_BYTES as u64).read_to_end(&mut head).map_err(|e| unreadable(name, &e))?;
+    if head.starts_with(BYTE_ORDER_MARK) {
+        head.drain(..BYTE_ORDER_MARK.len());
+    }
+    if let Some(big_endian) = utf16::byte_order(&head) {
+        frames.read_to_end(&mut head).map_err(|e| unreadable(name, &e))?;
+        head = utf16::to_utf8(&head, big_endian);
+    }
+    if format.is_none() {
+        detect::blank_preamble(&mut head);
+    }
+    let format = match format.or_else(|| FileFormat::detect(&head)) {
+        Some(format) => format,
+        None => {
+            let names = FileFormat::ALL.iter().map(|format| format.name()).collect::<Vec<_>>().join(", ");
+            let misread = Cursor::new(&head).misread(format!("a history in one of the formats {names}"));
+            return Err(misread.locate(name, &head, 1));
+        }
+    };
+    let mut loader = Loader::new(format);
+    let of_etcd = format == FileFormat::Jsonl && etcd_report::is_report(&head);
+    let text = head.as_slice().chain(&mut frames);
+    if of_etcd {
+        whole(text, name, etcd_report::read, &mut loader)?
+    } else {
+        stream(format, text, name, &mut loader)?
+    }
+    loader.torn |= frames.torn();
+    loader.finish();
+    loader.history.about.format = Some(format);
+    #[expect(deprecated)]
+    Ok(Parsed {
+        history: loader.history,
+        format: super::Format::nearest(format),
+        warnings: loader.warnings,
+        torn: loader.torn,
+    })
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `read_in`")]
+#[expect(deprecated)]
+pub fn read_as(source: impl Read, name: &str, format: Option<super::Format>) -> Result<Parsed, ReadError> {
+    read_in(source, name, format.map(super::Format::today))
+}
+
+fn stream(format: FileFormat, mut text: impl Read, name: &str, loader: &mut Loader) -> Result<(), ReadError> {
+    let end = |end: Parse<()>| end.map_err(|misread| misread.locate(name, b"", 1));
+    match format {
+        FileFormat::Jsonl => read_lines(text, name, &mut JsonLines::new(loader)),
+        FileFormat::JepsenLog => read_lines(text, name, &mut JepsenLog::new(loader)),
+        FileFormat::AwditTest => {
+            let mut lines = AwditTest::new(loader);
+            read_lines(text, name, &mut lines)?;
+            end(lines.finish())
+        }
+        FileFormat::PlumeText => {
+            let mut lines = PlumeText::new(loader);
+            read_lines(text, name, &mut lines)?;
+            end(lines.finish())
+        }
+        FileFormat::DbcopText => read_lines(text, name, &mut DbcopText::new(loader)),
+        FileFormat::Fastlin => {
+            let mut lines = Fastlin::new(loader);
+            read_lines(text, name, &mut lines)?;
+            lines.finish();
+            Ok(())
+        }
+        FileFormat::Dbcop => dbcop::read_binary(text, name, loader),
+        FileFormat::JepsenTest => {
+            let mut all = Vec::new();
+            text.read_to_end(&mut all).map_err(|e| unreadable(name, &e))?;
+            jepsen_test::read(&all, name, loader)
+        }
+        FileFormat::JsonArray => whole(text, name, json_op::array, loader),
+        FileFormat::Csv => whole(text, name, csv::table, loader),
+        FileFormat::DbcopJson => whole(text, name, dbcop_json::history, loader),
+        FileFormat::Edn | FileFormat::KvEdn => edn_file::read(text, name, loader),
+    }
+}
+
+/// Reads a text that is parsed as one.
+fn whole(
+    mut text: impl Read,
+    name: &str,
+    read: fn(&mut Cursor<'_>, &mut Loader) -> Parse<()>,
+    loader: &mut Loader,
+) -> Result<(), ReadError> {
+    let mut all = Vec::new();
+    text.read_to_end(&mut all).map_err(|e| unreadable(name, &e))?;
+    read(&mut Cursor::new(&all), loader).map_err(|misread| misread.locate(name, &all, 1))
+}

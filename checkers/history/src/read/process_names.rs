@@ -1,0 +1,71 @@
+//! Numbers for processes that have names.
+
+use std::collections::HashMap;
+
+use crate::store::intern::FastBuild;
+use crate::{History, Process};
+
+/// The highest number of a client.
+const LAST: u32 = u32::MAX - 1;
+
+/// The named processes of a file. While it is read they count down from [`LAST`], since its own numbers are not all
+/// known yet.
+#[derive(Default)]
+pub(crate) struct Names {
+    numbers: HashMap<String, u32, FastBuild>,
+    list: Vec<String>,
+    /// Above all numbers that the file has itself.
+    next: u32,
+}
+
+impl Names {
+    pub(crate) fn number(&mut self, name: &str) -> Process {
+        if let Some(&number) = self.numbers.get(name) {
+            return Process::Client(number);
+        }
+        let number = LAST - self.list.len() as u32;
+        self.numbers.insert(name.to_owned(), number);
+        self.list.push(name.to_owned());
+        Process::Client(number)
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.numbers.contains_key(name)
+    }
+
+    /// Notes a process that the file numbers itself.
+    #[inline]
+    pub(crate) fn note(&mut self, process: Process) {
+        if let Process::Client(id) = process {
+            self.next = self.next.max(id.saturating_add(1));
+        }
+    }
+
+    /// Whether all names fit above the file's own numbers.
+    #[inline]
+    pub(crate) fn fit(&self) -> bool {
+        self.next.checked_add(self.list.len() as u32).is_some()
+    }
+
+    /// The process as the file calls it.
+    pub(crate) fn of(&self, process: Process) -> String {
+        let Process::Client(id) = process else { return process.to_string() };
+        self.list.get((LAST - id) as usize).cloned().unwrap_or_else(|| id.to_string())
+    }
+
+    /// Gives the names the numbers after the file's own, and lists them for the user.
+    pub(crate) fn renumber(&self, history: &mut History) -> Option<String> {
+        const LISTED_MAX: usize = 8;
+        if self.list.is_empty() {
+            return None;
+        }
+        for record in history.records.iter_mut().filter(|record| (self.next..=LAST).contains(&record.process))
+        {
+            record.process = self.next + (LAST - record.process);
+        }
+        let numbered = self.list.iter().zip(self.next..=LAST).take(LISTED_MAX);
+        let listed: Vec<String> =
+            numbered.map(|(name, number)| format!("{name} is process {number}")).collect();
+        Some(listed.join(", ") + if self.list.len() > LISTED_MAX { " …" } else { "" })
+    }
+}

@@ -1,0 +1,336 @@
+//! The events of one writer have a *shape*: the same fields in the same order, with the same bytes between their
+//! values.
+//!
+//! An event of a known shape is read by comparing these bytes, so that no field is looked up (speculative parsing: Li
+//! et al., Mison, VLDB 2017). Whatever does not fit is left to the parser of the whole language, which also finds the
+//! faults.
+
+use std::borrow::Cow;
+
+use super::fields::{Field, Fields};
+use super::loader::Loader;
+use crate::store::value::Arena;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::error::Parse;
+use crate::syntax::plain;
+use crate::syntax::plain::{Language, natural};
+
+/// A writer has few: events with an error or another further field have one of their own.
+const SHAPES_MAX: usize = 6;
+
+/// Bytes that are compared at once.
+const PIECE_BYTES: usize = 16;
+
+/// The shapes that were seen in a file.
+pub(crate) struct Shapes {
+    language: Language,
+    known: Vec<Shape>,
+    /// That of the last event.
+    last: usize,
+}
+
+#[derive(PartialEq)]
+struct Shape {
+    pieces: Vec<Piece>,
+    /// Whether a key stands beside the value.
+    keyed: bool,
+}
+
+/// Some bytes between values, and what follows them.
+#[derive(PartialEq)]
+struct Piece {
+    bytes: u128,
+    mask: u128,
+    len: usize,
+    next: Next,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Next {
+    /// More bytes, or the end of the event.
+    Nothing,
+    Field(Field),
+    /// The value of a field that is not read.
+    Skipped,
+    /// The value of the event, which is read once its key is known.
+    ValueBeforeKey,
+}
+
+impl Shapes {
+    pub(crate) fn new(language: Language) -> Shapes {
+        Shapes { language, known: Vec::new(), last: 0 }
+    }
+
+    /// Reads the event under the cursor; `parse` does where no shape fits.
+    #[inline]
+    pub(crate) fn read<'a>(
+        &mut self,
+        c: &mut Cursor<'a>,
+        loader: &mut Loader,
+        parse: fn(&mut Cursor<'a>, &mut Loader) -> Parse<Fields<'a>>,
+    ) -> Parse<Fields<'a>> {
+        for at in (self.last..self.known.len()).chain(0..self.last) {
+            let arena = &mut loader.history.arena;
+            let before = arena.len();
+            if let Some((fields, end)) = self.known[at].read(c, self.language, arena) {
+                (self.last, c.at) = (at, end);
+                return Ok(fields);
+            }
+            arena.truncate(before);
+        }
+        let begin = c.at;
+        let fields = parse(c, loader)?;
+        if self.known.len() < SHAPES_MAX
+            && !fields.needs_parser
+            && let Some(shape) = Shape::of(&c.text[begin..c.at], self.language)
+            && !self.known.contains(&shape)
+        {
+            self.last = self.known.len();
+            self.known.push(shape);
+        }
+        Ok(fields)
+    }
+}
+
+impl Shape {
+    /// That of an event which was read; `None` if it has a value that is not plain.
+    fn of(event: &[u8], language: Language) -> Option<Shape> {
+        let (quote, keyword) = match language {
+            Language::Json => (b'"', false),
+            Language::Edn => (b':', true),
+        };
+        let mut shape = Shape { pieces: Vec::new(), keyed: false };
+        let (mut at, mut from) = (event.iter().position(|&b| b == b'{')? + 1, 0);
+        let mut has_value = false;
+        loop {
+            at += event[at..].iter().take_while(|b| b" ,".contains(b)).count();
+            if event.get(at) == Some(&b'}') {
+                shape.push(&event[from..=at], Next::Nothing);
+                // A map in a tuple is a value and no event. A key is put together with a value.
+                return (at + 1 == event.len() && (has_value || !shape.keyed)).then_some(shape);
+            }
+            let title = event[at..].strip_prefix(&[quote]).and_then(plain::name)?;
+            let field = Field::from_name(str::from_utf8(title).ok()?);
+            at += 1 + title.len();
+            // The name is whole: `:value?` is another field than `:value`.
+            event[at..].strip_prefix(if keyword { b" " } else { b"\"" })?;
+            at += 1;
+            at += event[at..].iter().take_while(|b| b": ".contains(b) && !(keyword && **b == b':')).count();
+            let rest = &event[at..];
+            if let Some(len) = field.and_then(|field| absent(rest, field)) {
+                at += len;
+                continue;
+            }
+            let is_name = matches!(field, Some(Field::Type | Field::F | Field::Error));
+            let len = match field {
+                Some(Field::Index | Field::Time) => natural(rest)?.1,
+                // The quote or colon before them is the same in every event.
+                Some(field) if is_name => {
+                    rest.strip_prefix(&[quote])?;
+                    at += 1;
+                    name(event, at, field, language)?.len()
+                }
+                _ => plain::copy(rest, language, &mut Vec::new())?,
+            };
+            has_value |= field == Some(Field::Value);
+            if field == Some(Field::Key) {
+                shape.keyed = true;
+                let values = shape.pieces.iter_mut().filter(|piece| piece.next == Next::Field(Field::Value));
+                values.for_each(|piece| piece.next = Next::ValueBeforeKey);
+            }
+            shape.push(&event[from..at], field.map_or(Next::Skipped, Next::Field));
+            from = at + len;
+            // The quote behind a name belongs to what follows.
+            at = from + usize::from(is_name && !keyword);
+            // So does a separator, which shows that the next event's value ends where it seems to.
+            event.get(at).filter(|b| b" ,}".contains(b))?;
+        }
+    }
+
+    fn push(&mut self, text: &[u8], next: Next) {
+        let last = text.len().div_ceil(PIECE_BYTES).max(1) - 1;
+        for (nth, part) in text.chunks(PIECE_BYTES).enumerate() {
+            let mut bytes = [0; PIECE_BYTES];
+            bytes[..part.len()].copy_from_slice(part);
+            let mask = u128::MAX >> (8 * (PIECE_BYTES - part.len()));
+            let next = if nth == last { next } else { Next::Nothing };
+            self.pieces.push(Piece { bytes: u128::from_le_bytes(bytes), mask, len: part.len(), next });
+        }
+    }
+
+    /// Reads the event under the cursor, and where it ends. What is in the arena after a `None` is to be taken back.
+    /// The last events of a text are left to the parser: bytes are compared sixteen at a time.
+    #[inline]
+    fn read<'a>(&self, c: &Cursor<'a>, language: Language, arena: &mut Arena) -> Option<(Fields<'a>, usize)> {
+        let mut at = c.at;
+        let mut fields = Fields { keyed: self.keyed, ..Fields::new(at) };
+        let (mut pair, mut early_value) = (None, None);
+        for piece in &self.pieces {
+            let found = u128::from_le_bytes(*c.text.get(at..)?.first_chunk()?);
+            if (found ^ piece.bytes) & piece.mask != 0 {
+                return None;
+            }
+            at += piece.len;
+            let rest = &c.text[at..];
+            let field = match piece.next {
+                Next::Field(field) => field,
+                Next::Nothing => continue,
+                Next::Skipped | Next::ValueBeforeKey => {
+                    early_value = early_value.or(Some(rest).filter(|_| piece.next == Next::ValueBeforeKey));
+                    let before = arena.len();
+                    at += arena.item(rest, language)?;
+                    arena.truncate(before);
+                    continue;
+                }
+            };
+            at += match field {
+                Field::Process => match plain::client(rest) {
+                    Some((process, len)) => {
+                        fields.process = Some(process);
+                        len
+                    }
+                    None => {
+                        let (name, len) = plain::client_name(rest, language)?;
+                        fields.named = Some(Cow::Borrowed(name));
+                        len
+                    }
+                },
+                Field::Index | Field::Time => {
+                    let (n, len) = natural(rest)?;
+                    *(if field == Field::Time { &mut fields.time_ns } else { &mut fields.index }) = Some(n);
+                    len
+                }
+                Field::Type => {
+                    let kind = plain::kind(rest)?;
+                    fields.kind = Some(kind);
+                    kind.name().len()
+                }
+                Field::F | Field::Error => {
+                    let name = name(c.text, at, field, language)?;
+                    let text = Some(Cow::Borrowed(plain::as_str(name)?));
+                    *(if field == Field::F { &mut fields.f } else { &mut fields.error }) = text;
+                    name.len()
+                }
+                Field::Key => {
+                    let begun = arena.begin_pair();
+                    pair = Some(begun);
+                    // A key of null is none.
+                    let len = arena.item(rest, language).filter(|_| rest[0] != b'n')?;
+                    if let Some(value) = early_value {
+                        arena.item(value, language)?;
+                        fields.value = arena.end_pair(begun);
+                    }
+                    len
+                }
+                Field::Value => {
+                    if let Some(pair) = pair {
+                        let len = arena.item(rest, language)?;
+                        fields.value = arena.end_pair(pair);
+                        len
+                    } else {
+                        let (value, len) = arena.read_plain(rest, language)?;
+                        fields.value = value;
+                        len
+                    }
+                }
+            };
+        }
+        Some((fields, at))
+    }
+}
+
+/// The length of a value that stands for none, such as that of `"error":null` or `:time -1`. It is a part of the shape.
+fn absent(text: &[u8], field: Field) -> Option<usize> {
+    let value = text.split(|byte| b" ,}".contains(byte)).next()?;
+    let is_none = match field {
+        Field::Value => false,
+        Field::Index | Field::Time if value == b"-1" => true,
+        _ => matches!(value, b"null" | b"nil"),
+    };
+    is_none.then_some(value.len())
+}
+
+/// The name that begins at `at`; of an error in JSON all that stands between the quotes.
+#[inline]
+fn name(text: &[u8], at: usize, field: Field, language: Language) -> Option<&[u8]> {
+    match (field, language) {
+        (Field::Error, Language::Json) => plain::quoted(&text[at - 1..]),
+        _ => plain::name(&text[at..]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::FileFormat;
+    use crate::read::formats::{edn_op, json_op};
+    use crate::store::value::PackedValue;
+    use crate::syntax::cursor::Cursor;
+
+    /// Events read by their shape are those that the whole parser reads.
+    #[test]
+    fn a_second_event_of_a_shape_is_read_without_the_parser() {
+        let json = [
+            r#"{"index":7,"time":1000,"process":2,"type":"invoke","f":"write","value":[18,147]}"#,
+            r#"{"type": "ok", "process": 2, "f": "read", "value": [18, null], "time": 3}"#,
+            r#"{"process":0,"type":"fail","f":"cas","value":[1,[2,3]],"error":"no answer: timeout"}"#,
+            r#"{"process":0,"type":"info","f":"txn","value":[["append",1,2],["r",1,[2]]]}"#,
+            r#"{"type":"ok","f":"write","process":1,"key":"a","value":7}"#,
+            r#"{"type":"ok","f":"write","value":[7,8],"node":"n2","process":"c 1","key":"a","try":[1]}"#,
+            r#"{"time":1767225600123456789,"type":"ok","f":"write","process":1,"key":1,"node":3,"value":7}"#,
+            r#"{"type":"ok","f":"write","process":1,"key":null,"value":7,"error":null}"#,
+        ];
+        let edn = [
+            "{:index 7, :time 1000, :type :invoke, :process 2, :f :write, :value [18 147]}",
+            "{:process 9, :type :invoke, :f :get, :key \"53\", :value nil}",
+            "{:type :fail, :f :txn, :value [[:append 3 7] [:r 3 nil]], :process 4, :error :timed-out}",
+            "#jepsen.history.Op{:index 0, :time 1, :type :info, :process 3, :f :read, :value nil}",
+            "{:process :final, :type :ok, :f :read, :value 1, :key :x, :node \"n1\", :debug [:a nil]}",
+            "{:index -1, :time -1, :type :ok, :process 3, :f :read, :value 1, :error nil}",
+        ];
+        let never = |c: &mut Cursor<'_>, _: &mut Loader| Err(c.misread("an event of a known shape"));
+        let cases =
+            json.map(|text| (text, Language::Json)).into_iter().chain(edn.map(|text| (text, Language::Edn)));
+        for (event, language) in cases {
+            let text = format!("{event}\n{event}                ");
+            let (mut loader, mut shapes) = (Loader::new(FileFormat::Jsonl), Shapes::new(language));
+            let mut c = Cursor::new(text.as_bytes());
+            let parse = if language == Language::Json { json_op::op } else { edn_op::op };
+            let first = shapes.read(&mut c, &mut loader, parse).unwrap();
+            c.at += 1;
+            let second = shapes.read(&mut c, &mut loader, never).unwrap();
+            assert_eq!(c.at, 2 * event.len() + 1, "{event}");
+            let value = |fields: &Fields<'_>| loader.history.arena.decode(fields.value);
+            assert_eq!(value(&first), value(&second), "{event}");
+            let told =
+                |fields: Fields<'_>| format!("{:?}", Fields { at: 0, value: PackedValue::NULL, ..fields });
+            assert_eq!(told(first), told(second), "{event}");
+        }
+    }
+
+    /// The key was lost, so that a delete was one of another key.
+    #[test]
+    fn a_key_needs_a_value_beside_it() {
+        assert!(Shape::of(br#"{"process":0,"type":"ok","f":"delete","key":"b"}"#, Language::Json).is_none());
+        assert!(Shape::of(b"{:process 0, :type :ok, :f :delete, :key \"b\"}", Language::Edn).is_none());
+    }
+
+    #[test]
+    fn what_fits_no_shape_is_left_to_the_parser() {
+        let known = r#"{"process":0,"type":"ok","f":"cas","value":[1,2]}"#;
+        let others = [
+            r#"{"process":0,"type":"okay","f":"cas","value":[1,2]}"#,
+            r#"{"process":"nemesis","type":"ok","f":"cas","value":[1,2]}"#,
+            r#"{"process":"","type":"ok","f":"cas","value":[1,2]}"#,
+            r#"{"process":0,"type":"ok","f":"cas","value":[1,2.5]}"#,
+            r#"{"process":0,"type":"ok","f":"c\u0061s","value":[1,2]}"#,
+            r#"{"process":0,"type":"ok","f":"cas","value":[1,2],"error":"x"}"#,
+        ];
+        let shape = Shape::of(known.as_bytes(), Language::Json).unwrap();
+        for event in others {
+            let text = format!("{event}                ");
+            let read = shape.read(&Cursor::new(text.as_bytes()), Language::Json, &mut Arena::default());
+            assert!(read.is_none(), "{event}");
+        }
+    }
+}

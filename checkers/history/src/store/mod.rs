@@ -1,0 +1,9 @@
+//! The compact representation of events and values in memory.
+
+pub(crate) mod about;
+pub mod intern;
+pub(crate) mod label;
+pub(crate) mod open_ops;
+pub(crate) mod raw;
+pub(crate) mod scan;
+pub(crate) mod value;

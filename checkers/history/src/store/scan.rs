@@ -1,0 +1,156 @@
+//! Scans the steps of a transaction without building JSON values.
+
+use super::raw::{Raw, item_to, string_end};
+
+/// What a micro-operation of a transaction does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Does {
+    Read,
+    Write,
+    Append,
+}
+
+impl Does {
+    /// By its name: a keyword may have kept its colon.
+    #[inline]
+    #[doc(hidden)]
+    pub fn of(name: &[u8]) -> Option<Does> {
+        match name.strip_prefix(b":").unwrap_or(name) {
+            b"r" | b"read" | b"get" => Some(Does::Read),
+            b"w" | b"write" | b"put" => Some(Does::Write),
+            b"append" => Some(Does::Append),
+            _ => None,
+        }
+    }
+}
+
+impl Raw<'_> {
+    /// Whether it is a list of micro-operations on registers or lists, such as `[["r", 1, null]]`: whatever the
+    /// operation is called, it is a transaction.
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_transaction(self) -> bool {
+        matches!(self, Raw::Text([b'[', b'[', b'"', ..])) && self.holds_mops()
+    }
+
+    fn holds_mops(self) -> bool {
+        let mop = |mop: Raw<'_>| matches!(mop, Raw::Text(text) if Scan::new(text).begin_mop().is_some());
+        self.items().is_some_and(|mut items| items.all(mop))
+    }
+}
+
+/// A walk over the JSON text of a [`Raw`] value in one pass, into arrays and out of them.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct Scan<'a> {
+    rest: &'a [u8],
+}
+
+impl<'a> Scan<'a> {
+    /// From the start of a text, as [`Raw::Text`] holds it.
+    #[doc(hidden)]
+    pub fn new(text: &'a [u8]) -> Scan<'a> {
+        Scan { rest: text }
+    }
+
+    /// Steps over this byte if it is the next.
+    #[inline]
+    #[doc(hidden)]
+    pub fn eat(&mut self, byte: u8) -> bool {
+        match self.rest {
+            [first, rest @ ..] if *first == byte => {
+                self.rest = rest;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Steps over this text if it comes next.
+    #[inline]
+    #[doc(hidden)]
+    pub fn eat_text(&mut self, text: &[u8]) -> bool {
+        let rest = self.rest.strip_prefix(text);
+        self.rest = rest.unwrap_or(self.rest);
+        rest.is_some()
+    }
+
+    /// What `of` makes of the next value, whatever it is; none at a bracket that closes and at the end. Quicker than
+    /// [`item`](Scan::item).
+    #[inline]
+    #[doc(hidden)]
+    pub fn item_to<R>(&mut self, of: impl FnOnce(Raw<'a>) -> R) -> Option<R> {
+        let (result, rest) = item_to(self.rest, of)?;
+        self.rest = rest;
+        Some(result)
+    }
+
+    /// Steps over one value, whatever it is; none at a bracket that closes and at the end.
+    #[doc(hidden)]
+    pub fn item(&mut self) -> Option<Raw<'a>> {
+        self.item_to(|item| item)
+    }
+
+    /// Steps over the beginning of a micro-operation, up to its key.
+    #[inline]
+    #[doc(hidden)]
+    pub fn begin_mop(&mut self) -> Option<Does> {
+        /// The length of the longest name, and its quote.
+        const NAME_MAX: usize = 8;
+        let rest = self.rest.strip_prefix(b"[\"")?;
+        let end = rest.iter().take(NAME_MAX).position(|&byte| byte == b'"')?;
+        let does = Does::of(&rest[..end])?;
+        self.rest = rest[end..].strip_prefix(b"\",")?;
+        Some(does)
+    }
+
+    /// Steps over the name of an entry of an object, and the colon. A name that is an integer is one, as in
+    /// [`Raw::entries`].
+    #[inline]
+    #[doc(hidden)]
+    pub fn name(&mut self) -> Option<Raw<'a>> {
+        if self.rest.first() != Some(&b'"') {
+            return None;
+        }
+        let (name, rest) = self.rest.split_at_checked(string_end(self.rest, 0) + 1)?;
+        self.rest = rest.strip_prefix(b":")?;
+        Some(Raw::Text(name).unquoted())
+    }
+
+    /// Whether nothing is left.
+    #[doc(hidden)]
+    pub fn is_done(&self) -> bool {
+        self.rest.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arrays_are_walked_in_one_pass() {
+        let mut scan = Scan::new(br#"[["w",-7,[1,{"a]":2}]],[]]"#);
+        assert!(scan.eat(b'[') && scan.eat(b'[') && !scan.eat(b'['));
+        assert_eq!(scan.item().and_then(Raw::plain_str), Some("w"));
+        assert!(scan.eat(b','));
+        assert_eq!(scan.item(), Some(Raw::Int(-7)));
+        assert!(scan.eat(b','));
+        assert_eq!(scan.item(), Some(Raw::Text(br#"[1,{"a]":2}]"#)));
+        assert!(scan.item().is_none() && scan.eat(b']') && scan.eat(b',') && scan.eat(b'['));
+        assert!(scan.eat(b']') && scan.eat(b']') && scan.is_done() && scan.item().is_none());
+    }
+
+    #[test]
+    fn names_of_entries_are_told() {
+        let mut scan = Scan::new(br#"{"a\":":1,"-7":[]}"#);
+        assert!(scan.name().is_none() && scan.eat(b'{'));
+        assert_eq!(scan.name(), Some(Raw::Text(br#""a\":""#)));
+        assert_eq!(scan.item(), Some(Raw::Int(1)));
+        assert!(scan.eat(b','));
+        assert_eq!(scan.name(), Some(Raw::Int(-7)));
+        assert!(scan.item().is_some() && scan.name().is_none());
+        assert!(Scan::new(b"\"open").name().is_none());
+    }
+}

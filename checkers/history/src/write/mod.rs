@@ -1,0 +1,4 @@
+//! Writers of histories.
+
+pub(crate) mod edn;
+pub(crate) mod jsonl;
