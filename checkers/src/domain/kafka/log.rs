@@ -9,36 +9,36 @@ use crate::intern::{FastBuild, Interner};
 
 /// An offset at which some message lies.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Slot {
-    pub(crate) offset: i64,
+pub(super) struct Slot {
+    pub(super) offset: i64,
     /// The message, and an operation that shows it there.
-    pub(crate) message: u32,
-    pub(crate) by: u32,
+    pub(super) message: u32,
+    pub(super) by: u32,
     /// Another message that lies there too, and who shows that; `NONE` if there is none.
-    pub(crate) other: u32,
-    pub(crate) other_by: u32,
+    pub(super) other: u32,
+    pub(super) other_by: u32,
 }
 
 /// A value that was sent to the key or polled from it. Operations are named by their invocations.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Message {
+pub(super) struct Message {
     /// Its number among the values.
     value: u32,
     /// The slots of its least and its greatest offset, and who shows it there; `NONE` if none is known.
-    pub(crate) first: u32,
-    pub(crate) first_by: u32,
-    pub(crate) last: u32,
-    pub(crate) last_by: u32,
+    pub(super) first: u32,
+    pub(super) first_by: u32,
+    pub(super) last: u32,
+    pub(super) last_by: u32,
     /// The first send that did not fail, the first that did, and the one that completed last.
-    pub(crate) sent: u32,
-    pub(crate) failed: u32,
-    pub(crate) latest: u32,
+    pub(super) sent: u32,
+    pub(super) failed: u32,
+    pub(super) latest: u32,
     /// A send that certainly took effect.
-    pub(crate) committed: u32,
+    pub(super) committed: u32,
     /// The acknowledged poll of it that completed first.
-    pub(crate) polled: u32,
+    pub(super) polled: u32,
     /// Several sends of it may have taken effect.
-    pub(crate) twice: bool,
+    pub(super) twice: bool,
 }
 
 const NEW: Message = Message {
@@ -57,14 +57,14 @@ const NEW: Message = Message {
 
 impl Message {
     /// Whether it is known to lie at several offsets.
-    pub(crate) fn is_duplicate(&self) -> bool {
+    pub(super) fn is_duplicate(&self) -> bool {
         self.first != self.last
     }
 }
 
 /// What a key is that is sent to. In what polls return it is a name: of all these there may be one of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(super) enum Form {
     Int,
     String,
     /// The string `nil`, as which EDN's null is read where it is a name.
@@ -75,21 +75,21 @@ pub(crate) enum Form {
 
 /// A key's log.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(super) struct Log {
     /// Of the key that was sent to; and whether it was sent to another of the same name, so that nobody knows what
     /// polls saw.
-    pub(crate) form: Option<Form>,
-    pub(crate) mixed: bool,
+    pub(super) form: Option<Form>,
+    pub(super) mixed: bool,
     offsets: Interner,
-    pub(crate) slots: Vec<Slot>,
-    pub(crate) messages: Vec<Message>,
+    pub(super) slots: Vec<Slot>,
+    pub(super) messages: Vec<Message>,
     /// For each slot the one of the next offset that is known, once all are.
     next: Vec<u32>,
 }
 
 /// The values of all messages.
 #[derive(Default)]
-pub(crate) struct Values {
+pub(super) struct Values {
     ids: Interner,
     /// By number: the first key to which the value was sent, and the message. Most are sent to one key.
     first: Vec<(u32, u32)>,
@@ -100,7 +100,7 @@ pub(crate) struct Values {
 impl Values {
     /// The message of a value in the log of a key; a new one is added.
     #[inline]
-    pub(crate) fn message(&mut self, value: Raw<'_>, key: u32, log: &mut Log) -> u32 {
+    pub(super) fn message(&mut self, value: Raw<'_>, key: u32, log: &mut Log) -> u32 {
         let id = self.ids.intern_raw(value);
         let next = log.messages.len() as u32;
         if id as usize == self.first.len() {
@@ -116,7 +116,7 @@ impl Values {
         message
     }
 
-    pub(crate) fn memory_bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         self.ids.memory_bytes()
             + self.first.capacity() * size_of::<(u32, u32)>()
             + self.others.capacity() * (size_of::<((u32, u32), u32)>() + 1) * 8 / 7
@@ -125,14 +125,14 @@ impl Values {
 
 /// A log whose messages can be told.
 #[derive(Clone, Copy)]
-pub(crate) struct Told<'l> {
-    pub(crate) log: &'l Log,
-    pub(crate) values: &'l Values,
+pub(super) struct Told<'l> {
+    pub(super) log: &'l Log,
+    pub(super) values: &'l Values,
 }
 
 impl Told<'_> {
     /// The value of a message.
-    pub(crate) fn value(self, message: u32) -> serde_json::Value {
+    pub(super) fn value(self, message: u32) -> serde_json::Value {
         self.values.ids.value(self.log.messages[message as usize].value)
     }
 }
@@ -147,7 +147,7 @@ impl Deref for Told<'_> {
 
 impl Log {
     /// An operation shows a message at an offset: the slot.
-    pub(crate) fn put(&mut self, offset: i64, message: u32, by: u32) -> u32 {
+    pub(super) fn put(&mut self, offset: i64, message: u32, by: u32) -> u32 {
         let at = self.offsets.intern_raw(Raw::Int(offset));
         if at as usize == self.slots.len() {
             self.slots.push(Slot { offset, message, by, other: NONE, other_by: NONE });
@@ -171,7 +171,7 @@ impl Log {
     }
 
     /// Puts the slots in order.
-    pub(crate) fn sort(&mut self) {
+    pub(super) fn sort(&mut self) {
         let mut order: Vec<u32> = (0..self.slots.len() as u32).collect();
         order.sort_by_key(|&slot| self.slots[slot as usize].offset);
         self.next = vec![NONE; order.len()];
@@ -179,12 +179,12 @@ impl Log {
     }
 
     /// The slot of the next offset that is known, if it is below this one.
-    pub(crate) fn between(&self, from: u32, below: i64) -> Option<Slot> {
+    pub(super) fn between(&self, from: u32, below: i64) -> Option<Slot> {
         let next = self.slots.get(self.next[from as usize] as usize)?;
         (next.offset < below).then_some(*next)
     }
 
-    pub(crate) fn memory_bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         self.offsets.memory_bytes()
             // The order of the slots is made while their next ones are.
             + self.slots.capacity() * (size_of::<Slot>() + 2 * size_of::<u32>())

@@ -4,7 +4,7 @@ use crate::Spent;
 use crate::history::{Raw, Scan};
 
 /// Who is told of the messages.
-pub(crate) trait Sink {
+pub(super) trait Sink {
     /// The number of the key of a send, or of its name in what a poll returns.
     fn key(&mut self, sends: bool, key: Raw<'_>) -> u32;
 
@@ -20,7 +20,7 @@ pub(crate) trait Sink {
 
 /// Why the messages were not read.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Failure {
+pub(super) enum Failure {
     /// It is not of that shape: what was expected.
     Malformed(&'static str),
     Spent(Spent),
@@ -32,7 +32,7 @@ impl From<Spent> for Failure {
     }
 }
 
-pub(crate) const LIST: Failure =
+pub(super) const LIST: Failure =
     Failure::Malformed(r#"an operation is a list of ["send", key, message] and ["poll"]"#);
 const SEND: Failure = Failure::Malformed(
     r#"a send is ["send", key, message], and ["send", key, [offset, message]] once it is done"#,
@@ -44,7 +44,7 @@ const OFFSET: Failure = Failure::Malformed("an offset is an integer, or null whe
 
 /// Reads `[["send", key, value], ["poll", {key: [[offset, value], …], …}],
 /// …]`. Where the operation is done, `told`, a value that was sent is `[offset, value]`.
-pub(crate) fn read(text: &[u8], told: bool, sink: &mut impl Sink) -> Result<(), Failure> {
+pub(super) fn read(text: &[u8], told: bool, sink: &mut impl Sink) -> Result<(), Failure> {
     let mut scan = Scan::new(text);
     eat(&mut scan, b'[', LIST)?;
     if scan.eat(b']') {

@@ -17,10 +17,10 @@ const PACE: usize = 1 << 14;
 
 /// Where a message lies, if that is known from the operation that has it: else its slot is `NONE`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
-    pub(crate) slot: u32,
-    pub(crate) message: u32,
-    pub(crate) offset: i64,
+pub(super) struct Place {
+    pub(super) slot: u32,
+    pub(super) message: u32,
+    pub(super) offset: i64,
 }
 
 /// The last message of a key that a client polled or sent, and by which operation.
@@ -32,7 +32,7 @@ struct Last {
 
 /// Which two messages of a key follow each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(super) enum Kind {
     /// In the polls of one operation.
     IntPoll,
     /// The last of one operation that polls, and the first of the next of the same process.
@@ -45,15 +45,15 @@ pub(crate) enum Kind {
 
 /// Two messages of a key that follow each other, and may not be neighbours in its log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Step {
-    pub(crate) kind: Kind,
+pub(super) struct Step {
+    pub(super) kind: Kind,
     /// The consumer had subscribed: it may be moved at any time.
-    pub(crate) subscribed: bool,
-    pub(crate) key: u32,
-    pub(crate) from: Place,
-    pub(crate) from_by: u32,
-    pub(crate) to: Place,
-    pub(crate) to_by: u32,
+    pub(super) subscribed: bool,
+    pub(super) key: u32,
+    pub(super) from: Place,
+    pub(super) from_by: u32,
+    pub(super) to: Place,
+    pub(super) to_by: u32,
 }
 
 /// A send of unknown outcome.
@@ -74,18 +74,18 @@ struct Client {
 }
 
 /// All that the operations tell.
-pub(crate) struct Ops<'a> {
+pub(super) struct Ops<'a> {
     budget: &'a Budget,
-    pub(crate) keys: Interner,
-    pub(crate) logs: Vec<Log>,
+    pub(super) keys: Interner,
+    pub(super) logs: Vec<Log>,
     values: Values,
-    pub(crate) steps: Vec<Step>,
+    pub(super) steps: Vec<Step>,
     /// What operations polled that they had sent: the key, the message, the operation.
-    pub(crate) own: Vec<(u32, u32, u32)>,
+    pub(super) own: Vec<(u32, u32, u32)>,
     /// Operations of unknown outcome of which a message was polled, and by whom.
-    pub(crate) provers: HashMap<u32, u32, FastBuild>,
+    pub(super) provers: HashMap<u32, u32, FastBuild>,
     /// Something was sent to a key that is no integer and no string.
-    pub(crate) odd: bool,
+    pub(super) odd: bool,
     doubts: Vec<Doubt>,
     /// By number of their process.
     clients: Vec<Client>,
@@ -100,7 +100,7 @@ pub(crate) struct Ops<'a> {
 }
 
 impl<'a> Ops<'a> {
-    pub(crate) fn new(budget: &'a Budget) -> Ops<'a> {
+    pub(super) fn new(budget: &'a Budget) -> Ops<'a> {
         Ops {
             budget,
             keys: Interner::default(),
@@ -231,7 +231,7 @@ impl<'a> Ops<'a> {
 
     /// Once all is read: a send of unknown outcome took effect if a message of the same operation was polled. Then the
     /// offsets are put in order.
-    pub(crate) fn settle(&mut self, calls: &Calls<'_>) -> Result<(), Stop> {
+    pub(super) fn settle(&mut self, calls: &Calls<'_>) -> Result<(), Stop> {
         for group in self.doubts.chunk_by(|a, b| a.by == b.by) {
             let polled =
                 |doubt: &Doubt| self.logs[doubt.key as usize].messages[doubt.message as usize].polled;
@@ -257,17 +257,17 @@ impl<'a> Ops<'a> {
     }
 
     /// The log of a key, whose messages can be told.
-    pub(crate) fn log(&self, key: u32) -> Told<'_> {
+    pub(super) fn log(&self, key: u32) -> Told<'_> {
         Told { log: &self.logs[key as usize], values: &self.values }
     }
 
     /// What the logs and the messages take.
-    pub(crate) fn logs_bytes(&self) -> usize {
+    pub(super) fn logs_bytes(&self) -> usize {
         self.logs.iter().map(Log::memory_bytes).sum::<usize>() + self.values.memory_bytes()
     }
 
     /// Why the log of a key is not judged, if it is not.
-    pub(crate) fn unclear(&self, key: u32) -> Option<String> {
+    pub(super) fn unclear(&self, key: u32) -> Option<String> {
         let log = &self.logs[key as usize];
         let unknown = self.odd && log.form.is_none() && !log.messages.is_empty();
         if !log.mixed && !unknown {

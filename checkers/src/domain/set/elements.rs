@@ -15,50 +15,50 @@ use crate::operations::operation_on_elements;
 const PACE: usize = 1 << 16;
 
 /// One set: its reads and its elements.
-pub(crate) struct Set {
-    pub(crate) key: Option<Value>,
-    pub(crate) ids: Interner,
+pub(super) struct Set {
+    pub(super) key: Option<Value>,
+    pub(super) ids: Interner,
     /// Ok reads, those that began last first.
-    pub(crate) reads: Vec<Read>,
-    pub(crate) elements: Vec<Element>,
+    pub(super) reads: Vec<Read>,
+    pub(super) elements: Vec<Element>,
     /// Elements that a read has more than once: the read and how often.
-    pub(crate) duplicated: BTreeMap<u32, (u32, u32)>,
+    pub(super) duplicated: BTreeMap<u32, (u32, u32)>,
     /// Whether nothing was found that already says that the set is not linearizable.
-    pub(crate) may_be_out_of_order: bool,
+    pub(super) may_be_out_of_order: bool,
     /// The completion of the last acknowledged add.
     last_add: Option<u32>,
 }
 
 /// An ok read, by its invocation.
 #[derive(Clone, Copy)]
-pub(crate) struct Read {
-    pub(crate) at: u32,
+pub(super) struct Read {
+    pub(super) at: u32,
     /// Number of elements.
-    pub(crate) size: u32,
+    pub(super) size: u32,
     /// Its place among the reads by size.
-    pub(crate) rank: u32,
+    pub(super) rank: u32,
 }
 
 /// An element that somebody added or read. What is not is `NONE`.
 #[derive(Clone, Copy)]
-pub(crate) struct Element {
+pub(super) struct Element {
     /// The first add that did not fail.
-    pub(crate) tried: u32,
+    pub(super) tried: u32,
     /// The event of the first acknowledgement.
-    pub(crate) acknowledged: u32,
+    pub(super) acknowledged: u32,
     /// An add that failed.
-    pub(crate) failed: u32,
+    pub(super) failed: u32,
     /// When the first read that has it ended.
     read: u32,
     /// How many of the reads that began last, counted from the last, have it.
     run: u32,
     /// The last-begun read that has it.
-    pub(crate) last_present: u32,
+    pub(super) last_present: u32,
     /// 1 + the last read that was looked at and has it.
     seen: u32,
     /// How many reads have it, and the smallest that does.
-    pub(crate) count: u32,
-    pub(crate) lowest_rank: u32,
+    pub(super) count: u32,
+    pub(super) lowest_rank: u32,
 }
 
 const NEW: Element = Element {
@@ -74,7 +74,7 @@ const NEW: Element = Element {
 };
 
 /// What became of an element. Reads are numbers into [`Set::reads`].
-pub(crate) enum Fate {
+pub(super) enum Fate {
     /// Known, then absent for good: the first read without it, and how long it was there.
     Lost { without: usize, since_ns: u64 },
     /// Present to the end, this long after it was known; and the last read that lacked it after that.
@@ -90,35 +90,35 @@ pub(crate) enum Fate {
 }
 
 impl Element {
-    pub(crate) fn attempted(&self) -> bool {
+    pub(super) fn attempted(&self) -> bool {
         self.tried != NONE || self.failed != NONE
     }
 
     /// Whether an add of it began before any read that has it ended.
-    pub(crate) fn was_added(&self) -> bool {
+    pub(super) fn was_added(&self) -> bool {
         self.tried != NONE && self.tried < self.read
     }
 
-    pub(crate) fn unsure(&self) -> bool {
+    pub(super) fn unsure(&self) -> bool {
         self.tried != NONE && self.acknowledged == NONE
     }
 
-    pub(crate) fn read(&self) -> bool {
+    pub(super) fn read(&self) -> bool {
         self.read != NONE
     }
 
     /// The add that was acknowledged first, if any was.
-    pub(crate) fn add(&self, calls: &Calls<'_>) -> u32 {
+    pub(super) fn add(&self, calls: &Calls<'_>) -> u32 {
         calls.completed(self.acknowledged).map_or(NONE, Call::at)
     }
 
     /// The read that has it and ended first, if any has.
-    pub(crate) fn reader(&self, calls: &Calls<'_>) -> u32 {
+    pub(super) fn reader(&self, calls: &Calls<'_>) -> u32 {
         calls.completed(self.read).map_or(NONE, Call::at)
     }
 
     /// What became of it: Jepsen's rules for an element of `set-full`.
-    pub(crate) fn fate(&self, calls: &Calls<'_>, set: &Set) -> Fate {
+    pub(super) fn fate(&self, calls: &Calls<'_>, set: &Set) -> Fate {
         if self.read() && !self.was_added() {
             return if self.failed < self.read { Fate::Aborted } else { Fate::Phantom };
         }
@@ -152,14 +152,14 @@ impl Element {
 }
 
 /// All sets of a history, in the order in which their keys appear.
-pub(crate) struct Sets {
+pub(super) struct Sets {
     independent: bool,
     keys: Interner,
-    pub(crate) list: Vec<Set>,
+    pub(super) list: Vec<Set>,
 }
 
 impl Sets {
-    pub(crate) fn new(independent: bool) -> Sets {
+    pub(super) fn new(independent: bool) -> Sets {
         Sets { independent, keys: Interner::default(), list: Vec::new() }
     }
 
@@ -215,7 +215,7 @@ impl Set {
     }
 
     /// Whether a read began after the last acknowledged add.
-    pub(crate) fn read_after_last_add(&self) -> bool {
+    pub(super) fn read_after_last_add(&self) -> bool {
         self.reads.first().is_some_and(|read| self.last_add.is_none_or(|add| add < read.at))
     }
 
@@ -244,7 +244,7 @@ impl Set {
     }
 
     /// Looks at the elements of all reads.
-    pub(crate) fn read_all<'a>(&mut self, calls: &Calls<'a>, independent: bool) -> Result<Lease<'a>, Stop> {
+    pub(super) fn read_all<'a>(&mut self, calls: &Calls<'a>, independent: bool) -> Result<Lease<'a>, Stop> {
         let mut reads = std::mem::take(&mut self.reads);
         reads.reverse();
         let list = |read: &Read| list(calls.call(read.at), independent);
@@ -298,7 +298,7 @@ impl Set {
 }
 
 /// The elements that an acknowledged read returned. Null is the empty set: a store says so of what it does not have.
-pub(crate) fn list(read: Call<'_>, independent: bool) -> Result<Raw<'_>, Stop> {
+pub(super) fn list(read: Call<'_>, independent: bool) -> Result<Raw<'_>, Stop> {
     match returned(&read.on(independent)?.1) {
         Raw::Null => Ok(Raw::Text(b"[]")),
         value if value.items().is_some() => Ok(value),

@@ -8,7 +8,7 @@ use crate::intern::Interner;
 
 /// Finds a pair of reads of which each has something that the other lacks, or one of adds whose order a read
 /// contradicts.
-pub(crate) fn judge(
+pub(super) fn judge(
     calls: &Calls<'_>,
     set: &mut Set,
     independent: bool,

@@ -9,32 +9,32 @@ use crate::{Process, Type};
 
 /// A value: its writes and who saw it. Operations are named by their invocations; what is not there is `NONE`.
 #[derive(Clone, Copy)]
-pub(crate) struct Event {
+pub(super) struct Event {
     /// The first write that did not fail, when one was acknowledged, and the first that failed.
-    pub(crate) write: u32,
-    pub(crate) acknowledged: u32,
-    pub(crate) failed: u32,
-    pub(crate) twice: bool,
+    pub(super) write: u32,
+    pub(super) acknowledged: u32,
+    pub(super) failed: u32,
+    pub(super) twice: bool,
     /// Its revision, who shows it, and whether it was the first value that was seen to have it.
-    pub(crate) revision: i64,
-    pub(crate) revision_by: u32,
-    pub(crate) has_revision: bool,
+    pub(super) revision: i64,
+    pub(super) revision_by: u32,
+    pub(super) has_revision: bool,
     /// When the first watch that has it completed.
-    pub(crate) seen: u32,
+    pub(super) seen: u32,
     /// 1 + the last watcher that was looked at and saw it.
-    pub(crate) watcher: u32,
-    pub(crate) next: Link,
+    pub(super) watcher: u32,
+    pub(super) next: Link,
 }
 
 /// A change that a watcher saw: its value, its revision, and the watch that has it.
-pub(crate) type Seen = (u32, Option<i64>, u32);
+pub(super) type Seen = (u32, Option<i64>, u32);
 
 /// What a watcher saw next, and in which watches it saw the one and the other.
 #[derive(Clone, Copy)]
-pub(crate) struct Link {
-    pub(crate) to: u32,
-    pub(crate) from_by: u32,
-    pub(crate) to_by: u32,
+pub(super) struct Link {
+    pub(super) to: u32,
+    pub(super) from_by: u32,
+    pub(super) to_by: u32,
 }
 
 const NEW: Event = Event {
@@ -53,35 +53,35 @@ const NEW: Event = Event {
 impl Event {
     /// Whether it is known to have this revision, and that no value that was seen before has it.
     #[inline]
-    pub(crate) fn is_at(&self, revision: i64) -> bool {
+    pub(super) fn is_at(&self, revision: i64) -> bool {
         self.has_revision && self.revision == revision
     }
 
     /// The watch that has it and completed first.
-    pub(crate) fn seen_by(&self, calls: &Calls<'_>) -> u32 {
+    pub(super) fn seen_by(&self, calls: &Calls<'_>) -> u32 {
         calls.completed(self.seen).map_or(NONE, Call::at)
     }
 }
 
 /// The writes, and the watches of each watcher.
 #[derive(Default)]
-pub(crate) struct Watches {
-    pub(crate) ids: Interner,
-    pub(crate) events: Vec<Event>,
+pub(super) struct Watches {
+    pub(super) ids: Interner,
+    pub(super) events: Vec<Event>,
     watchers: HashMap<Process, u32, FastBuild>,
     /// By watcher: the operation of unknown outcome after which its process went on, or `NONE`.
-    pub(crate) resumed: Vec<u32>,
+    pub(super) resumed: Vec<u32>,
     /// The last operation of unknown outcome of each process.
     crashed: HashMap<Process, u32, FastBuild>,
     /// The watcher, and its watch: by its invocation, acknowledged or of unknown outcome. Any operation of unknown
     /// outcome is the last of a watcher.
-    pub(crate) ops: Vec<(u32, u32)>,
+    pub(super) ops: Vec<(u32, u32)>,
     /// Revisions that writes returned: the revision, the value, the write.
-    pub(crate) revisions: Vec<(i64, u32, u32)>,
-    pub(crate) writes: usize,
-    pub(crate) twice: Option<String>,
+    pub(super) revisions: Vec<(i64, u32, u32)>,
+    pub(super) writes: usize,
+    pub(super) twice: Option<String>,
     /// The first write of a value that looks as if it were a revision and a value.
-    pub(crate) pair: Option<u32>,
+    pub(super) pair: Option<u32>,
 }
 
 impl<'a> Pass<'a> for Watches {
@@ -118,7 +118,7 @@ impl<'a> Pass<'a> for Watches {
 
 impl Watches {
     #[inline]
-    pub(crate) fn event(&mut self, value: Raw<'_>) -> u32 {
+    pub(super) fn event(&mut self, value: Raw<'_>) -> u32 {
         let id = self.ids.intern_raw(value);
         if id as usize == self.events.len() {
             self.events.push(NEW);
@@ -155,7 +155,7 @@ impl Watches {
 
     /// The revision and the value of the next change of a log.
     #[inline(always)]
-    pub(crate) fn next(&mut self, log: &mut Items<'_>) -> Result<Option<(Option<i64>, u32)>, Stop> {
+    pub(super) fn next(&mut self, log: &mut Items<'_>) -> Result<Option<(Option<i64>, u32)>, Stop> {
         // Most are such.
         if self.pair.is_none()
             && let Some((revision, value)) = log.next_small_pair()
@@ -166,7 +166,7 @@ impl Watches {
     }
 
     /// The revision and the value of a change.
-    pub(crate) fn parts(&mut self, change: Raw<'_>) -> Result<(Option<i64>, u32), Stop> {
+    pub(super) fn parts(&mut self, change: Raw<'_>) -> Result<(Option<i64>, u32), Stop> {
         let Some((Raw::Int(revision), value)) = change.pair() else { return Ok((None, self.event(change))) };
         if self.pair.is_none() {
             return Ok((Some(revision), self.event(value)));
@@ -184,21 +184,21 @@ impl Watches {
     }
 
     /// A write of a value, also one that failed.
-    pub(crate) fn written(&self, id: u32) -> Option<u32> {
+    pub(super) fn written(&self, id: u32) -> Option<u32> {
         let event = self.events[id as usize];
         [event.write, event.failed].into_iter().find(|&by| by != NONE)
     }
 
     /// The last operation of unknown outcome of the process of this one after which it watched again, if that was
     /// before.
-    pub(crate) fn crash(&self, calls: &Calls<'_>, by: u32) -> Option<u32> {
+    pub(super) fn crash(&self, calls: &Calls<'_>, by: u32) -> Option<u32> {
         let process = |at: u32| calls.call(at).invoke().process();
         let before = self.resumed.iter().copied().filter(|&at| at != NONE && at < by);
         before.filter(|&at| process(at) == process(by)).max()
     }
 
     /// The first watch of the watcher of this one that has a change to a value.
-    pub(crate) fn first(&mut self, calls: &Calls<'_>, watch: u32, id: u32) -> u32 {
+    pub(super) fn first(&mut self, calls: &Calls<'_>, watch: u32, id: u32) -> u32 {
         let process = calls.call(watch).invoke().process();
         let crash = self.crash(calls, watch);
         let alike = |call: &Call<'_>| call.invoke().process() == process && watches(call.f());
@@ -213,13 +213,13 @@ impl Watches {
 }
 
 /// The changes that a watch returned; none for one that did not.
-pub(crate) fn log<'a>(event: Option<OpRef<'a>>) -> Result<Items<'a>, Stop> {
+pub(super) fn log<'a>(event: Option<OpRef<'a>>) -> Result<Items<'a>, Stop> {
     let Some(event) = event else { return Ok(Items::EMPTY) };
     let value = event.raw();
     let list = value.entry("log").unwrap_or(value).items();
     list.ok_or_else(|| Stop::shape(event, "a watch returns a list of values or [revision, value]"))
 }
 
-pub(crate) fn watches(f: &str) -> bool {
+pub(super) fn watches(f: &str) -> bool {
     matches!(f, "watch" | "final-watch" | "final_watch")
 }
