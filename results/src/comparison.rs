@@ -6,9 +6,9 @@ use anyhow::Result;
 use serde::Serialize;
 use squall_history::{FaultCount, FaultSummary, faults};
 
-use crate::activity::step_for;
 use crate::report::{anomalies_counted, count, span};
-use crate::totals::mismatches;
+use crate::stats::activity::step_for;
+use crate::stats::totals::mismatches;
 use crate::{Activity, Figures, Report, Run, RunConfig, RunData, RunStatus, seed_hex};
 
 /// Two runs, line by line.

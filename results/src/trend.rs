@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 use anyhow::Result;
 use serde::Serialize;
 
-use crate::index::Index;
 use crate::report::span;
+use crate::store::index::Index;
 use crate::{ListedRun, Run, RunStatus, Store, SuiteRecord, TestRecord};
 
 /// Number of earlier values that a latency is compared with at least.

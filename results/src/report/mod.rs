@@ -15,6 +15,7 @@ mod header;
 mod headline;
 mod html;
 mod meta;
+pub(crate) mod nodes;
 mod ops;
 mod score;
 mod sections;
@@ -30,7 +31,8 @@ use anyhow::Context as _;
 use serde::Serialize;
 use squall_history::{Fault, FinalRecovery, faults};
 
-use crate::{RunData, files};
+use crate::RunData;
+use crate::store::files;
 pub(crate) use anomaly::counted as anomalies_counted;
 use blame::{Near, When};
 pub use headline::halves;
@@ -41,26 +43,26 @@ pub use score::Losses;
 use score::Scorecard;
 pub(crate) use units::{count, span};
 
-const PAGE: &str = include_str!("report.html");
-const STYLE: &str = include_str!("report.css");
+const PAGE: &str = include_str!("../web/report/report.html");
+const STYLE: &str = include_str!("../web/report/report.css");
 /// In order: later parts use earlier ones.
 const SCRIPTS: [&str; 16] = [
-    include_str!("data.js"),
-    include_str!("words.js"),
-    include_str!("density.js"),
-    include_str!("axis.js"),
-    include_str!("track.js"),
-    include_str!("charts.js"),
-    include_str!("latency.js"),
-    include_str!("clocks.js"),
-    include_str!("timeline.js"),
-    include_str!("search.js"),
-    include_str!("filter.js"),
-    include_str!("inspect.js"),
-    include_str!("marks.js"),
-    include_str!("cluster.js"),
-    include_str!("replay.js"),
-    include_str!("report.js"),
+    include_str!("../web/report/data.js"),
+    include_str!("../web/report/words.js"),
+    include_str!("../web/report/charts/density.js"),
+    include_str!("../web/report/charts/axis.js"),
+    include_str!("../web/report/charts/track.js"),
+    include_str!("../web/report/charts/charts.js"),
+    include_str!("../web/report/charts/latency.js"),
+    include_str!("../web/report/charts/clocks.js"),
+    include_str!("../web/report/charts/timeline.js"),
+    include_str!("../web/report/search.js"),
+    include_str!("../web/report/filter.js"),
+    include_str!("../web/report/inspect.js"),
+    include_str!("../web/report/charts/marks.js"),
+    include_str!("../web/report/cluster.js"),
+    include_str!("../web/report/replay.js"),
+    include_str!("../web/report/report.js"),
 ];
 
 /// The report of one run.

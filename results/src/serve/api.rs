@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Json, Response};
 use serde::{Deserialize, Serialize};
 
 use super::{Site, answer, blocking, files};
-use crate::activity::step_for;
+use crate::stats::activity::step_for;
 use crate::{Activity, Comparison, Figures, ListedRun, Remarks, Run, Store, export};
 
 /// A page shows the files of a run; the rest is in its folder.
@@ -67,7 +67,7 @@ impl Details {
             again: data.config.again(),
             files: files.map(|file| File { path: file.path.clone(), bytes: file.bytes }).collect(),
             totals: run.figures().unwrap_or_else(|| Figures::of(&data.history, &data.faults)),
-            mismatches: crate::totals::mismatches(&data.history),
+            mismatches: crate::stats::totals::mismatches(&data.history),
             activity: Activity::of(&data.history, &data.faults, step_for(data.history.end_ns())),
             notes: data.notes,
             summary,

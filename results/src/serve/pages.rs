@@ -9,9 +9,9 @@ use crate::report::json_in_script;
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'";
 /// The colours and tables of the report, then what is special here.
-const STYLES: [&str; 2] = [include_str!("../report/report.css"), include_str!("site.css")];
-const COMMON: &str = include_str!("site.js");
-const CHART: &str = include_str!("chart.js");
+const STYLES: [&str; 2] = [include_str!("../web/report/report.css"), include_str!("../web/site/site.css")];
+const COMMON: &str = include_str!("../web/site/site.js");
+const CHART: &str = include_str!("../web/site/chart.js");
 
 /// A kind of page.
 pub(super) struct Page {
@@ -20,17 +20,26 @@ pub(super) struct Page {
     scripts: &'static [&'static str],
 }
 
-pub(super) const LIST: Page =
-    Page { title: "Runs", body: include_str!("list.html"), scripts: &[include_str!("list.js")] };
-pub(super) const RUN: Page =
-    Page { title: "Run", body: include_str!("run.html"), scripts: &[CHART, include_str!("run.js")] };
+pub(super) const LIST: Page = Page {
+    title: "Runs",
+    body: include_str!("../web/site/list.html"),
+    scripts: &[include_str!("../web/site/list.js")],
+};
+pub(super) const RUN: Page = Page {
+    title: "Run",
+    body: include_str!("../web/site/run.html"),
+    scripts: &[CHART, include_str!("../web/site/run.js")],
+};
 pub(super) const COMPARE: Page = Page {
     title: "Compare",
-    body: include_str!("compare.html"),
-    scripts: &[CHART, include_str!("compare.js")],
+    body: include_str!("../web/site/compare.html"),
+    scripts: &[CHART, include_str!("../web/site/compare.js")],
 };
-pub(super) const TREND: Page =
-    Page { title: "Trend", body: include_str!("trend.html"), scripts: &[CHART, include_str!("trend.js")] };
+pub(super) const TREND: Page = Page {
+    title: "Trend",
+    body: include_str!("../web/site/trend.html"),
+    scripts: &[CHART, include_str!("../web/site/trend.js")],
+};
 
 /// Where a page is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::index::Index;
+use crate::store::index::Index;
 use crate::{ListedRun, Run, RunConfig, RunStatus, Timestamp};
 
 /// A folder of runs. It need not exist until the first run is created.
@@ -272,5 +272,16 @@ fn sort_key(id: &str) -> (&str, usize, &str) {
     (id.get(..15).unwrap_or(id), id.len(), id)
 }
 
+pub(crate) mod clocks;
+pub(crate) mod config;
+pub(crate) mod data;
+pub(crate) mod files;
+pub(crate) mod index;
+pub(crate) mod remarks;
+pub(crate) mod run;
+pub(crate) mod schemas;
+pub(crate) mod suites;
+pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timestamp;

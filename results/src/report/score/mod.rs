@@ -183,7 +183,7 @@ fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Fates) -> 
 fn usual_latency(ops: &Ops, faulty: &Spans) -> u64 {
     let normal = |row: &&OpRow| row.outcome == Outcome::Ok && !faulty.overlap(row.start_ns, row.end_ns);
     let mut latencies: Vec<u64> = ops.clients().filter(normal).map(|row| row.end_ns - row.start_ns).collect();
-    crate::activity::quantile(&mut latencies, 99).unwrap_or(0)
+    crate::stats::activity::quantile(&mut latencies, 99).unwrap_or(0)
 }
 
 /// The smallest value that at least so many percent do not exceed.

@@ -4,7 +4,7 @@ use std::fs;
 use serde::{Deserialize, Serialize};
 use squall_history::{Valid, Verdict};
 
-use crate::run::JudgedRun;
+use super::run::JudgedRun;
 use crate::{Remarks, Run, RunConfig, Totals, seed_hex};
 
 /// The start of the summary of a run that ended early.

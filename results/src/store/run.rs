@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use squall_history::Verdict;
 use squall_history::{self as history, ReadError};
 
-use crate::config::slug;
-use crate::{Figures, Remarks, Report, RunConfig, RunData, RunFile, Totals, files};
+use super::config::slug;
+use super::files;
+use crate::{Figures, Remarks, Report, RunConfig, RunData, RunFile, Totals};
 
 const HISTORY: &str = "history.jsonl.zst";
 

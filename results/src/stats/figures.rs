@@ -3,8 +3,8 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 use squall_history::{FaultEvent, History, Type};
 
-use crate::activity::quantile;
-use crate::totals::Totals;
+use super::activity::quantile;
+use super::totals::Totals;
 
 /// The counts of a run and its latencies: `totals` in `verdict.json`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,8 @@ use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::{Store, Timestamp, files};
+use super::files;
+use crate::{Store, Timestamp};
 
 const DIR: &str = "suites";
 
@@ -112,7 +113,7 @@ impl Store {
     pub fn keep_suite(&self, record: &SuiteRecord) -> Result<()> {
         let dir = self.dir().join(DIR);
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        let name = format!("{}-{}.json", record.ended.compact(), crate::config::slug(&record.suite));
+        let name = format!("{}-{}.json", record.ended.compact(), super::config::slug(&record.suite));
         let path = dir.join(name);
         files::replace(&path, |out| {
             serde_json::to_writer_pretty(&mut *out, record)?;

@@ -11,7 +11,8 @@ use std::time::UNIX_EPOCH;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ListedRun, Run, files};
+use super::files;
+use crate::{ListedRun, Run};
 
 const FORMAT: u32 = 4;
 

@@ -1,0 +1,5 @@
+//! TODO
+
+pub(crate) mod activity;
+pub(crate) mod figures;
+pub(crate) mod totals;
