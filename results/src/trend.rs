@@ -125,7 +125,9 @@ impl Store {
                 point.run.clear();
             }
         }
-        let repeated = Trend::of_runs(&others, |id| index.worst_recovery_ns(&Run::at(self.dir().join(id))));
+        let repeated = Trend::of_runs(&others, |id| {
+            index.worst_recovery_ns(&Run::at(self.dir().join(id)), Run::worst_recovery_ns)
+        });
         index.save();
         trends.extend(Some(repeated).filter(|trend| !trend.tests.is_empty()));
         Ok(trends)

@@ -28,11 +28,6 @@ const KNOWN: &[(&str, &str, &str)] = &[
          designs::raft::node designs::raft::read_index designs::raft::replication designs::raft::transfer",
     ),
     (
-        "squall-results",
-        "a stored run writes its report, whose data are those of a run",
-        "report report::header report::sections run summary",
-    ),
-    (
         "squall-targets",
         "an error of ssh is explained by asking the machine",
         "cluster::ssh::remote cluster::ssh::trouble",

@@ -1,3 +1,5 @@
+//! Tests of the export formats.
+
 use std::collections::{BTreeMap, HashSet};
 use std::io::Read as _;
 

@@ -25,14 +25,14 @@ mod units;
 mod words;
 
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use serde::Serialize;
 use squall_history::{Fault, FinalRecovery, faults};
 
-use crate::RunData;
 use crate::store::files;
+use crate::{Run, RunData};
 pub(crate) use anomaly::counted as anomalies_counted;
 use blame::{Near, When};
 pub use headline::halves;
@@ -240,6 +240,27 @@ impl<'a> Report<'a> {
             out.write_all(rest.as_bytes())?;
         }
         Ok(())
+    }
+}
+
+impl Run {
+    /// See [`Report::worst_recovery_ns`]. Reads the history of a run that had faults.
+    pub fn worst_recovery_ns(&self) -> Option<u64> {
+        let totals = self.totals()?;
+        let data = if totals.faults > 0 { self.load().ok() } else { None };
+        data.and_then(|data| Report::new(&data).worst_recovery_ns()).or(totals.recovery_ns)
+    }
+
+    /// Renders `report.html` from what the directory holds, and returns its path.
+    pub fn write_report(&self) -> anyhow::Result<PathBuf> {
+        self.write_report_of(&self.load()?)
+    }
+
+    /// Renders `report.html` from data that is already in memory, and returns its path.
+    pub fn write_report_of(&self, data: &RunData) -> anyhow::Result<PathBuf> {
+        let path = self.report_path();
+        Report::new(data).save(&path)?;
+        Ok(path)
     }
 }
 

@@ -1,3 +1,5 @@
+//! Tests of the rendered report.
+
 use serde_json::{Value, json};
 use squall_history::{Anomaly, Edge, FaultEvent, History, Op, Phase, Process, Receipt, Type, Verdict};
 

@@ -1,3 +1,5 @@
+//! Serves the files of a run.
+
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;

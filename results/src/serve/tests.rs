@@ -1,3 +1,5 @@
+//! Tests of the run browser over HTTP.
+
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,3 +1,5 @@
+//! The totals and latencies that `verdict.json` stores.
+
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};

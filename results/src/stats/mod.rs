@@ -1,4 +1,4 @@
-//! TODO
+//! Statistics of a history and its fault journal.
 
 pub(crate) mod activity;
 pub(crate) mod figures;

@@ -1,3 +1,5 @@
+//! Counts of the operations and faults of a run.
+
 use serde::{Deserialize, Serialize};
 use squall_history::{self as history, FinalRecovery};
 use squall_history::{FaultEvent, FaultSummary, History, Type};

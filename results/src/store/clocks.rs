@@ -1,3 +1,5 @@
+//! Samples of the nodes' clocks: `clocks.jsonl`.
+
 use serde::{Deserialize, Serialize};
 
 /// A line of `clocks.jsonl`: how far the clocks of a node were from the true ones, by the code for reading

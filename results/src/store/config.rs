@@ -1,3 +1,5 @@
+//! The configuration of a run: `run.toml`.
+
 use serde::{Deserialize, Serialize};
 use squall_history::Process;
 

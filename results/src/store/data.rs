@@ -1,3 +1,5 @@
+//! The contents of a run, in memory.
+
 use squall_history::{FaultEvent, History, Verdict};
 
 use crate::{ClockSample, RunConfig};

@@ -67,12 +67,10 @@ impl Index {
         entry.summary
     }
 
-    /// The worst recovery of a run whose summary has been asked for.
-    pub(crate) fn worst_recovery_ns(&mut self, run: &Run) -> Option<u64> {
+    /// The worst recovery of a run whose summary has been asked for. `measure` computes it unless it is cached.
+    pub(crate) fn worst_recovery_ns(&mut self, run: &Run, measure: fn(&Run) -> Option<u64>) -> Option<u64> {
         let measured = &mut self.fresh.get_mut(run.id())?.measured;
-        measured
-            .get_or_insert_with(|| Measured { worst_recovery_ns: run.worst_recovery_ns() })
-            .worst_recovery_ns
+        measured.get_or_insert_with(|| Measured { worst_recovery_ns: measure(run) }).worst_recovery_ns
     }
 
     /// Writes the index if it changed. A store that cannot be written to is still listed, only more slowly.

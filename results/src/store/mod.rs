@@ -1,3 +1,5 @@
+//! The run store: a folder of runs, and the files of each run.
+
 use std::cmp::Reverse;
 use std::fmt;
 use std::fs;

@@ -1,3 +1,5 @@
+//! Reads and writes the directory of one run.
+
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,7 +12,7 @@ use squall_history::{self as history, ReadError};
 
 use super::config::slug;
 use super::files;
-use crate::{Figures, Remarks, Report, RunConfig, RunData, RunFile, Totals};
+use crate::{Figures, Remarks, RunConfig, RunData, RunFile, Totals};
 
 const HISTORY: &str = "history.jsonl.zst";
 
@@ -189,25 +191,6 @@ impl Run {
     pub fn figures(&self) -> Option<Figures> {
         let judged: JudgedRun = serde_json::from_slice(&fs::read(self.verdict_path()).ok()?).ok()?;
         judged.totals
-    }
-
-    /// See [`Report::worst_recovery_ns`]. Reads the history of a run that had faults.
-    pub fn worst_recovery_ns(&self) -> Option<u64> {
-        let totals = self.totals()?;
-        let data = if totals.faults > 0 { self.load().ok() } else { None };
-        data.and_then(|data| Report::new(&data).worst_recovery_ns()).or(totals.recovery_ns)
-    }
-
-    /// Renders `report.html` from what the directory holds, and returns its path.
-    pub fn write_report(&self) -> Result<PathBuf> {
-        self.write_report_of(&self.load()?)
-    }
-
-    /// Renders `report.html` from data that is already in memory, and returns its path.
-    pub fn write_report_of(&self, data: &RunData) -> Result<PathBuf> {
-        let path = self.report_path();
-        Report::new(data).save(&path)?;
-        Ok(path)
     }
 
     /// Reads the directory. What is missing or torn becomes a note; only a directory that cannot be read is an error.

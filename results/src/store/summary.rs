@@ -1,3 +1,5 @@
+//! The status and summary of a run, as lists show them.
+
 use std::fmt;
 use std::fs;
 

@@ -1,3 +1,5 @@
+//! Tests of creating, finding, listing and pruning runs.
+
 use squall_history::Verdict;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! UTC timestamps.
+
 use std::fmt;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,3 +1,5 @@
+//! Intervals in which no operation succeeded.
+
 use squall_history::Fault;
 
 use super::super::ops::{Ops, Outcome};

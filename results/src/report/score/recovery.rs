@@ -1,3 +1,5 @@
+//! How long nodes took to answer again after a fault was healed.
+
 use squall_history::{Fault, History};
 
 use super::super::ops::{Ops, Outcome};

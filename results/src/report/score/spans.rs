@@ -1,3 +1,5 @@
+//! The time intervals in which faults were active.
+
 use std::collections::HashMap;
 
 use squall_history::Fault;
