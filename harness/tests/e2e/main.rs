@@ -20,6 +20,7 @@ mod leftovers;
 mod login;
 mod maelstrom;
 mod nemeses;
+mod output;
 mod own_keys;
 mod pages;
 #[path = "../../../.ci/ports.rs"]

@@ -1,7 +1,7 @@
 //! The library of each release keeps working.
 //!
-//! The files in `ed465d2/` use every public path, signature, field, variant and trait of that release, so this test
-//! stops compiling when one changes. The tests below try the old names that forward to new ones.
+//! The files in `ed465d2/` and `0455a98/` use every public path, signature, field, variant and trait of those releases,
+//! so this test stops compiling when one changes. The tests below try the old names that forward to new ones.
 #![expect(deprecated)]
 
 #[expect(unused, clippy::all, reason = "generated code that only has to compile")]
@@ -26,6 +26,34 @@ mod ed465d2 {
     }
     mod workloads {
         include!("ed465d2/squall_workloads.txt");
+    }
+}
+
+#[expect(unused, clippy::all, reason = "generated code that only has to compile")]
+mod v0455a98 {
+    mod harness {
+        include!("0455a98/squall.txt");
+    }
+    mod checkers {
+        include!("0455a98/squall_checkers.txt");
+    }
+    mod history {
+        include!("0455a98/squall_history.txt");
+    }
+    mod nemeses {
+        include!("0455a98/squall_nemeses.txt");
+    }
+    mod refkv {
+        include!("0455a98/squall_refkv.txt");
+    }
+    mod results {
+        include!("0455a98/squall_results.txt");
+    }
+    mod targets {
+        include!("0455a98/squall_targets.txt");
+    }
+    mod workloads {
+        include!("0455a98/squall_workloads.txt");
     }
 }
 
