@@ -5,37 +5,24 @@
 
 #[macro_use]
 mod print;
-mod probe;
 
 mod cli;
-mod clocks;
 mod compare;
-mod display;
-mod early;
-mod environment;
+mod controller;
+mod embedding;
 pub mod event;
 mod exit;
 mod explain;
-mod foreign;
-mod in_tests;
 pub mod interpreter;
 mod judge;
-mod lookout;
-mod own_keys;
+mod output;
 mod promise;
-mod readiness;
-mod recorder;
-mod run;
-mod run_log;
-mod say;
 mod search;
 mod seed;
+mod signals;
 mod squall;
 mod suite;
 mod sys;
-mod target_logs;
-mod watcher;
-mod worker;
 
 pub use exit::Exit;
 pub use squall::{CheckerEntry, NemesisEntry, Squall, TargetEntry, WorkloadEntry};

@@ -1,3 +1,5 @@
+//! The registry of targets, workloads, nemeses and checkers, by name.
+
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 

@@ -133,7 +133,7 @@ pub(super) fn args_of(run: &Run) -> anyhow::Result<TestArgs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::environment::Environment;
+    use crate::controller::environment::Environment;
 
     fn nodes(text: &str, args: &[&str]) -> Result<usize, String> {
         let command = apply_text(Cli::command(), text).map_err(|error| error.to_string())?;

@@ -20,14 +20,14 @@ use squall_targets::target::TargetOptions;
 use squall_targets::{Client, Cluster, NodeHandle, Target, Unavailable};
 
 use super::args::DoctorArgs;
-use super::signals::Signals;
 use super::{BadArgument, Ended, runtime};
 use crate::Squall;
-use crate::environment::{Environment, EnvironmentArgs, Kind};
+use crate::controller::environment::{Environment, EnvironmentArgs, Kind};
+use crate::controller::readiness::start_target;
+use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
-use crate::readiness::start_target;
-use crate::run_log::RunLog;
-use crate::say::count;
+use crate::output::summary::count;
+use crate::signals::Signals;
 
 /// What `squall demo` needs: what must work if nothing is asked for.
 const DEMO: &str = "partition,kill,pause";

@@ -19,7 +19,7 @@ use super::args::{self, Cli, Command, RECIPE, TestArgs};
 use super::list;
 use super::test::usual_workload;
 use crate::Squall;
-use crate::environment::Environment;
+use crate::controller::environment::Environment;
 
 /// `FILE`, `RUN` and the like stand for what a reader has.
 fn is_placeholder(word: &str) -> bool {

@@ -5,7 +5,7 @@ use squall_nemeses::Forecast;
 use squall_results::seed_hex;
 
 use super::Ended;
-use crate::environment::Environment;
+use crate::controller::environment::Environment;
 use crate::exit::Exit;
 
 /// Prints what a run with this seed would do.

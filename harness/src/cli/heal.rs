@@ -13,12 +13,13 @@ use squall_targets::target::TargetOptions;
 use super::args::{Cli, Command};
 use super::{BadArgument, runtime};
 use crate::Squall;
-use crate::environment::{self, Environment, EnvironmentArgs, Kind};
+use crate::controller::environment;
+use crate::controller::environment::{Environment, EnvironmentArgs, Kind};
+use crate::controller::key_cleanup::OwnKeys;
+use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
-use crate::own_keys::OwnKeys;
-use crate::run_log::RunLog;
-use crate::say::RESULTS;
-use crate::say::count;
+use crate::output::summary::RESULTS;
+use crate::output::summary::count;
 
 /// Cleans up after runs that were killed. Their keys are removed from clusters that they did not start. Faults that
 /// were never healed are closed in the journals: a local cluster is gone with its controller, and a controller that

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 pub(crate) mod check;
+mod client;
 mod defaults;
 mod doctor;
 #[cfg(test)]
@@ -14,9 +15,7 @@ mod new;
 pub(crate) mod parse;
 mod runs;
 mod search;
-pub(crate) mod signals;
 mod test;
-mod trial;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -80,7 +79,7 @@ fn exit_of(error: &anyhow::Error) -> Exit {
 }
 
 /// Tries a client. A system that is to be started gets a cell of its own.
-fn try_client(squall: &Squall, args: &trial::TrialArgs, results: &Path, json: bool) -> Result<Ended> {
+fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: bool) -> Result<Ended> {
     let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
     args.check_running()?;
     let options = TargetOptions::parse(&args.option).map_err(|error| bad(&error))?;
@@ -100,7 +99,7 @@ fn try_client(squall: &Squall, args: &trial::TrialArgs, results: &Path, json: bo
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }
     let logs = results.join("client");
-    let tried = trial::run(target.as_ref(), op_set, args, &logs, json);
+    let tried = client::run(target.as_ref(), op_set, args, &logs, json);
     Ok(Ended::Exit(runtime()?.block_on(tried)?))
 }
 

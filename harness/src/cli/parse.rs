@@ -9,7 +9,7 @@ use squall_results::Store;
 
 use super::args::{self, Cli, Command};
 use super::defaults;
-use crate::environment::EnvironmentArgs;
+use crate::controller::environment::EnvironmentArgs;
 
 pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     let command = defaults::apply(args::command())?;

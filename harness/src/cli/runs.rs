@@ -10,7 +10,7 @@ use squall_targets::cluster::Unavailable;
 use super::args::{DiffArgs, LabelArgs, PruneArgs, RunsCommand};
 use super::export;
 use crate::exit::{BadArgument, Exit, NothingRan};
-use crate::say::count;
+use crate::output::summary::count;
 
 /// Results of a test in a line of the trend.
 const MARKS: usize = 30;

@@ -12,9 +12,10 @@ use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
 use super::{BadArgument, Ended, defaults, test};
-use crate::environment::Environment;
+use crate::controller::environment::Environment;
 use crate::exit::Exit;
-use crate::say::{self, count};
+use crate::output::summary;
+use crate::output::summary::count;
 use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally, Trials, Until};
 use crate::{Squall, promise, seed};
 
@@ -122,7 +123,7 @@ pub(super) fn rerun(args: &RerunArgs, store: &Store, json: bool, quiet: bool) ->
     if json {
         println!("{}", serde_json::to_string_pretty(&trials.document())?);
     } else {
-        print!("{}", trials.text(&say::name(run.dir()), was_invalid));
+        print!("{}", trials.text(&summary::name(run.dir()), was_invalid));
     }
     Ok(match trials.signalled {
         _ if !trials.hits.is_empty() => Exit::Invalid,

@@ -16,14 +16,14 @@ use squall_workloads::workload::Options;
 use tokio::sync::watch;
 
 use super::args::{Cli, DemoArgs, RECIPE, TestArgs, parse_concurrency};
-use super::signals::Signals;
 use super::{BadArgument, Ended, dry_run};
-use crate::environment::Environment;
+use crate::controller::environment::Environment;
+use crate::controller::key_cleanup::OwnKeys;
+use crate::controller::run::{Plan, Ran, run};
 use crate::exit::Exit;
 use crate::judge::{cut_off, judge};
-use crate::own_keys::OwnKeys;
-use crate::run::{Plan, Ran, run};
-use crate::say::tell;
+use crate::output::summary::tell;
+use crate::signals::Signals;
 use crate::{Squall, promise, seed};
 
 /// How long the history of a run is judged, as `squall check` does: it may take longer.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use squall_results::Run;
 
-use crate::target_logs::target_logs;
+use crate::controller::target_logs::target_logs;
 
 /// A log longer than this is read no further.
 const LINES_MAX: usize = 20_000;

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use toml::{Table, Value};
 
 use crate::cli::args::{TestArgs, parse_concurrency};
-use crate::environment::Environment;
+use crate::controller::environment::Environment;
 
 /// Lists of a schedule whose items can be left out.
 const LISTS: [&str; 5] = ["phase", "step", "mix", "swarm", "faults"];

@@ -12,8 +12,8 @@ use super::children::Children;
 use super::space::Space;
 use super::table::Table;
 use super::tally::Tally;
-use crate::cli::signals::Signals;
 use crate::exit::Exit;
+use crate::signals::Signals;
 
 /// How often the table is drawn and the machine is measured.
 const TICK: Duration = Duration::from_millis(200);

@@ -13,7 +13,8 @@ use squall_results::{Run, Store};
 use super::candidate::{Candidate, Part};
 use super::children::Outcome;
 use super::trials::{Trials, Until, trials};
-use crate::say::{self, count};
+use crate::output::summary;
+use crate::output::summary::count;
 
 /// Invalid runs that tell how often a candidate shows the violation.
 const HITS: usize = 3;
@@ -235,7 +236,7 @@ impl Shrunk {
             }
             if let Some(run) = &shortest.run {
                 let _ = writeln!(text, "report   {}", run.report_path().display());
-                let _ = writeln!(text, "again    squall rerun {}", say::name(run.dir()));
+                let _ = writeln!(text, "again    squall rerun {}", summary::name(run.dir()));
             }
         }
         if let Some(schedule) = &self.schedule {

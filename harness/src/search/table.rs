@@ -5,7 +5,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::tally::Tally;
-use crate::say::count;
+use crate::output::summary::count;
 
 /// How often a search says how far it is where there is no terminal.
 const STILL: Duration = Duration::from_secs(60);

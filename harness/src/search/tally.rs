@@ -9,7 +9,8 @@ use squall_checkers::Valid;
 use super::behaviour::Behaviour;
 use super::children::{Outcome, STOPPED};
 use super::findings::{Finding, Findings};
-use crate::say::{self, count};
+use crate::output::summary;
+use crate::output::summary::count;
 
 /// What came of a search.
 #[derive(Default)]
@@ -72,7 +73,7 @@ impl Tally {
             if let Some(run) = &shortest.run {
                 let _ = writeln!(text, "report   {}#anomaly-1", run.report_path().display());
                 let _ = writeln!(text, "again    {}", shortest.again);
-                let name = say::name(run.dir());
+                let name = summary::name(run.dir());
                 let _ = writeln!(text, "often?   squall rerun {name}\nsmaller? squall shrink {name}");
             }
         }

@@ -12,9 +12,9 @@ use squall_results::{Run, Store, seed_hex};
 
 use super::children::{Children, Outcome};
 use crate::cli::args::TestArgs;
-use crate::cli::signals::Signals;
 use crate::exit::Exit;
-use crate::say::count;
+use crate::output::summary::count;
+use crate::signals::Signals;
 
 /// How likely a clean series may be although the bug is still there.
 const DOUBT: f64 = 0.05;
@@ -113,7 +113,7 @@ impl Trials {
 }
 
 impl Trials {
-    /// The last lines, for a person, about the run of this [name](crate::say::name).
+    /// The last lines, for a person, about the run of this [name](crate::output::summary::name).
     pub(crate) fn text(&self, run: &str, was_invalid: bool) -> String {
         let again = if was_invalid { "again " } else { "" };
         let mut text = String::new();

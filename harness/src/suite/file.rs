@@ -10,7 +10,7 @@ use toml::{Table, Value};
 use super::Suite;
 use super::case::Case;
 use crate::cli::args::{Command, TestArgs};
-use crate::environment::Environment;
+use crate::controller::environment::Environment;
 use crate::exit::BadArgument;
 
 /// Keys that are no flags of `squall test`.

@@ -12,7 +12,7 @@ use super::Suite;
 use crate::cli::args::SuiteOutputs;
 use crate::cli::check::witness::try_to_write;
 use crate::exit::BadArgument;
-use crate::say::count;
+use crate::output::summary::count;
 
 /// Under this name GitHub gives the file that a step adds its summary to.
 const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";

@@ -11,8 +11,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use squall_checkers::Verdict;
 
-use crate::cli::signals::Signals;
 use crate::exit::Exit;
+use crate::signals::Signals;
 
 /// What a run said.
 pub(super) struct TestOutput {

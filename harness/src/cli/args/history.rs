@@ -10,7 +10,7 @@ use squall_checkers::Value;
 use squall_checkers::history::FileFormat;
 
 use super::values::{parse_duration, parse_format, parse_listen, parse_size, parse_value};
-use crate::environment::EnvironmentArgs;
+use crate::controller::environment::EnvironmentArgs;
 
 /// `squall check`.
 #[derive(Debug, Args)]

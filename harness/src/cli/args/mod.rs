@@ -13,10 +13,10 @@ pub(crate) use self::history::*;
 pub(crate) use self::search::*;
 pub(crate) use self::test::*;
 pub(crate) use self::values::parse_concurrency;
+use super::client::ClientArgs;
 use super::new::NewCommand;
-use super::trial::TrialArgs;
 use crate::exit::Exit;
-use crate::say::RESULTS;
+use crate::output::summary::RESULTS;
 
 /// Test a distributed system: run clients against it, inject faults, and judge what the clients saw.
 #[derive(Debug, Parser)]
@@ -114,7 +114,7 @@ Each system runs twice: once with reads and writes of registers, once with a set
   squall client system.toml 'write [1,5]' 'read [1,null]'
   squall client system.toml -        operations from standard input, one a line
   squall client redis -w append --running 10.0.0.7:6379")]
-    Client(TrialArgs),
+    Client(ClientArgs),
     /// Judge a stored run or a history of your own.
     #[command(
         alias = "analyze",

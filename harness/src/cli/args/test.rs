@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::values::{parse_bug, parse_duration, parse_member, parse_rate, parse_seed};
-use crate::environment::{Environment, EnvironmentArgs, Running};
+use crate::controller::environment::{Environment, EnvironmentArgs, Running};
 
 /// Headings in `squall test --help`.
 const FAULTS: &str = "Faults";

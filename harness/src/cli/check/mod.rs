@@ -35,7 +35,7 @@ use super::args::CheckArgs;
 use super::{BadArgument, NothingRan};
 use crate::exit::Exit;
 use crate::judge::{cut_off, judge};
-use crate::say::{count, document, text};
+use crate::output::summary::{count, document, text};
 use crate::{Squall, promise};
 
 /// How often a wait for input looks whether a signal came.

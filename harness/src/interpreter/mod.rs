@@ -7,6 +7,8 @@
 //! A process is one client at one node. When it ends, its thread goes on as the next process, at the next node
 //! ([`client_node`](squall_results::client_node)), so that clients leave a node that does not answer.
 
+mod worker;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::event::{Event, Sink};
-use crate::worker::{Clients, Done, Worker};
+use crate::interpreter::worker::{Clients, Done, Worker};
 
 /// How often a run that only waits still gives its sinks a tick.
 const TICK: Duration = Duration::from_millis(100);

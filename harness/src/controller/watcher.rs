@@ -12,7 +12,7 @@ use squall_nemeses::Triggers;
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::{sleep, timeout};
 
-use crate::target_logs::target_logs;
+use super::target_logs::target_logs;
 
 /// How long it takes at least from one look at a node to the next. Some bugs need a fault within some milliseconds of
 /// an event.

@@ -18,9 +18,9 @@ use squall_workloads::{Client, Completion, Node};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::target_logs::target_logs;
+use super::write_probe::Operations;
 use crate::exit::NothingRan;
-use crate::probe::Operations;
-use crate::target_logs::target_logs;
 
 /// How often it is asked whether it has.
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -124,7 +124,7 @@ fn last_log_line(logs: &Path) -> Option<String> {
 
 /// Waits for recovery, between phases of a schedule and after the last healing, unless the run is told to stop.
 #[derive(Clone)]
-pub(crate) struct Patience {
+pub(crate) struct RecoveryWait {
     pub(crate) target: Arc<dyn Target>,
     pub(crate) cluster: Cluster,
     pub(crate) stop: watch::Receiver<bool>,
@@ -136,7 +136,7 @@ pub(crate) struct Patience {
     pub(crate) restarted: Vec<String>,
 }
 
-impl Patience {
+impl RecoveryWait {
     /// How long nodes may take to answer again after everything was healed, before the final reads go ahead all the
     /// same.
     pub(crate) fn recover_max(&self) -> Duration {
@@ -322,7 +322,7 @@ fn since(faults: &[FaultEvent]) -> BTreeMap<String, String> {
 #[derive(Clone)]
 pub(crate) struct NemesisClient {
     pub(crate) chaos: Chaos,
-    pub(crate) patience: Patience,
+    pub(crate) recovery_wait: RecoveryWait,
 }
 
 #[async_trait]
@@ -337,8 +337,8 @@ impl Client for NemesisClient {
         }
         let within = op.value["within_s"]
             .as_f64()
-            .map_or(Ok(self.patience.recover_max()), Duration::try_from_secs_f64)?;
-        let recovery = self.patience.recovery(within).await.context("the run was told to stop")?;
+            .map_or(Ok(self.recovery_wait.recover_max()), Duration::try_from_secs_f64)?;
+        let recovery = self.recovery_wait.recovery(within).await.context("the run was told to stop")?;
         let silent: Vec<&str> = recovery.silent.keys().map(String::as_str).collect();
         let error = (!silent.is_empty()).then(|| format!("{} did not answer", silent.join(", ")));
         Ok(Completion { kind: Type::Info, value: Some(serde_json::to_value(&recovery)?), error })

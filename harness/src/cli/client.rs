@@ -17,14 +17,14 @@ use squall_targets::systems::running::{Spec, somebody_accepts};
 use squall_workloads::client::{AtomClient, TimeoutClient, ValidatedClient};
 use squall_workloads::{Client, Completion, Node};
 
-use crate::environment::resolved;
+use crate::controller::environment::resolved;
+use crate::controller::key_cleanup;
+use crate::controller::readiness::start_target;
 use crate::exit::{BadArgument, Exit, NothingRan};
-use crate::own_keys;
-use crate::readiness::start_target;
 
 /// `squall client`.
 #[derive(Debug, Args)]
-pub(crate) struct TrialArgs {
+pub(crate) struct ClientArgs {
     /// Target file with the client, or the name of a built-in target.
     #[arg(value_name = "FILE|NAME")]
     pub(crate) target: String,
@@ -42,7 +42,7 @@ pub(crate) struct TrialArgs {
     pub(crate) running: Option<String>,
 }
 
-impl TrialArgs {
+impl ClientArgs {
     /// Looks whether it is said which node to ask, where the file is about a cluster that runs already.
     ///
     /// # Errors
@@ -110,7 +110,7 @@ const CHOSEN: [&str; 6] = ["unique-ids", "lock", "log", "watch", "leader", "cach
 pub(super) async fn run(
     target: &dyn Target,
     op_set: &str,
-    args: &TrialArgs,
+    args: &ClientArgs,
     logs: &Path,
     json: bool,
 ) -> Result<Exit> {
@@ -158,7 +158,7 @@ pub(super) async fn run(
     client.close().await;
     if has_written {
         let client = target.client_of_run(op_set, &name, logs)?;
-        let removed = own_keys::remove(client.as_ref(), std::iter::once(&node)).await;
+        let removed = key_cleanup::remove(client.as_ref(), std::iter::once(&node)).await;
         if !removed.as_ref().is_ok_and(|&removed| removed) {
             let why = removed
                 .err()

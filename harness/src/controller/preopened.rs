@@ -16,19 +16,23 @@ use crate::exit::NothingRan;
 const LONG: Duration = Duration::from_secs(1);
 
 /// Opens clients, first those that are open already.
-pub(crate) struct Early {
+pub(crate) struct PreopenedClients {
     client: Arc<dyn Client>,
     open: Mutex<Vec<(String, Box<dyn Client>)>>,
 }
 
-impl Early {
+impl PreopenedClients {
     /// Opens the first client of each of so many threads, and waits until it is ready.
     ///
     /// # Errors
     /// If none is. Where only some are, the run shows what becomes of the others.
-    pub(crate) async fn open(client: Arc<dyn Client>, nodes: &[Node], concurrency: u32) -> Result<Early> {
+    pub(crate) async fn open(
+        client: Arc<dyn Client>,
+        nodes: &[Node],
+        concurrency: u32,
+    ) -> Result<PreopenedClients> {
         let began = Instant::now();
-        let early = Early { client, open: Mutex::default() };
+        let early = PreopenedClients { client, open: Mutex::default() };
         early.refill(nodes, concurrency).await?;
         if began.elapsed() > LONG {
             eprintln!("clients  took {:.1} s to start; the run begins now", began.elapsed().as_secs_f64());
@@ -67,7 +71,7 @@ impl Early {
 }
 
 #[async_trait]
-impl Client for Early {
+impl Client for PreopenedClients {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
         let waiting = {
             let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);

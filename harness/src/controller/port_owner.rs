@@ -8,7 +8,7 @@ use serde_json::Value;
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::sleep;
 
-use crate::environment::Environment;
+use super::environment::Environment;
 use crate::exit::NothingRan;
 
 /// Nemeses that act on nodes, whoever started what runs there.

@@ -17,21 +17,20 @@ use squall_workloads::{Client, Workload};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::clocks;
-use crate::display::Display;
-use crate::early::Early;
-use crate::environment::Environment;
+use super::environment::Environment;
+use super::key_cleanup::{self, KeysFile, OwnKeys};
+use super::live_check::Lookout;
+use super::preopened::PreopenedClients;
+use super::readiness::{NemesisClient, RecoveryWait, start_target, still_runs};
+use super::recorder::Recorder;
+use super::run_log::RunLog;
+use super::watcher::Watcher;
+use super::write_probe::Operations;
+use super::{clocks, port_owner};
 use crate::event::{All, Event, Sink};
 use crate::exit::NothingRan;
-use crate::foreign;
 use crate::interpreter::{Crew, Interpreter};
-use crate::lookout::Lookout;
-use crate::own_keys::{self, KeysFile, OwnKeys};
-use crate::probe::Operations;
-use crate::readiness::{NemesisClient, Patience, start_target, still_runs};
-use crate::recorder::Recorder;
-use crate::run_log::RunLog;
-use crate::watcher::Watcher;
+use crate::output::progress::Display;
 
 /// How long final reads may take altogether.
 const FINAL_MAX: Duration = Duration::from_secs(30);
@@ -150,7 +149,7 @@ async fn remove_keys(
     let file = file?;
     let nodes = cluster.nodes.iter().map(|handle| &handle.node);
     let removed = match client {
-        Ok(client) => own_keys::remove(client.as_ref(), nodes).await,
+        Ok(client) => key_cleanup::remove(client.as_ref(), nodes).await,
         Err(error) => Err(error),
     };
     let remains = "The keys of this run, which have its name in theirs, are still on the cluster:";
@@ -171,7 +170,7 @@ async fn begin(
     mut stop: watch::Receiver<bool>,
     sink: &mut dyn Sink,
     keys_file: &mut Option<KeysFile>,
-) -> Result<Arc<Early>> {
+) -> Result<Arc<PreopenedClients>> {
     let logs = &run.dir().join("nodes");
     if let Environment::Running(running) = &plan.environment {
         let accepted = somebody_accepts(running.addresses()).await;
@@ -196,11 +195,11 @@ async fn begin(
     set_up(client.as_ref(), cluster).await?;
     sink.event(Event::Phase("starting the clients"));
     let early = tokio::select! {
-        early = Early::open(client, &nodes, plan.config.concurrency) => early?,
+        early = PreopenedClients::open(client, &nodes, plan.config.concurrency) => early?,
         _ = stop.wait_for(|&stop| stop) => bail!("interrupted while the clients were starting"),
     };
     still_runs(cluster, logs).await?;
-    foreign::refuse(cluster, &plan.config.nemeses, &plan.environment, plan.target.as_ref()).await?;
+    port_owner::refuse(cluster, &plan.config.nemeses, &plan.environment, plan.target.as_ref()).await?;
     Ok(Arc::new(early))
 }
 
@@ -263,7 +262,7 @@ impl Stage {
         plan: Plan,
         run: &Run,
         cluster: &Cluster,
-        client: Arc<Early>,
+        client: Arc<PreopenedClients>,
         ending: &Ending,
         sink: &mut dyn Sink,
     ) -> Result<()> {
@@ -275,7 +274,7 @@ impl Stage {
         let skews = nemeses.iter().any(|nemesis| nemesis.fault() == "clock");
         let journal = Journal::create(&run.faults_path(), start)?;
         let chaos = Chaos::new(nemeses, journal, cluster.clone(), target.clone(), config.seed)?;
-        let mut patience = Patience {
+        let mut recovery_wait = RecoveryWait {
             target,
             cluster: cluster.clone(),
             stop: ending.stop.clone(),
@@ -283,7 +282,7 @@ impl Stage {
             allow_unrecovered,
             restarted: Vec::new(),
         };
-        let hands = NemesisClient { chaos: chaos.clone(), patience: patience.clone() };
+        let hands = NemesisClient { chaos: chaos.clone(), recovery_wait: recovery_wait.clone() };
         let nodes: Vec<_> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
         let crew = Crew {
             concurrency: config.concurrency as usize,
@@ -308,7 +307,7 @@ impl Stage {
 
         let mut watcher = JoinSet::new();
         if !triggers.is_empty() {
-            let (target, logs) = (patience.target.clone(), patience.logs.clone());
+            let (target, logs) = (recovery_wait.target.clone(), recovery_wait.logs.clone());
             let (triggers, cluster) = (triggers.clone(), cluster.clone());
             watcher.spawn(Watcher { triggers, target, cluster, logs, start }.watch());
         }
@@ -327,7 +326,7 @@ impl Stage {
         drop(watcher);
         sink.event(Event::Phase(if ending.is_violated() { "violation found, healing" } else { "healing" }));
         // Whatever happened, nothing stays broken; healing what the generators healed already does nothing.
-        let unhealed = patience.heal(&chaos, outcome.is_ok() && !ending.is_violated()).await;
+        let unhealed = recovery_wait.heal(&chaos, outcome.is_ok() && !ending.is_violated()).await;
         let told = unhealed.iter().map(|(fault, error)| format!("A {fault} could not be healed: {error:#}."));
         self.notes.extend(told);
         self.faults = chaos.events().await;
@@ -338,15 +337,15 @@ impl Stage {
         }
         self.notes.extend(triggers.unmet());
         sink.event(Event::Phase("waiting for recovery"));
-        let probe = if has_nemesis { patience.recover_max() } else { Duration::ZERO };
+        let probe = if has_nemesis { recovery_wait.recover_max() } else { Duration::ZERO };
         let mut probe = operations.probe(probe);
         let (recovery, probed) = tokio::join!(
-            patience.last(&operations, &self.faults, &unhealed),
+            recovery_wait.last(&operations, &self.faults, &unhealed),
             interpreter.run(&mut probe, sink)
         );
         probed?;
         if let Some(mut recovery) = recovery {
-            self.notes.extend(patience.notes(&recovery).await);
+            self.notes.extend(recovery_wait.notes(&recovery).await);
             self.notes.extend(forgotten(&self.faults, cluster.nodes.len()));
             if has_nemesis {
                 if let Some(expected) = &mut recovery.expected {

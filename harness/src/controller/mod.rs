@@ -1,0 +1,15 @@
+//! One run, from its plan to its history: the nodes, the target, the clients, the faults and the recording.
+
+mod clocks;
+pub(crate) mod environment;
+pub(crate) mod key_cleanup;
+mod live_check;
+mod port_owner;
+mod preopened;
+pub(crate) mod readiness;
+mod recorder;
+pub(crate) mod run;
+pub(crate) mod run_log;
+pub(crate) mod target_logs;
+mod watcher;
+mod write_probe;
