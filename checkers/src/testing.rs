@@ -1,38 +1,6 @@
 //! Helpers of the unit tests.
 
-#[path = "../tests/common/random.rs"]
-mod random;
-
-use std::env;
-use std::ops::Div;
-use std::sync::LazyLock;
-
-pub(crate) use random::Random;
-
-/// `SQUALL_LONG=7` asks for the whole random series, drawn anew for each number, as the nightly run does.
-static LONG: LazyLock<Option<u64>> =
-    LazyLock::new(|| Some(env::var("SQUALL_LONG").ok()?.parse().expect("SQUALL_LONG is a number")));
-
-/// How many cases to try of a series: a tenth, or with `SQUALL_LONG` all.
-pub(crate) fn cases<N: Div<Output = N> + From<u8>>(whole: N) -> N {
-    if LONG.is_some() { whole } else { whole / N::from(10) }
-}
-
-impl Random {
-    /// A source with this seed, or with `SQUALL_LONG` with another one for each number.
-    pub(crate) fn of(seed: u64) -> Random {
-        Random(seed ^ LONG.map_or(0, |number| number << 16))
-    }
-}
-
-/// Chooses every tenth case of an exhaustive series, or with `SQUALL_LONG` each.
-pub(crate) fn chosen() -> impl FnMut() -> bool {
-    let mut count = 0;
-    move || {
-        count += 1;
-        LONG.is_some() || count % 10 == 1
-    }
-}
+pub(crate) use squall_testkit::{Random, cases, chosen};
 
 /// Every interval order of `count` operations, up to isomorphism, as intervals between positions: `a` precedes `b`
 /// where `a` ends before `b` begins. Whether a history is linearizable depends on this order alone.

@@ -2,22 +2,15 @@
 //!
 //! A row for each checker with an input that is hard for it. More rows are welcome: a name and a history.
 
-#[path = "common/counting.rs"]
-mod counting;
-#[path = "common/random.rs"]
-mod random;
-#[path = "common/simulated.rs"]
-mod simulated;
-
 use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use counting::{Counting, counted};
 use serde_json::{Value, json};
-use simulated::{Shape, simulate};
 use squall_checkers::registry::Facts;
 use squall_checkers::{Budget, Checker, History, Op, Process, Type, Valid, registry};
+use squall_testkit::counting::{Counting, counted};
+use squall_testkit::histories::simulated::{Shape, simulate};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -62,7 +55,7 @@ fn event(process: usize, f: &'static str, kind: Type, value: Value) -> Op {
 
 /// Clients that all have an operation pending, again and again, on few values; the last read is wrong.
 fn saturated(value: fn(Value) -> Value) -> History {
-    let mut random = random::Random(1);
+    let mut random = squall_testkit::Random(1);
     let mut ops = Vec::new();
     for round in 0..20 {
         let asked: Vec<usize> = (0..40).map(|_| random.below(10)).collect();

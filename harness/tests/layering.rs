@@ -13,6 +13,7 @@ use serde_json::Value;
 const ROOMS: &[(&str, &[&str])] = &[
     ("squall-history", &[]),
     ("squall-checkers", &["squall-history"]),
+    ("squall-testkit", &["squall-history"]),
     ("squall-workloads", &["squall-checkers"]),
     ("squall-refkv", &[]),
     ("squall-targets", &["squall-history", "squall-workloads"]),

@@ -1,14 +1,10 @@
 //! How fast reports open, are drawn and are searched in a browser: `cargo bench -p squall-results --bench report`.
 
-#[path = "../tests/browser/chromium.rs"]
-mod chromium;
-#[expect(dead_code, reason = "the tests use more of it")]
-#[path = "../tests/browser/runs.rs"]
-mod runs;
-
 use std::time::Instant;
 
-use squall_results::Report;
+use squall_results::{Report, RunConfig, RunData};
+use squall_testkit::chromium;
+use squall_testkit::histories::reports;
 
 /// Runs when the page has drawn itself. `performance.now()` begins with the navigation, so the first number includes
 /// loading.
@@ -38,6 +34,15 @@ const times = [opened, slowest, Math.max(search('write 7007'), search('77'), sea
 document.documentElement.innerHTML = `<pre>${times.map(time => time.toFixed()).join(' ')}</pre>`;
 </script></body>";
 
+/// A run on registers in which `stale` of the `ops` operations are stale reads during a partition.
+fn run(ops: usize, stale: usize) -> RunData {
+    let history = reports::registers(ops, stale);
+    let nodes = ["n1", "n2", "n3"].map(String::from).into();
+    let config = RunConfig { nodes, concurrency: reports::CLIENTS as u32, ..RunConfig::default() };
+    let verdict = Some(squall_checkers::check(&history));
+    RunData { config, history, verdict, faults: reports::partition(), ..RunData::default() }
+}
+
 fn main() {
     let Some(browser) = chromium::find_or_skip() else { return };
     println!(
@@ -45,7 +50,7 @@ fn main() {
         "ops", "MB", "written ms", "load ms", "frame ms", "search ms"
     );
     for ops in [10_000, 100_000, 1_000_000] {
-        let data = runs::registers(ops, 12);
+        let data = run(ops, 12);
         let began = Instant::now();
         let page = Report::new(&data).render();
         let written = began.elapsed().as_millis();

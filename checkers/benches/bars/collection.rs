@@ -3,7 +3,7 @@
 use squall_checkers::{Collection, Valid};
 
 use crate::case::{Case, Input};
-use crate::collections::{Order, Use, collection};
+use squall_testkit::histories::collections::{Order, Use, collection};
 
 pub(crate) fn cases() -> Vec<Case> {
     let base = Case {

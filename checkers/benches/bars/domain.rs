@@ -8,7 +8,7 @@ use squall_checkers::domain::{
 use squall_checkers::{History, Op, Process, Type, Valid};
 
 use crate::case::{Case, Input};
-use crate::random::Random;
+use squall_testkit::Random;
 
 pub(crate) fn cases() -> Vec<Case> {
     let base = Case {

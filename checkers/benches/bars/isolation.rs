@@ -4,8 +4,8 @@ use squall_checkers::history::read;
 use squall_checkers::{Checker, Isolation, IsolationLevel, Valid};
 
 use crate::case::{Case, Input};
-use crate::random::Random;
-use crate::registers::{Load, awdit, registers};
+use squall_testkit::Random;
+use squall_testkit::histories::registers::{Load, awdit, registers};
 
 pub(crate) fn cases() -> Vec<Case> {
     let base = Case {

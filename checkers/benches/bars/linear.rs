@@ -9,8 +9,8 @@ use squall_checkers::model::{Kv, Model, MultiRegister, Register, Semaphore};
 use squall_checkers::{Checker, History, Linearizable, Op, Process, Type, Valid};
 
 use crate::case::{Case, Input};
-use crate::random::Random;
-use crate::simulated::{Shape, simulate, simulate_each};
+use squall_testkit::Random;
+use squall_testkit::histories::simulated::{Shape, simulate, simulate_each};
 
 pub(crate) fn cases() -> Vec<Case> {
     let base = Case {

@@ -4,8 +4,8 @@ use squall_checkers::history::write_jsonl;
 use squall_checkers::{Append, History, RwRegister, Valid};
 
 use crate::case::{Case, Input};
-use crate::random::Random;
-use crate::stores::{lists, registers};
+use squall_testkit::Random;
+use squall_testkit::histories::stores::{lists, registers};
 
 pub(crate) fn cases() -> Vec<Case> {
     let base = Case {

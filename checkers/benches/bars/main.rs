@@ -16,28 +16,13 @@ mod lists;
 mod polygraph;
 mod weak;
 
-#[path = "../../tests/common/collections.rs"]
-mod collections;
-#[path = "../../tests/common/counting.rs"]
-mod counting;
-#[path = "../../tests/common/isolated.rs"]
-mod isolated;
-#[path = "../../tests/common/random.rs"]
-mod random;
-#[path = "../../tests/common/registers.rs"]
-mod registers;
-#[path = "../../tests/common/simulated.rs"]
-mod simulated;
-#[path = "../../tests/common/stores.rs"]
-mod stores;
-
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use case::Case;
-use counting::{Counting, counted};
 use nix::time::{ClockId, clock_gettime};
 use squall_checkers::Verdict;
+use squall_testkit::counting::{Counting, counted};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;

@@ -3,8 +3,8 @@
 use squall_checkers::{Polygraph, PolygraphModel, Valid};
 
 use crate::case::{Case, Input};
-use crate::isolated::{Load, Store, transactions};
-use crate::random::Random;
+use squall_testkit::Random;
+use squall_testkit::histories::isolated::{Load, Store, transactions};
 
 /// The general load of PolySI, with as many transactions as are asked for.
 const GENERAL: Load = Load { txns: 0, clients: 20, mops: 15, keys: 10_000, reads: 50, skew: 1.0 };

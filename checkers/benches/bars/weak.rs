@@ -9,9 +9,9 @@ use squall_checkers::{
 };
 
 use crate::case::{Case, Input};
-use crate::random::Random;
-use crate::simulated::{Shape, simulate};
-use crate::stores::{Conflicts, push, replicated};
+use squall_testkit::Random;
+use squall_testkit::histories::simulated::{Shape, simulate};
+use squall_testkit::histories::stores::{Conflicts, push, replicated};
 
 pub(crate) fn cases() -> Vec<Case> {
     let base = Case {

@@ -31,9 +31,6 @@ mod format;
 mod journal;
 mod meaning;
 mod op;
-#[cfg(test)]
-#[path = "../../tests/common/random.rs"]
-mod random;
 mod read;
 mod store;
 mod syntax;

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::foreign;
 use squall_checkers::history::{FileFormat, read_file};
 use squall_checkers::registry::{self, CheckerEntry, Facts};
 use squall_checkers::{Checker, History, Valid};
+use squall_testkit::histories::foreign;
 
 /// The checker that decides a claim about a model.
 fn checker(model: &str, claim: &str) -> Option<&'static str> {

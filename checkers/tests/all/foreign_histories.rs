@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::foreign;
 use squall_checkers::history::{
     FileFormat, History, Parsed, Type, read, read_file, validate, write_edn, write_jsonl,
 };
+use squall_testkit::histories::foreign;
 
 /// Every file once: file, path, format.
 fn files() -> Vec<(String, PathBuf, FileFormat)> {

@@ -3,11 +3,11 @@
 use std::fmt::Write as _;
 use std::io::Write as _;
 
-use crate::random::Random;
 use serde_json::{Value, json};
 use squall_checkers::history::read;
 use squall_checkers::registry::{Facts, find_model, fitting};
 use squall_checkers::{Valid, Verdict};
+use squall_testkit::Random;
 
 /// A read or a write of a key.
 #[derive(Clone, Debug)]

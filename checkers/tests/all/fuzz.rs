@@ -7,11 +7,11 @@ use std::env;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use crate::common::random_history;
-use crate::random::Random;
 use squall_checkers::history::{FileFormat, JsonlWriter, read_in, write_edn, write_jsonl};
 use squall_checkers::registry::{self, CheckerEntry, Facts};
 use squall_checkers::{Budget, History, Valid};
+use squall_testkit::Random;
+use squall_testkit::histories::random_history;
 
 const INPUTS: u64 = 60_000;
 

@@ -1,9 +1,9 @@
 //! Anomalies that are planted into large valid histories are found, at the levels that forbid them and at no other.
 
-use crate::random::Random;
-use crate::registers::{Load, Mop, awdit, registers};
 use squall_checkers::history::read;
 use squall_checkers::{Checker, History, Isolation, IsolationLevel, Op, Process, Type, Valid, Value};
+use squall_testkit::Random;
+use squall_testkit::histories::registers::{Load, Mop, awdit, registers};
 
 const LEVELS: [IsolationLevel; 3] =
     [IsolationLevel::ReadCommitted, IsolationLevel::ReadAtomic, IsolationLevel::Causal];

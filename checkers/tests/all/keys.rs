@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use squall_checkers::history::read;
 use squall_checkers::{History, Valid, check_model};
 
-use crate::random::Random;
+use squall_testkit::Random;
 
 /// A function, its argument and its result, drawn for the operation with this number.
 type Draw = fn(&mut Random, usize) -> (&'static str, Value, Value);

@@ -1,7 +1,7 @@
 //! Large histories of simulated collections: valid ones, and ones with a violation at a known place.
 
-use crate::collections::{Order, Use, collection};
 use squall_checkers::{Checker, Collection, History, Linearizable, Op, Type, Valid, Verdict, model};
+use squall_testkit::histories::collections::{Order, Use, collection};
 
 const QUEUE: Use = Use { order: Order::Fifo, ops: 100_000, clients: 10, crash_every: 0, empties: false };
 

@@ -1,10 +1,10 @@
 //! Large histories of simulated registers: valid ones, and ones with a violation at a known place.
 
-use crate::random::Random;
-use crate::simulated::{Shape, simulate};
 use serde_json::{Value, json};
 use squall_checkers::model::{Counter, Kv, Register};
 use squall_checkers::{Budget, Checker, History, Linearizable, Op, Process, Type, Valid, Verdict};
+use squall_testkit::Random;
+use squall_testkit::histories::simulated::{Shape, simulate};
 
 fn check(ops: &[Op]) -> Verdict {
     let history: History = ops.iter().cloned().collect();

@@ -1,7 +1,7 @@
 //! Whatever is done to a history's bytes, the readers answer with a history or with a place and a reason.
 
-use crate::common::random_history;
 use squall_checkers::history::{FileFormat, JsonlWriter, ReadError, read, read_in, write_edn, write_jsonl};
+use squall_testkit::histories::random_history;
 
 fn jsonl() -> Vec<u8> {
     let mut text = Vec::new();

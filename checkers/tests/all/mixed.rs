@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use squall_checkers::Valid::{False, True, Unknown};
 use squall_checkers::{History, Op, Process, Type, check_model};
 
-use crate::random::Random;
 use crate::small::{is, ops};
+use squall_testkit::Random;
 
 #[test]
 fn single_operations_beside_transactions_name_their_keys() {

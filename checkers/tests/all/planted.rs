@@ -1,13 +1,13 @@
 //! Large histories of correct stores have no anomaly, and one that is planted in them is found where it is.
 
-use crate::random::Random;
-use crate::simulated::{Shape, simulate};
-use crate::stores::{Conflicts, lists, push, registers, replicated};
 use serde_json::json;
 use squall_checkers::{
     Append, Causal, CausalModel, Checker, Consistency, History, Op, Process, RwRegister, Session, Type,
     Valid, Verdict,
 };
+use squall_testkit::Random;
+use squall_testkit::histories::simulated::{Shape, simulate};
+use squall_testkit::histories::stores::{Conflicts, lists, push, registers, replicated};
 
 const SESSIONS: usize = 20;
 

@@ -1,14 +1,14 @@
 //! Large histories of simulated stores keep what the store promises, and an anomaly that is planted in one is found
 //! where it is.
 
-use crate::foreign;
-use crate::isolated::{Load, Store, transactions};
-use crate::random::Random;
 use serde_json::{Value, json};
 use squall_checkers::PolygraphModel::{
     ParallelSnapshotIsolation, PrefixConsistency, Serializable, SnapshotIsolation, StrictSerializable,
 };
 use squall_checkers::{Checker, History, Op, Polygraph, PolygraphModel, Process, Type, Valid, Verdict};
+use squall_testkit::Random;
+use squall_testkit::histories::foreign;
+use squall_testkit::histories::isolated::{Load, Store, transactions};
 
 const LOAD: Load = Load { txns: 10_000, clients: 20, mops: 6, keys: 1_000, reads: 60, skew: 1.0 };
 

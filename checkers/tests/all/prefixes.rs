@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::random::Random;
 use serde_json::{Value, json};
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Checker, DeltaAtomicity, History, KAtomicity, Op, Process, Type, Valid};
+use squall_testkit::Random;
 
 /// Operations that a family of checkers knows: the function, its argument, and what it may return.
 type Menu = Vec<(&'static str, Value, Value)>;

@@ -2,8 +2,8 @@
 
 use std::io::Write as _;
 
-use crate::common::random_history;
 use squall_checkers::history::{FileFormat, History, JsonlWriter, Op, read, write_edn, write_jsonl};
+use squall_testkit::histories::random_history;
 
 fn ops(history: &History) -> Vec<Op> {
     history.iter().map(|op| op.to_op()).collect()

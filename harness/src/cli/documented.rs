@@ -1,8 +1,5 @@
 //! Every command that the documentation and the help name is one that squall takes, down to the names in it.
 
-#[path = "../../tests/e2e/pages.rs"]
-mod pages;
-
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -14,6 +11,7 @@ use squall_checkers::registry::find_model;
 use squall_nemeses::Setting;
 use squall_refkv::catalog::{BUGS, DESIGNS};
 use squall_targets::target::TargetOptions;
+use squall_testkit::pages;
 
 use super::args::{self, Cli, Command, RECIPE, TestArgs};
 use super::list;

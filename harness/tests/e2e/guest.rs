@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::sys::signal::{Signal, kill};
 
-use super::again;
 use super::squall::{Folder, SQUALL, ended, said, until};
 use super::ssh::{Seen, end, processes};
 use super::sshd::Machines;
+use squall_testkit::again;
 
 /// The output of a command in the guest, or nothing, said aloud, where there is no guest.
 fn in_guest(folder: &Folder, show: &str, args: &str) -> Option<(Option<i32>, String)> {

@@ -17,9 +17,9 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 
-use super::pages::{Named, commands, pages};
 use super::squall::{Folder, SQUALL, Said, ended};
 use super::systems::is_there;
+use squall_testkit::pages::{Named, commands, pages};
 
 /// How often a bug may escape.
 const TRIES: usize = 3;

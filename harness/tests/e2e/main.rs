@@ -2,8 +2,6 @@
 //!
 //! One test binary, so that it is linked once. Each test works in a folder of its own.
 
-#[path = "../../../.ci/again.rs"]
-mod again;
 mod agent;
 mod check;
 mod cli;
@@ -22,9 +20,6 @@ mod maelstrom;
 mod nemeses;
 mod output;
 mod own_keys;
-mod pages;
-#[path = "../../../.ci/ports.rs"]
-mod ports;
 mod recovery;
 mod run;
 mod running;

@@ -7,11 +7,11 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use squall_checkers::Phase;
 
-use super::again;
 use super::servers::Server;
 use super::squall::{Folder, SQUALL, ended, until};
 use super::ssh::{Seen, processes};
 use super::systems::is_there;
+use squall_testkit::again;
 
 /// The manager of the nodes' services: it starts what has ended again at once, as systemd may.
 const SYSTEMCTL: &str = r#"#!/bin/sh

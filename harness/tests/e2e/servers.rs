@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use super::ports;
 use super::squall::{Folder, until};
+use squall_testkit::ports;
 
 /// However busy the machine is, an answer begins within this time.
 const ANSWERS_MAX: Duration = Duration::from_secs(20);

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::again;
 use super::squall::{Folder, SQUALL, Said, ended, until};
+use squall_testkit::again;
 
 /// An ordinary user of the machines, by name and number.
 pub(crate) const USER: (&str, &str) = ("ordinary", "4711");

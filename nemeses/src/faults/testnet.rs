@@ -9,10 +9,8 @@ use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns};
 
-#[path = "../../../.ci/again.rs"]
-mod again;
-
-pub(crate) use again::{in_guest, is_guest};
+use squall_testkit::again;
+pub(crate) use squall_testkit::again::{in_guest, is_guest};
 
 /// Runs a test again, by its full name, in namespaces of its own: in a user namespace, as an ordinary user would, or
 /// (if this is root) without one too.

@@ -1,9 +1,6 @@
 //! Reports and the run browser in a browser, and readers who act on them: each script does what its test says, and
 //! fails on what it did not expect.
 
-mod chromium;
-#[path = "../../../.ci/ports.rs"]
-mod ports;
 mod reader;
 mod runs;
 mod site;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use squall_results::{Report, RunData};
 
-use super::chromium;
+use squall_testkit::chromium;
 
 /// Milliseconds that pass for the page, as fast as it can: a script that takes longer has failed.
 pub(crate) const BUDGET_MS: u32 = 60_000;

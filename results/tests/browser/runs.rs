@@ -1,103 +1,30 @@
 //! Runs to look at: what clients saw of registers and of transactions, judged by the checkers.
 
-use serde_json::{Value, json};
 use squall_checkers::check;
-use squall_history::{FaultEvent, History, Op, Phase, Process, Receipt, Type};
+use squall_history::History;
 use squall_results::{RunConfig, RunData};
-
-const MS: u64 = 1_000_000;
-const CLIENTS: usize = 5;
-
-/// Registers of several keys, with an operation each millisecond. Under a partition `stale` reads miss a write of their
-/// key.
-pub(crate) fn registers(ops: usize, stale: usize) -> RunData {
-    let mut values = vec![Vec::new(); 40];
-    let mut events = Vec::new();
-    let mut left = stale;
-    for at in 0..ops {
-        // Seven operations in a row on one key, each half as long as its process waits for the next.
-        let (key, turn) = (at / 7 % values.len(), at % 7);
-        let known: &mut Vec<usize> = &mut values[key];
-        let begun = at as u64 * MS;
-        let op = |f: &'static str, kind, at, value: Value| {
-            Op::new(f)
-                .process(Process::Client((begun / MS) as u32 % CLIENTS as u32))
-                .kind(kind)
-                .at(at)
-                .value(json!([key, value]))
-        };
-        let (f, argument, result) = if turn == 0 {
-            known.push(at);
-            ("write", json!(at), json!(at))
-        } else {
-            // The first read that begins after the write has ended.
-            let old = turn == 4 && known.len() > 1 && left > 0 && (1_000..2_000).contains(&at);
-            left -= usize::from(old);
-            // Only what follows the write sees it for sure.
-            let seen = known.len() - 1 - usize::from(old);
-            ("read", json!(null), json!(known[seen]))
-        };
-        events.push(op(f, Type::Invoke, begun, argument));
-        events.push(op(f, Type::Ok, begun + 5 * MS / 2, result));
-    }
-    assert_eq!(left, 0, "there is no room for so many stale reads");
-    events.sort_by_key(|event| event.time_ns);
-    run("registers", events.into_iter().collect(), partition())
-}
-
-/// Transactions over lists, of which the last misses what was appended before it began.
-pub(crate) fn transactions() -> History {
-    let mut events = Vec::new();
-    let mut list: Vec<u32> = Vec::new();
-    let mut push = |at: u64, process: u32, asked: Value, did: Value| {
-        let op = Op::new("txn").process(Process::Client(process));
-        events.push(op.clone().at(at * MS).value(asked));
-        events.push(op.kind(Type::Ok).at(at * MS + MS / 2).value(did));
-    };
-    for value in 1..=65 {
-        let append = json!([["append", 26, value], ["r", 5, null]]);
-        push(u64::from(value), value % 3, append, json!([["append", 26, value], ["r", 5, []]]));
-        if value < 65 {
-            list.push(value);
-        }
-    }
-    push(70, 4, json!([["r", 26, null]]), json!([["r", 26, list]]));
-    events.into_iter().collect()
-}
+use squall_testkit::histories::reports;
+pub(crate) use squall_testkit::histories::reports::transactions;
 
 /// A history that squall did not record, with its verdict.
 pub(crate) fn foreign(history: History) -> RunData {
     RunData { id: "history.edn".into(), verdict: Some(check(&history)), history, ..RunData::default() }
 }
 
-fn run(workload: &str, history: History, faults: Vec<FaultEvent>) -> RunData {
+/// A run on registers in which `stale` of the `ops` operations are stale reads during a partition.
+pub(crate) fn registers(ops: usize, stale: usize) -> RunData {
     let config = RunConfig {
         argv: vec!["squall".into(), "test".into()],
         target: "refkv".into(),
-        workload: workload.into(),
+        workload: "registers".into(),
         nodes: ["n1", "n2", "n3"].map(String::from).into(),
-        concurrency: CLIENTS as u32,
+        concurrency: reports::CLIENTS as u32,
         ..RunConfig::default()
     };
-    RunData { id: format!("20261223-refkv-{workload}"), config, faults, ..foreign(history) }
-}
-
-/// n1 apart from the others, from 0.9 s to 2.1 s.
-fn partition() -> Vec<FaultEvent> {
-    let event = |at: u64, phase, receipt| FaultEvent {
-        id: 1,
-        time_ns: at * MS,
-        phase,
-        fault: "partition".into(),
-        what: "{n1} | {n2,n3}".into(),
-        nodes: ["n1", "n2", "n3"].map(String::from).into(),
-        receipt,
-        ..FaultEvent::default()
-    };
-    let grudge = json!({"grudge": {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}});
-    vec![
-        FaultEvent { args: grudge, ..event(895, Phase::Intent, None) },
-        event(900, Phase::Injected, Some(Receipt::confirmed("4 directions cut"))),
-        event(2_100, Phase::Healed, Some(Receipt::confirmed("1,204 packets dropped"))),
-    ]
+    RunData {
+        id: "20261223-refkv-registers".into(),
+        config,
+        faults: reports::partition(),
+        ..foreign(reports::registers(ops, stale))
+    }
 }

@@ -12,9 +12,9 @@ use axum::response::{Html, IntoResponse, Response};
 use squall_history::JsonlWriter;
 use squall_results::{Figures, RunConfig, RunData, Store, Timestamp};
 
-use super::chromium;
 use super::reader::{BUDGET_MS, frame, judge, with_script};
 use super::runs;
+use squall_testkit::chromium;
 
 /// A name that is markup where it is not text.
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
@@ -77,7 +77,7 @@ fn acts(path: &str, width: u32, script: &str) {
     let Some(browser) = chromium::find_or_skip() else { return };
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path());
-    let addr = SocketAddr::from(([127, 0, 0, 1], crate::ports::reserve()));
+    let addr = SocketAddr::from(([127, 0, 0, 1], squall_testkit::ports::reserve()));
     let outside = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let page = format!("http://{}/frame/{width}{path}", outside.local_addr().unwrap());
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();

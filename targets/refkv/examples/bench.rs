@@ -1,13 +1,9 @@
 //! Measures a cluster of three nodes on loopback: puts and reads by closed-loop clients, and the time to a new leader
 //! after SIGKILL. `cargo run --release -p squall-refkv --example bench -- PATH-OF-refkv [SECONDS]`
 
-#[path = "../tests/cluster/mod.rs"]
-#[expect(dead_code, reason = "the tests use more of it")]
-mod cluster;
-
-use cluster::Cluster;
-use cluster::http::Connection;
 use serde_json::{Value, json};
+use squall_testkit::refkv::Cluster;
+use squall_testkit::refkv::http::Connection;
 use std::process::Command;
 use std::time::{Duration, Instant};
 

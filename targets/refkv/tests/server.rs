@@ -1,10 +1,8 @@
 //! Real servers: processes on loopback that are killed with SIGKILL.
 
-mod cluster;
-
 use clap::Parser;
-use cluster::Cluster;
 use serde_json::{Value, json};
+use squall_testkit::refkv::Cluster;
 use std::process::Command;
 
 const NULL: Value = Value::Null;

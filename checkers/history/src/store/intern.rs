@@ -268,8 +268,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::random::Random;
     use crate::{History, Op};
+    use squall_testkit::Random;
 
     #[test]
     fn equal_values_have_equal_numbers_and_come_back() {

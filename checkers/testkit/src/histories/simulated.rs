@@ -1,21 +1,25 @@
 //! Histories of simulated registers.
 
 use serde_json::{Value, json};
-use squall_checkers::{Op, Process, Type};
+use squall_history::{Op, Process, Type};
 
 use crate::random::Random;
 
 /// What [`simulate`] makes.
 #[derive(Clone, Copy)]
-pub(crate) struct Shape {
-    pub(crate) ops: usize,
-    pub(crate) clients: usize,
-    pub(crate) keys: usize,
+pub struct Shape {
+    /// The number of operations.
+    pub ops: usize,
+    /// The number of clients.
+    pub clients: usize,
+    /// The number of keys.
+    pub keys: usize,
     /// Values are `0..values`, or all different where it is 0.
-    pub(crate) values: usize,
+    pub values: usize,
     /// One operation in so many has an unknown outcome; 0: none.
-    pub(crate) crash_every: usize,
-    pub(crate) cas: bool,
+    pub crash_every: usize,
+    /// Whether compare-and-set operations occur.
+    pub cas: bool,
 }
 
 /// A client's operation: how it was asked, and what it returned once it has taken effect.
@@ -28,14 +32,14 @@ struct Running {
 }
 
 /// A history of clients on linearizable registers: each operation takes effect at a random moment of its interval.
-pub(crate) fn simulate(shape: Shape, seed: u64) -> Vec<Op> {
+pub fn simulate(shape: Shape, seed: u64) -> Vec<Op> {
     let mut ops = Vec::new();
     simulate_each(shape, seed, |op| ops.push(op));
     ops
 }
 
 /// The same, event by event.
-pub(crate) fn simulate_each(shape: Shape, seed: u64, mut emit: impl FnMut(Op)) {
+pub fn simulate_each(shape: Shape, seed: u64, mut emit: impl FnMut(Op)) {
     let mut random = Random(seed);
     let mut registers = vec![Value::Null; shape.keys];
     let mut running: Vec<Option<Running>> = (0..shape.clients).map(|_| None).collect();

@@ -18,7 +18,7 @@ fn find() -> Option<PathBuf> {
 }
 
 /// The browser; without one a line tells that the test is skipped.
-pub(crate) fn find_or_skip() -> Option<PathBuf> {
+pub fn find_or_skip() -> Option<PathBuf> {
     let found = find();
     if found.is_none() {
         println!("skipped: there is no chromium here; ./setup.sh --all installs it, or {SETTING} names one");
@@ -28,7 +28,7 @@ pub(crate) fn find_or_skip() -> Option<PathBuf> {
 
 /// The document at an address as it is in the end. With a budget the page's clock runs as fast as it can; without one
 /// the document is that of its load event.
-pub(crate) fn dump(browser: &Path, address: &str, width: u32, budget_ms: Option<u32>) -> String {
+pub fn dump(browser: &Path, address: &str, width: u32, budget_ms: Option<u32>) -> String {
     let profile = tempfile::tempdir().unwrap();
     let mut command = Command::new("timeout");
     command.arg("120").arg(browser).args([

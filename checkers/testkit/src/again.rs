@@ -1,5 +1,4 @@
-//! Runs a test again in a world of its own: in scratch namespaces, or in a virtual machine. The tests that need one
-//! take this file in by its path.
+//! Runs a test again in scratch namespaces or in a virtual machine.
 
 use std::env::{current_exe, var_os};
 use std::process::Command;
@@ -11,7 +10,7 @@ const IN_GUEST: &str = "SQUALL_TEST_GUEST";
 
 /// Runs a test, by its full name, in namespaces of its own that end with it, with each of these sets of options of
 /// unshare(1) besides.
-pub(crate) fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
+pub fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
     if var_os(IN_NAMESPACES).is_some() {
         return body();
     }
@@ -24,7 +23,7 @@ pub(crate) fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
 
 /// Runs a test, by its full name, in a virtual machine with Debian's cloud kernel that has these programs too. Skips
 /// it, and says so, where there is no such machine or nobody asked for it.
-pub(crate) fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
+pub fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
     if is_guest() {
         return body();
     }
@@ -32,7 +31,7 @@ pub(crate) fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
         println!("skipped: {test} takes minutes in an emulated machine; SQUALL_GUEST=1 runs it");
         return;
     }
-    let mut guest = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/guest"));
+    let mut guest = Command::new(crate::workspace().join(".ci/guest"));
     guest.args(["-t", "900"]);
     programs.iter().for_each(|program| {
         guest.args(["-a", program]);
@@ -41,7 +40,7 @@ pub(crate) fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
 }
 
 /// Whether this is the virtual machine.
-pub(crate) fn is_guest() -> bool {
+pub fn is_guest() -> bool {
     var_os(IN_GUEST).is_some()
 }
 

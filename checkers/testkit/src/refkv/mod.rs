@@ -1,9 +1,8 @@
 //! A cluster of real processes on loopback.
 
-pub(crate) mod http;
-#[path = "../../../../.ci/ports.rs"]
-mod ports;
+pub mod http;
 
+use crate::ports;
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
@@ -21,7 +20,7 @@ struct Node {
 }
 
 /// The nodes `n1` to `nN`. All are killed when this is dropped.
-pub(crate) struct Cluster {
+pub struct Cluster {
     nodes: Vec<Node>,
     members: usize,
     data: tempfile::TempDir,
@@ -31,7 +30,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts `members` nodes with these arguments added.
-    pub(crate) fn start(command: fn() -> Command, members: usize, args: &[&str]) -> Cluster {
+    pub fn start(command: fn() -> Command, members: usize, args: &[&str]) -> Cluster {
         let data = tempfile::tempdir().unwrap();
         let mut cluster = Cluster { nodes: Vec::new(), members, data, command };
         for _ in 0..members {
@@ -44,7 +43,7 @@ impl Cluster {
     }
 
     /// Makes one more node, which is not started. Gives its position.
-    pub(crate) fn add(&mut self, args: &[&str]) -> usize {
+    pub fn add(&mut self, args: &[&str]) -> usize {
         let (peer_port, client_port) = (ports::reserve(), ports::reserve());
         let id = format!("n{}", self.nodes.len() + 1);
         let args = args.iter().map(|arg| (*arg).to_owned()).collect();
@@ -53,7 +52,7 @@ impl Cluster {
     }
 
     /// Starts a node that is not running.
-    pub(crate) fn restart(&mut self, n: usize) {
+    pub fn restart(&mut self, n: usize) {
         let joins = n >= self.members;
         let listed = self.nodes.iter().take(self.members).chain(joins.then(|| &self.nodes[n]));
         let list: Vec<_> = listed.map(|node| format!("{}=127.0.0.1:{}", node.id, node.peer_port)).collect();
@@ -68,7 +67,7 @@ impl Cluster {
     }
 
     /// SIGKILL.
-    pub(crate) fn kill(&mut self, n: usize) {
+    pub fn kill(&mut self, n: usize) {
         if let Some(mut child) = self.nodes[n].child.take() {
             child.kill().unwrap();
             child.wait().unwrap();
@@ -76,22 +75,22 @@ impl Cluster {
     }
 
     /// The port for clients.
-    pub(crate) fn client_port(&self, n: usize) -> u16 {
+    pub fn client_port(&self, n: usize) -> u16 {
         self.nodes[n].client_port
     }
 
     /// The address for peers.
-    pub(crate) fn peer_addr(&self, n: usize) -> String {
+    pub fn peer_addr(&self, n: usize) -> String {
         format!("127.0.0.1:{}", self.nodes[n].peer_port)
     }
 
     /// The status and body of one request; status 0 when the node cannot be reached.
-    pub(crate) fn request(&self, n: usize, method: &str, path: &str, body: &Value) -> (u16, Value) {
+    pub fn request(&self, n: usize, method: &str, path: &str, body: &Value) -> (u16, Value) {
         self.request_with(n, method, path, "", body)
     }
 
     /// The same with headers, each ending in CRLF.
-    pub(crate) fn request_with(
+    pub fn request_with(
         &self,
         n: usize,
         method: &str,
@@ -103,12 +102,12 @@ impl Cluster {
     }
 
     /// Repeats a request until its status is 200, and gives the body.
-    pub(crate) fn until_ok(&self, n: usize, method: &str, path: &str, body: &Value) -> Value {
+    pub fn until_ok(&self, n: usize, method: &str, path: &str, body: &Value) -> Value {
         self.until(n, method, path, body, |status, _| status == 200)
     }
 
     /// Repeats a request until the answer is as wished.
-    pub(crate) fn until(
+    pub fn until(
         &self,
         n: usize,
         method: &str,
@@ -128,7 +127,7 @@ impl Cluster {
     }
 
     /// The position of the leader, once a node other than `not` claims to be it.
-    pub(crate) fn leader(&self, not: Option<usize>) -> usize {
+    pub fn leader(&self, not: Option<usize>) -> usize {
         let begin = Instant::now();
         loop {
             for n in (0..self.nodes.len()).filter(|n| Some(*n) != not) {

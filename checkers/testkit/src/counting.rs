@@ -8,7 +8,7 @@ static PEAK: AtomicUsize = AtomicUsize::new(0);
 static TOTAL: AtomicUsize = AtomicUsize::new(0);
 
 /// The system's allocator, counted.
-pub(crate) struct Counting;
+pub struct Counting;
 
 // SAFETY: all work is the system allocator's; only numbers are added.
 unsafe impl GlobalAlloc for Counting {
@@ -45,15 +45,15 @@ fn grow(bytes: usize) {
 
 /// What some work allocated.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Allocated {
+pub struct Allocated {
     /// Most bytes held at once, beyond those held before.
-    pub(crate) peak: usize,
+    pub peak: usize,
     /// Bytes allocated in all.
-    pub(crate) total: usize,
+    pub total: usize,
 }
 
 /// Does `work` and counts what it allocates.
-pub(crate) fn counted<T>(work: impl FnOnce() -> T) -> (T, Allocated) {
+pub fn counted<T>(work: impl FnOnce() -> T) -> (T, Allocated) {
     let (live, total) = (LIVE.load(Relaxed), TOTAL.load(Relaxed));
     PEAK.store(live, Relaxed);
     let result = work();

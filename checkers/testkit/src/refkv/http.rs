@@ -8,11 +8,11 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connection that is kept open between requests.
-pub(crate) struct Connection(BufReader<TcpStream>);
+pub struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     /// Connects to a port of this machine.
-    pub(crate) fn open(port: u16) -> io::Result<Connection> {
+    pub fn open(port: u16) -> io::Result<Connection> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
@@ -20,7 +20,7 @@ impl Connection {
     }
 
     /// Sends a request, with `headers` each ending in CRLF, and gives the status and the body.
-    pub(crate) fn request(
+    pub fn request(
         &mut self,
         method: &str,
         path: &str,
@@ -57,13 +57,7 @@ impl Connection {
 }
 
 /// One request on a connection of its own; the body of the answer is JSON, or a string if it is not.
-pub(crate) fn request(
-    port: u16,
-    method: &str,
-    path: &str,
-    headers: &str,
-    body: &Value,
-) -> io::Result<(u16, Value)> {
+pub fn request(port: u16, method: &str, path: &str, headers: &str, body: &Value) -> io::Result<(u16, Value)> {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let (status, text) = Connection::open(port)?.request(method, path, headers, &body)?;
     Ok((status, serde_json::from_str(&text).unwrap_or(Value::String(text))))

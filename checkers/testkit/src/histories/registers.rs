@@ -6,28 +6,34 @@ use crate::random::Random;
 
 /// How much is done, and by whom.
 #[derive(Clone, Copy)]
-pub(crate) struct Load {
-    pub(crate) txns: usize,
+pub struct Load {
+    /// The number of transactions.
+    pub txns: usize,
     /// Micro-operations in each.
-    pub(crate) mops: usize,
-    pub(crate) sessions: usize,
-    pub(crate) keys: usize,
+    pub mops: usize,
+    /// The number of sessions.
+    pub sessions: usize,
+    /// The number of keys.
+    pub keys: usize,
     /// How many transactions a snapshot may be behind. With 0 the store is serializable; else it is causally
     /// consistent.
-    pub(crate) lag: usize,
+    pub lag: usize,
 }
 
 /// A write or a read of a key; the initial value is 0, and no other is written twice.
 #[derive(Clone, Copy)]
-pub(crate) struct Mop {
-    pub(crate) write: bool,
-    pub(crate) key: usize,
-    pub(crate) value: usize,
+pub struct Mop {
+    /// Whether this is a write; otherwise it is a read.
+    pub write: bool,
+    /// The key that is read or written.
+    pub key: usize,
+    /// The value that is read or written.
+    pub value: usize,
 }
 
 /// The transactions in commit order, each with its session. A transaction reads a snapshot that holds all that its
 /// session did, and what itself wrote.
-pub(crate) fn registers(rng: &mut Random, load: Load) -> Vec<(usize, Vec<Mop>)> {
+pub fn registers(rng: &mut Random, load: Load) -> Vec<(usize, Vec<Mop>)> {
     let mut versions: Vec<Vec<(usize, usize)>> = vec![Vec::new(); load.keys];
     let mut seen = vec![0; load.sessions];
     let mut fresh = 0;
@@ -57,7 +63,7 @@ pub(crate) fn registers(rng: &mut Random, load: Load) -> Vec<(usize, Vec<Mop>)> 
 }
 
 /// The transactions in AWDIT's test format, session by session.
-pub(crate) fn awdit(txns: &[(usize, Vec<Mop>)]) -> String {
+pub fn awdit(txns: &[(usize, Vec<Mop>)]) -> String {
     let sessions = txns.iter().map(|&(session, _)| session + 1).max().unwrap_or(0);
     let mut texts = vec![String::new(); sessions];
     for (session, mops) in txns {

@@ -8,8 +8,8 @@ use std::{env, fs};
 
 /// Each row of their table: where the file is; then file, format, model, claim, and whether it holds (`true` or
 /// `false`). None where the folder is not there.
-pub(crate) fn rows() -> Vec<(PathBuf, [String; 5])> {
-    let beside = || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/histories"));
+pub fn rows() -> Vec<(PathBuf, [String; 5])> {
+    let beside = || crate::workspace().join("../shared/histories");
     let folder = env::var_os("SQUALL_HISTORIES").map_or_else(beside, PathBuf::from);
     let Ok(table) = fs::read_to_string(folder.join("expected.tsv")) else {
         println!("skipped: there are no foreign histories in {}", folder.display());

@@ -1,7 +1,7 @@
 //! Seeded random histories.
 
 use serde_json::{Map, Value};
-use squall_checkers::history::{History, Op, Process, Type};
+use squall_history::{History, Op, Process, Type};
 
 use crate::random::Random;
 
@@ -46,7 +46,7 @@ impl Random {
 }
 
 /// A well-formed history of at least `events` events in which everything that can differ does.
-pub(crate) fn random_history(seed: u64, events: usize) -> History {
+pub fn random_history(seed: u64, events: usize) -> History {
     let mut random = Random(seed);
     let mut history = History::new();
     let mut open: Vec<Option<&str>> = vec![None; 4];

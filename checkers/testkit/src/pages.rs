@@ -2,25 +2,25 @@
 //! text, that begin with `squall`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// A command in a page.
 #[derive(Clone, Debug)]
-pub(crate) struct Named {
+pub struct Named {
     /// The page and the line, as an editor takes them.
-    pub(crate) at: String,
+    pub at: String,
     /// The words behind `squall`.
-    pub(crate) words: Vec<String>,
+    pub words: Vec<String>,
     /// Whether a sentence mentions it, perhaps without what it needs; else a reader is meant to type it.
-    pub(crate) mentioned: bool,
+    pub mentioned: bool,
 }
 
 /// Languages of code blocks that hold no commands.
 const DATA: [&str; 6] = ["toml", "yaml", "python", "json", "rust", "mermaid"];
 
 /// `README.md` and the pages of `harness/docs`.
-pub(crate) fn pages() -> Vec<PathBuf> {
-    let harness = Path::new(env!("CARGO_MANIFEST_DIR"));
+pub fn pages() -> Vec<PathBuf> {
+    let harness = crate::workspace().join("harness");
     let docs = fs::read_dir(harness.join("docs")).expect("docs").map(|entry| entry.expect("a page").path());
     let mut pages: Vec<PathBuf> =
         docs.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect();
@@ -30,7 +30,7 @@ pub(crate) fn pages() -> Vec<PathBuf> {
 }
 
 /// All commands of all pages.
-pub(crate) fn commands() -> Vec<Named> {
+pub fn commands() -> Vec<Named> {
     let of = |path: PathBuf| {
         let page = path.file_name().expect("a name").to_string_lossy().into_owned();
         commands_of(&page, &fs::read_to_string(&path).expect("a page"))
@@ -39,7 +39,7 @@ pub(crate) fn commands() -> Vec<Named> {
 }
 
 /// The commands of a text.
-pub(crate) fn commands_of(page: &str, text: &str) -> Vec<Named> {
+pub fn commands_of(page: &str, text: &str) -> Vec<Named> {
     let mut found = Vec::new();
     // The language of the block around a line, if it is in one.
     let mut block: Option<String> = None;
@@ -69,7 +69,7 @@ pub(crate) fn commands_of(page: &str, text: &str) -> Vec<Named> {
 }
 
 /// The commands of squall in a line of a shell. Drawings hold none.
-pub(crate) fn parts(line: &str, at: &str) -> Vec<Named> {
+pub fn parts(line: &str, at: &str) -> Vec<Named> {
     if line.contains('►') {
         return Vec::new();
     }
@@ -95,7 +95,7 @@ pub(crate) fn parts(line: &str, at: &str) -> Vec<Named> {
 }
 
 /// Splits a line as a shell does, as far as the pages need it; a comment ends it.
-pub(crate) fn shell_words(line: &str) -> Vec<String> {
+pub fn shell_words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for c in line.chars() {
         match (c, quote) {

@@ -6,7 +6,7 @@ use std::net::UdpSocket;
 ///
 /// A port from binding to 0 does not: once released, the kernel may give it to any other socket. These lie below the
 /// kernel's own range, and tests in all processes claim one by holding the UDP port of the same number.
-pub(crate) fn reserve() -> u16 {
+pub fn reserve() -> u16 {
     // A trial listener would live on in a child that another thread forks just then.
     let tables =
         ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| std::fs::read_to_string(path).unwrap_or_default());

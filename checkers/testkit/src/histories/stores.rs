@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use serde_json::{Value, json};
-use squall_checkers::{History, Op, Process, Type};
+use squall_history::{History, Op, Process, Type};
 
 use crate::random::Random;
 
 /// How replicas settle conflicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Conflicts {
+pub enum Conflicts {
     /// Each keeps what reached it last: the store is causal memory.
     LastArrived,
     /// All keep the write with the highest Lamport clock: the store is causally convergent.
@@ -41,7 +41,7 @@ impl Replica {
 
 /// `ops` reads and writes of as many clients as `sessions`, each with a replica of its own; writes reach the other
 /// replicas late, but in causal order.
-pub(crate) fn replicated(
+pub fn replicated(
     rng: &mut Random,
     ops: usize,
     sessions: usize,
@@ -81,7 +81,7 @@ pub(crate) fn replicated(
 }
 
 /// Appends an acknowledged operation.
-pub(crate) fn push(history: &mut History, process: usize, f: &'static str, asked: Value, told: Value) {
+pub fn push(history: &mut History, process: usize, f: &'static str, asked: Value, told: Value) {
     let op = Op::new(f).process(Process::Client(process as u32)).at(history.len() as u64 * 1_000_000);
     history.push(&op.clone().value(asked));
     history.push(&op.value(told).kind(Type::Ok));
@@ -89,7 +89,7 @@ pub(crate) fn push(history: &mut History, process: usize, f: &'static str, asked
 
 /// `txns` transactions of one to four micro-operations on ever fresh keys by `clients` clients against lists in one
 /// place. Each runs at one moment between its invocation and its completion.
-pub(crate) fn lists(rng: &mut Random, txns: usize, clients: usize) -> History {
+pub fn lists(rng: &mut Random, txns: usize, clients: usize) -> History {
     const APPENDS: u64 = 32;
     let mut store: HashMap<usize, Vec<u64>> = HashMap::new();
     let mut active: Vec<(usize, u64)> = (0..10).map(|key| (key, 0)).collect();
@@ -148,7 +148,7 @@ fn run(store: &mut HashMap<usize, Vec<u64>>, mops: &Value) -> Value {
 }
 
 /// The last element of each list is the value of a register.
-pub(crate) fn registers(lists: &History) -> History {
+pub fn registers(lists: &History) -> History {
     let mop = |mop: &Value| match mop[0].as_str() {
         Some("append") => json!(["w", mop[1], mop[2]]),
         _ => json!(["r", mop[1], mop[2].as_array().and_then(|list| list.last())]),

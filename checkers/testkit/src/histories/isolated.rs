@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use serde_json::{Value, json};
-use squall_checkers::{History, Op, Process, Type};
+use squall_history::{History, Op, Process, Type};
 
 use crate::random::Random;
 
 /// What the store promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Store {
+pub enum Store {
     /// Transactions run one at a time.
     Serial,
     /// Each reads a snapshot, and starts again when another has meanwhile written a key that it writes.
@@ -21,16 +21,19 @@ pub(crate) enum Store {
 
 /// What clients do.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Load {
-    pub(crate) txns: usize,
-    pub(crate) clients: usize,
+pub struct Load {
+    /// The number of transactions.
+    pub txns: usize,
+    /// The number of clients.
+    pub clients: usize,
     /// Micro-operations of a transaction.
-    pub(crate) mops: usize,
-    pub(crate) keys: usize,
+    pub mops: usize,
+    /// The number of keys.
+    pub keys: usize,
     /// Reads in a hundred.
-    pub(crate) reads: usize,
+    pub reads: usize,
     /// The exponent of Zipf's law for keys; 0: all alike.
-    pub(crate) skew: f64,
+    pub skew: f64,
 }
 
 /// A transaction that is on its way.
@@ -66,7 +69,7 @@ impl Versions {
 }
 
 /// A history of clients on a store. Every value is different.
-pub(crate) fn transactions(rng: &mut Random, load: Load, store: Store) -> History {
+pub fn transactions(rng: &mut Random, load: Load, store: Store) -> History {
     let Load { txns, clients, .. } = load;
     let weights = weights(load);
     let mut versions = Versions { logs: (0..clients).map(|_| Vec::new()).collect(), ..Versions::default() };

@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use squall_checkers::{History, Op, Process, Type};
+use squall_history::{History, Op, Process, Type};
 
 use crate::random::Random;
 
 /// Which collection, and how its values leave it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
+    /// Oldest first: a queue.
     Fifo,
+    /// Newest first: a stack.
     Lifo,
+    /// Least first: a priority queue.
     Least,
     /// By name: a set.
     Named,
@@ -18,14 +21,17 @@ pub(crate) enum Order {
 
 /// What [`collection`] makes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Use {
-    pub(crate) order: Order,
-    pub(crate) ops: usize,
-    pub(crate) clients: usize,
+pub struct Use {
+    /// The order in which elements leave.
+    pub order: Order,
+    /// The number of operations.
+    pub ops: usize,
+    /// The number of clients.
+    pub clients: usize,
     /// One operation in so many has an unknown outcome; 0: none.
-    pub(crate) crash_every: usize,
+    pub crash_every: usize,
     /// Whether removals may outnumber insertions, so that some find nothing.
-    pub(crate) empties: bool,
+    pub empties: bool,
 }
 
 /// The values that are held.
@@ -45,7 +51,7 @@ struct Running {
 
 /// A history of clients on one collection: each operation takes effect at a random moment of its interval, and every
 /// value is inserted once.
-pub(crate) fn collection(with: Use, seed: u64) -> History {
+pub fn collection(with: Use, seed: u64) -> History {
     let mut random = Random(seed);
     let mut held = Held::default();
     let mut running: Vec<Option<Running>> = (0..with.clients).map(|_| None).collect();

@@ -1,0 +1,12 @@
+//! Histories for tests and benches: generated from a seed, or recorded by other tools.
+
+mod arbitrary;
+pub mod collections;
+pub mod foreign;
+pub mod isolated;
+pub mod registers;
+pub mod reports;
+pub mod simulated;
+pub mod stores;
+
+pub use arbitrary::random_history;

@@ -1,0 +1,23 @@
+//! Support that the tests and benches of several crates share. It is never published.
+//!
+//! Of our crates it uses `squall-history` only, so any test can use it without a long build. The unit tests of
+//! `squall-history` cannot use [`histories`]: they would see a second copy of their own types.
+
+pub mod again;
+pub mod chromium;
+pub mod counting;
+pub mod histories;
+pub mod pages;
+pub mod ports;
+mod random;
+pub mod refkv;
+
+pub use random::{Random, cases, chosen};
+
+/// The root of the workspace.
+fn workspace() -> &'static std::path::Path {
+    std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("this crate is two folders deep")
+}
