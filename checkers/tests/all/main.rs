@@ -4,21 +4,14 @@
 
 mod conformance;
 mod deletes;
-mod fields;
-mod foreign_histories;
-mod forms;
-mod fuzz;
+mod formats;
 mod isolation;
 mod keys;
 mod large_collections;
 mod linear;
-mod malformed;
-mod meanings;
 mod mixed;
 mod planted;
 mod planted_domain;
 mod polygraph;
 mod prefixes;
-mod recorders;
-mod round_trip;
 mod small;

@@ -9,8 +9,8 @@ use squall_checkers::history::validate;
 use squall_checkers::{Phase, Process, Type};
 use squall_workloads::workload::Entry;
 
-use super::cli::refused;
 use super::squall::{Folder, RunDir, SQUALL, Said, ended};
+use crate::commands::cli::refused;
 
 /// What every run here has; tests add to it.
 const SHORT: &str = "test --nodes 3 --time-limit 1s";

@@ -4,9 +4,9 @@ use std::process::Child;
 
 use squall_results::Store;
 
-use super::servers::Server;
-use super::squall::{Folder, SQUALL, until};
-use super::systems::is_there;
+use crate::servers::Server;
+use crate::squall::{Folder, SQUALL, until};
+use crate::systems::is_there;
 
 /// A target, the command of its server, a request that writes a key of somebody else, and one that lists all keys.
 const SYSTEMS: [[&str; 4]; 3] = [

@@ -3,9 +3,9 @@
 
 use std::fs;
 
-use super::servers::Server;
-use super::squall::{Folder, ended};
-use super::systems::is_there;
+use crate::servers::Server;
+use crate::squall::{Folder, ended};
+use crate::systems::is_there;
 
 /// Writes a client, tries it by hand, and runs what it was told to run next.
 fn works_at_once(language: &str, program: &str) {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::squall::{Folder, SQUALL, ended};
+use crate::squall::{Folder, SQUALL, ended};
 
 /// The live line began a new line ten times a second while a fault was in force, because the width of its signs was
 /// miscounted.

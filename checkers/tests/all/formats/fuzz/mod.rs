@@ -25,14 +25,14 @@ const HANGS_AFTER: Duration = Duration::from_secs(20);
 
 fn seeds() -> Vec<Vec<u8>> {
     let texts: [&str; 18] = [
-        include_str!("fuzz/register.jsonl"),
-        include_str!("fuzz/kv.edn"),
-        include_str!("fuzz/append.jsonl"),
-        include_str!("fuzz/rw.jsonl"),
-        include_str!("fuzz/queue.jsonl"),
-        include_str!("fuzz/set.edn"),
-        include_str!("fuzz/bank.json"),
-        include_str!("fuzz/locks.edn"),
+        include_str!("register.jsonl"),
+        include_str!("kv.edn"),
+        include_str!("append.jsonl"),
+        include_str!("rw.jsonl"),
+        include_str!("queue.jsonl"),
+        include_str!("set.edn"),
+        include_str!("bank.json"),
+        include_str!("locks.edn"),
         "INFO  jepsen.util - 0\t:invoke\t:cas\t[3 0]\nINFO  jepsen.util - 0\t:fail\t:cas\t[3 0]\nINFO  jepsen.util - \
          1\t:invoke\t:read\tnil\n\
          INFO  jepsen.util - 1\t:ok\t:read\t3\nINFO  jepsen.util - 2\t:invoke\t:write\t4\nINFO  jepsen.util - \

@@ -5,7 +5,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 
 use super::cli::refused;
-use super::squall::{Folder, SQUALL, said, until};
+use crate::squall::{Folder, SQUALL, said, until};
 
 /// A run of a moment.
 const SHORT: &str = "test -w set --time-limit 1s --rate 200 --nodes 3 --seed";

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::squall::{Folder, RunDir, SQUALL, until};
+use crate::squall::{Folder, RunDir, SQUALL, until};
 
 /// A store that answers reads from local state: a partition shows it at once.
 const STALE: &str = "--bug stale-read -w register -n partition --nodes 3 --rate 2000 --interval 500ms";

@@ -8,9 +8,9 @@ use std::process::Stdio;
 use serde_json::Value;
 use squall_targets::agent::{Message, Numbered, Reply, Request};
 
-use super::squall::{Folder, SQUALL};
+use crate::squall::{Folder, SQUALL};
 
-const PAGE: &str = include_str!("../../docs/AGENT.md");
+const PAGE: &str = include_str!("../../../docs/AGENT.md");
 /// Where the page's node lies.
 const THERE: &str = "/var/tmp/node";
 
@@ -146,7 +146,7 @@ fn an_agent_that_hears_nothing_any_more_ends_and_ends_all() {
     };
     assert_eq!(ask(&setup)["is"], "done");
     assert_eq!(ask(spawn)["is"], "pid");
-    let pids = super::squall::until("two processes", || {
+    let pids = crate::squall::until("two processes", || {
         let pids: Vec<i32> = serde_json::from_value(ask(pids)["pids"].clone()).unwrap();
         (pids.len() == 2).then_some(pids)
     });

@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::cli::{READ, WRITTEN, refused};
-use super::squall::{Folder, SQUALL, Said, ended, said};
+use crate::squall::{Folder, SQUALL, Said, ended, said};
 
 /// A folder with `good.jsonl`, and `bad.jsonl`, which reads 4 where 3 was written.
 fn folder() -> Folder {

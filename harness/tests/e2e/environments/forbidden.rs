@@ -5,7 +5,7 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::squall::{Folder, SQUALL, Said, ended, said};
+use crate::squall::{Folder, SQUALL, Said, ended, said};
 
 /// `squall` as an ordinary user where no user namespace may be made: in one of its own, whose limit is none. The limit
 /// of a user namespace is its own, so the machine's stays as it is.

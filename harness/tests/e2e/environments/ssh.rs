@@ -9,35 +9,43 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use squall_checkers::{FaultEvent, Phase};
 
-use super::squall::{kills, random_moments, said, until};
-use super::sshd::{Machines, USER, in_namespaces};
+use crate::squall::{kills, random_moments, said, until};
+use crate::sshd::{Machines, USER, in_namespaces};
 
 #[test]
 fn every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left() {
-    in_namespaces("ssh::every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left", || {
-        let machines = Machines::start(3);
-        // One after the other, so that none is in the way of another's receipt.
-        for nemesis in ["none", "partition:halves", "kill:one", "pause:one", "clock:hour", "packets:delay"] {
-            let said =
-                machines.squall(&format!("test --time-limit 3s --interval 700ms -n {nemesis}")).code(0);
-            let first = said.stdout.lines().next().unwrap_or_default();
-            println!("{nemesis}: {first}");
-            assert!(first.starts_with("VALID  register: "), "{said:#?}");
-            machines.until_clean();
-            let run = machines.folder.runs().pop().unwrap();
-            let confirmed =
-                |event: &FaultEvent| event.receipt.as_ref().is_some_and(|receipt| receipt.confirmed);
-            let bit = run.faults().iter().filter(|event| confirmed(event)).count();
-            assert!(nemesis == "none" || bit > 0, "{nemesis}: {:#?}", run.faults());
-            for node in ["n1", "n2", "n3"] {
-                assert!(
-                    run.text(&format!("nodes/{node}/agent.log")).contains(&format!("agent of {node} up"))
-                );
-                assert!(!run.text(&format!("nodes/{node}/refkv.log")).is_empty(), "{node} logged nothing");
+    in_namespaces(
+        "environments::ssh::every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left",
+        || {
+            let machines = Machines::start(3);
+            // One after the other, so that none is in the way of another's receipt.
+            for nemesis in
+                ["none", "partition:halves", "kill:one", "pause:one", "clock:hour", "packets:delay"]
+            {
+                let said =
+                    machines.squall(&format!("test --time-limit 3s --interval 700ms -n {nemesis}")).code(0);
+                let first = said.stdout.lines().next().unwrap_or_default();
+                println!("{nemesis}: {first}");
+                assert!(first.starts_with("VALID  register: "), "{said:#?}");
+                machines.until_clean();
+                let run = machines.folder.runs().pop().unwrap();
+                let confirmed =
+                    |event: &FaultEvent| event.receipt.as_ref().is_some_and(|receipt| receipt.confirmed);
+                let bit = run.faults().iter().filter(|event| confirmed(event)).count();
+                assert!(nemesis == "none" || bit > 0, "{nemesis}: {:#?}", run.faults());
+                for node in ["n1", "n2", "n3"] {
+                    assert!(
+                        run.text(&format!("nodes/{node}/agent.log")).contains(&format!("agent of {node} up"))
+                    );
+                    assert!(
+                        !run.text(&format!("nodes/{node}/refkv.log")).is_empty(),
+                        "{node} logged nothing"
+                    );
+                }
+                assert_eq!(run.config()["ssh"]["n2"].as_str(), Some("10.93.0.2"));
             }
-            assert_eq!(run.config()["ssh"]["n2"].as_str(), Some("10.93.0.2"));
-        }
-    });
+        },
+    );
 }
 
 /// A run under everything at once, once at least these many faults are in force.
@@ -130,7 +138,7 @@ pub(crate) fn processes(wanted: fn(&Seen) -> bool) -> Vec<Pid> {
 
 #[test]
 fn everything_is_gone_whoever_is_killed() {
-    in_namespaces("ssh::everything_is_gone_whoever_is_killed", || {
+    in_namespaces("environments::ssh::everything_is_gone_whoever_is_killed", || {
         let machines = Machines::start(3);
         type Wanted = fn(&Seen) -> bool;
         let victims: [(&str, Wanted, usize); 5] = [
@@ -166,7 +174,7 @@ fn everything_is_gone_whoever_is_killed() {
 /// its faults may begin.
 #[test]
 fn nothing_is_left_whenever_the_controller_is_killed() {
-    in_namespaces("ssh::nothing_is_left_whenever_the_controller_is_killed", || {
+    in_namespaces("environments::ssh::nothing_is_left_whenever_the_controller_is_killed", || {
         let kills = kills(8);
         let machines = Machines::start(3);
         let faults = "-n swarm --interval 300ms --op-timeout 500ms";
@@ -200,7 +208,7 @@ fn nothing_is_left_whenever_the_controller_is_killed() {
 
 #[test]
 fn a_cut_control_path_heals_by_the_lease() {
-    in_namespaces("ssh::a_cut_control_path_heals_by_the_lease", || {
+    in_namespaces("environments::ssh::a_cut_control_path_heals_by_the_lease", || {
         let machines = Machines::start(3);
         let child = in_the_thick_of_it(&machines, 3);
         for i in 1..=3 {
@@ -218,7 +226,7 @@ fn a_cut_control_path_heals_by_the_lease() {
 
 #[test]
 fn a_node_that_cannot_be_used_is_exit_code_3_with_its_reason() {
-    in_namespaces("ssh::a_node_that_cannot_be_used_is_exit_code_3_with_its_reason", || {
+    in_namespaces("environments::ssh::a_node_that_cannot_be_used_is_exit_code_3_with_its_reason", || {
         let machines = Machines::with(2, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
         let refused = |args: &str, words: &[&str]| {
             let said = machines.squall(&format!("test --time-limit 1s {args}")).code(3);
@@ -256,7 +264,7 @@ fn a_node_that_cannot_be_used_is_exit_code_3_with_its_reason() {
 /// Regression: csh takes no newline between quotes, and fish has other escapes there.
 #[test]
 fn the_login_shell_of_a_node_does_not_matter() {
-    in_namespaces("ssh::the_login_shell_of_a_node_does_not_matter", || {
+    in_namespaces("environments::ssh::the_login_shell_of_a_node_does_not_matter", || {
         let machines = Machines::start(1);
         let login = format!("--ssh-option User={}", USER.0);
         for shell in ["/usr/bin/fish", "/usr/bin/tcsh"] {
@@ -282,7 +290,7 @@ fn the_login_shell_of_a_node_does_not_matter() {
 /// Regression: squall used the connection of the user's own session, and the run ended with it.
 #[test]
 fn a_connection_that_the_user_shares_is_left_to_them() {
-    in_namespaces("ssh::a_connection_that_the_user_shares_is_left_to_them", || {
+    in_namespaces("environments::ssh::a_connection_that_the_user_shares_is_left_to_them", || {
         let machines = Machines::start(1);
         let config = machines.config();
         let path = config.with_file_name("master");
@@ -313,7 +321,7 @@ fn a_connection_that_the_user_shares_is_left_to_them() {
 /// nft before 1.0 has no `flags owner`, by which the kernel removes a table.
 #[test]
 fn an_old_nft_cuts_nodes_off_and_leaves_nothing() {
-    in_namespaces("ssh::an_old_nft_cuts_nodes_off_and_leaves_nothing", || {
+    in_namespaces("environments::ssh::an_old_nft_cuts_nodes_off_and_leaves_nothing", || {
         let machines = Machines::with(3, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
         let nft = "#!/bin/sh\nPATH=/usr/sbin:/usr/bin:/sbin:/bin\n[ \"$1\" = -i ] || exec nft \"$@\"\n\
                    sed -u 's/flags owner/flags older/' | nft -i\n";
@@ -332,7 +340,7 @@ fn an_old_nft_cuts_nodes_off_and_leaves_nothing() {
 
 #[test]
 fn two_runs_do_not_share_a_node() {
-    in_namespaces("ssh::two_runs_do_not_share_a_node", || {
+    in_namespaces("environments::ssh::two_runs_do_not_share_a_node", || {
         let machines = Machines::start(1);
         let child = in_the_thick_of_it_alone(&machines);
         let said = machines.squall("test --time-limit 1s").code(3);
@@ -352,7 +360,7 @@ fn in_the_thick_of_it_alone(machines: &Machines) -> Child {
 
 #[test]
 fn a_controller_on_a_node_keeps_its_nodes_through_a_cut() {
-    in_namespaces("ssh::a_controller_on_a_node_keeps_its_nodes_through_a_cut", || {
+    in_namespaces("environments::ssh::a_controller_on_a_node_keeps_its_nodes_through_a_cut", || {
         let machines = Machines::start(3);
         let args = "test --time-limit 10m --interval 8s --rate 50 --op-timeout 1s -n partition:halves";
         let child = machines.command_on(1, args).spawn().unwrap();
@@ -377,7 +385,7 @@ fn a_controller_on_a_node_keeps_its_nodes_through_a_cut() {
 #[test]
 fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left() {
     in_namespaces(
-        "ssh::doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left",
+        "environments::ssh::doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left",
         || {
             let machines = Machines::with(2, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
             let fine = machines.squall("doctor -t refkv").code(0);
@@ -463,7 +471,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
 
 #[test]
 fn an_ordinary_user_can_do_less_and_leaves_as_little() {
-    in_namespaces("ssh::an_ordinary_user_can_do_less_and_leaves_as_little", || {
+    in_namespaces("environments::ssh::an_ordinary_user_can_do_less_and_leaves_as_little", || {
         let machines = Machines::with(2, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
         let login = format!("--ssh-option User={}", USER.0);
         // A random skew may be a drift that is too small to measure on a busy machine.
@@ -527,7 +535,7 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
 /// one, such as that of sudo-rs (owned by root, mode 4755).
 #[test]
 fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
-    in_namespaces("ssh::an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little", || {
+    in_namespaces("environments::ssh::an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little", || {
         if !Path::new("/usr/bin/sudo").exists() {
             println!("skipped: there is no sudo here; ./setup.sh --all installs it");
             return;

@@ -7,10 +7,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use squall_checkers::Phase;
 
-use super::servers::Server;
-use super::squall::{Folder, SQUALL, ended, until};
 use super::ssh::{Seen, processes};
-use super::systems::is_there;
+use crate::servers::Server;
+use crate::squall::{Folder, SQUALL, ended, until};
+use crate::systems::is_there;
 use squall_testkit::again;
 
 /// The manager of the nodes' services: it starts what has ended again at once, as systemd may.
@@ -161,7 +161,8 @@ fn in_namespaces(test: &str, body: impl FnOnce()) {
 
 #[test]
 fn a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was() {
-    const NAME: &str = "running::a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was";
+    const NAME: &str =
+        "environments::running::a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was";
     in_namespaces(NAME, || {
         let nodes = Nodes::start("");
         nodes.until_as_before();
@@ -231,7 +232,7 @@ fn a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was() 
 
 #[test]
 fn a_bug_of_a_cluster_that_runs_already_is_found() {
-    in_namespaces("running::a_bug_of_a_cluster_that_runs_already_is_found", || {
+    in_namespaces("environments::running::a_bug_of_a_cluster_that_runs_already_is_found", || {
         let nodes = Nodes::start("--bug ack-before-commit");
         nodes.until_as_before();
         let args = "-w set -n partition:primaries --rate 1000 --time-limit 40s --interval 1s";
@@ -262,7 +263,7 @@ echo $! > /run/db$1.pid
 /// They could not be reached one by one, and each message sent to the next.
 #[test]
 fn servers_on_one_machine_are_killed_and_paused_one_by_one() {
-    in_namespaces("running::servers_on_one_machine_are_killed_and_paused_one_by_one", || {
+    in_namespaces("environments::running::servers_on_one_machine_are_killed_and_paused_one_by_one", || {
         let folder = servers_here();
         folder.write("here.toml", HERE);
         folder.write("schedule.toml", SCHEDULE.replace("partition:halves", "pause:one"));
@@ -307,7 +308,7 @@ const KILL: &str = "test -t refkv --time-limit 3s --schedule kill.toml --running
 /// Kills of a server that the clients did not talk to were confirmed, and the run was valid.
 #[test]
 fn kills_of_another_server_are_refused_or_warned_of() {
-    in_namespaces("running::kills_of_another_server_are_refused_or_warned_of", || {
+    in_namespaces("environments::running::kills_of_another_server_are_refused_or_warned_of", || {
         let folder = servers_here();
         let wrong = HERE.replace(r#", "127.0.0.1:8082", "127.0.0.1:8083""#, "").replace("{id}", "2");
         folder.write("wrong.toml", &wrong);
@@ -322,7 +323,7 @@ fn kills_of_another_server_are_refused_or_warned_of() {
 /// `./up` was run in `/`, after the kill: the server stayed down.
 #[test]
 fn start_runs_beside_the_file_and_is_checked_before_a_kill() {
-    in_namespaces("running::start_runs_beside_the_file_and_is_checked_before_a_kill", || {
+    in_namespaces("environments::running::start_runs_beside_the_file_and_is_checked_before_a_kill", || {
         let folder = servers_here();
         let pids = || [1, 2, 3].map(|id| fs::read_to_string(format!("/run/db{id}.pid")).unwrap());
         let before = pids();
@@ -354,7 +355,7 @@ fn a_running_sentinel_says_where_its_servers_are() {
 /// Each `squall heal` asked again to check nodes of this machine that their agents had healed.
 #[test]
 fn heal_closes_the_journal_of_a_killed_run_on_this_machine() {
-    in_namespaces("running::heal_closes_the_journal_of_a_killed_run_on_this_machine", || {
+    in_namespaces("environments::running::heal_closes_the_journal_of_a_killed_run_on_this_machine", || {
         let folder = servers_here();
         folder.write("here.toml", HERE);
         folder.write("pause.toml", r#"step = [{ at = "100ms", for = "5m", fault = "pause:one" }]"#);

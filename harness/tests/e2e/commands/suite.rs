@@ -5,7 +5,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 
 use super::cli::refused;
-use super::squall::{Folder, SQUALL, ended, said, until};
+use crate::squall::{Folder, SQUALL, ended, said, until};
 
 /// A correct design, and a bug that shows within moments.
 const SUITE: &str = r#"

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use squall_results::SCHEMAS;
 
-use super::squall::{Folder, RunDir};
+use crate::squall::{Folder, RunDir};
 
 /// Files that are for people, for other tools, or copies of what a user wrote.
 const OTHERS: [&str; 4] = ["report.html", "squall.log", "nodes", "schedule.toml"];

@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::sys::signal::{Signal, kill};
 
-use super::squall::{Folder, SQUALL, ended, said, until};
 use super::ssh::{Seen, end, processes};
-use super::sshd::Machines;
+use crate::squall::{Folder, SQUALL, ended, said, until};
+use crate::sshd::Machines;
 use squall_testkit::again;
 
 /// The output of a command in the guest, or nothing, said aloud, where there is no guest.
@@ -59,7 +59,8 @@ fn day_s() -> f64 {
 /// The clock of a machine is set right whoever dies: by the guard, or, if nothing is alive there, by `squall heal`.
 #[test]
 fn the_clock_of_a_machine_is_right_again_after_everything_is_killed() {
-    const TEST: &str = "guest::the_clock_of_a_machine_is_right_again_after_everything_is_killed";
+    const TEST: &str =
+        "environments::guest::the_clock_of_a_machine_is_right_again_after_everything_is_killed";
     // What a machine has that can be logged into, and what squall uses there.
     let programs = [
         "sshd",

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use serde_json::Value;
 
 use super::cli::refused;
-use super::squall::Folder;
+use crate::squall::Folder;
 
 /// Key 1 is read as it never was; key 2 is fine.
 const HISTORY: &str = r#"{"process":0,"type":"invoke","f":"write","value":[1,5]}

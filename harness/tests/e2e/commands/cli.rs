@@ -1,6 +1,6 @@
 //! What a person reads who mistyped, and what a script sees: texts and exit codes.
 
-use super::squall::{Folder, SQUALL, Said, ended};
+use crate::squall::{Folder, SQUALL, Said, ended};
 
 const BAD: i32 = 254;
 
@@ -247,7 +247,7 @@ fn a_reader_that_goes_away_is_no_failure() {
         let mut command = folder.command("sh");
         // `exec` closes what the shell holds of the pipe, so squall writes to nobody.
         let script = "{ sleep 0.1; \"$0\" \"$@\"; echo \"code $?\" >&2; } | :";
-        let said = ended(command.args(["-c", script, super::squall::SQUALL]).args(args.split(' ')));
+        let said = ended(command.args(["-c", script, crate::squall::SQUALL]).args(args.split(' ')));
         assert_eq!(said.stderr.lines().next(), Some("code 0"), "{args}: {said:#?}");
     }
 }
@@ -307,7 +307,7 @@ fn every_shell_has_completions() {
 
 /// The number of nodes of a run, found out by one that is refused for its concurrency.
 fn nodes(folder: &Folder, env: &[(&str, &str)], args: &str) -> Said {
-    let mut command = folder.command(super::squall::SQUALL);
+    let mut command = folder.command(crate::squall::SQUALL);
     command.args(["test", "--concurrency", "500n"]).args(args.split_whitespace()).envs(env.iter().copied());
     ended(&mut command)
 }
@@ -351,7 +351,7 @@ fn mistakes_in_the_file_are_told_with_the_file() {
 
 #[test]
 fn the_page_of_faults_says_what_the_registry_says() {
-    let page = include_str!("../../docs/FAULTS.md");
+    let page = include_str!("../../../docs/FAULTS.md");
     for entry in squall_nemeses::registry::ALL.iter().filter(|entry| entry.name != "none") {
         assert!(
             page.contains(&entry.row()),

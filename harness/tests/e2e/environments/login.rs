@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use super::servers::Server;
-use super::squall::{Folder, SQUALL, ended};
-use super::systems::is_there;
+use crate::servers::Server;
+use crate::squall::{Folder, SQUALL, ended};
+use crate::systems::is_there;
 
 /// An authority, and a certificate of its for this machine.
 const CERTIFICATES: &str = "set -e

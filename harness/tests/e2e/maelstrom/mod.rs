@@ -22,7 +22,7 @@ fn node(name: &str, text: &str) -> Folder {
 }
 
 fn python() -> Option<Folder> {
-    is_there("python3").then(|| node("node.py", include_str!("maelstrom/node.py")))
+    is_there("python3").then(|| node("node.py", include_str!("node.py")))
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn every_workload_of_maelstrom_passes_on_a_correct_node() {
         for some in workloads.chunks(workloads.len().div_ceil(4)) {
             scope.spawn(move || {
                 for workload in some {
-                    let folder = node("single.py", include_str!("maelstrom/single.py"));
+                    let folder = node("single.py", include_str!("single.py"));
                     let run = "test -t maelstrom -o bin=single.py --nodes 1 --rate 100 --time-limit 1s -w";
                     let said = folder.squall(&format!("{run} {workload} -o arg={workload}")).code(0);
                     assert!(said.stdout.starts_with(&format!("VALID  {workload}: ")), "{said:#?}");
@@ -92,7 +92,7 @@ fn a_store_on_a_sequential_service_is_not_linearizable() {
     if !is_there("node") {
         return;
     }
-    let folder = node("kv.js", include_str!("maelstrom/kv.js"));
+    let folder = node("kv.js", include_str!("kv.js"));
     let run = |args: &str| run(&folder, &format!("-o bin=./kv.js -w lin-kv {args}"));
     let said = run("-o arg=lin-kv -n partition --interval 1s").code(0);
     assert!(said.stdout.starts_with("VALID  lin-kv: "), "{said:#?}");
@@ -107,7 +107,7 @@ fn nodes_on_machines_reached_by_ssh_do_the_same() {
             return;
         }
         let machines = Machines::start(2);
-        machines.folder.write("single.py", include_str!("maelstrom/single.py"));
+        machines.folder.write("single.py", include_str!("single.py"));
         let program = machines.folder.path().join("single.py");
         fs::set_permissions(program, fs::Permissions::from_mode(0o755)).unwrap();
         let run =
@@ -120,7 +120,7 @@ fn nodes_on_machines_reached_by_ssh_do_the_same() {
 
 /// Runs `single.py` with one piece of its text replaced.
 fn run_changed(old: &str, new: &str, args: &str) -> Option<(Folder, Said)> {
-    let text = include_str!("maelstrom/single.py");
+    let text = include_str!("single.py");
     assert!(text.contains(old));
     let folder = is_there("python3").then(|| node("single.py", &text.replace(old, new)))?;
     let said =

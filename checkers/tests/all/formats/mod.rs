@@ -1,0 +1,10 @@
+//! Reading and writing histories: every format, the habits of recorders, and damaged input.
+
+mod fields;
+mod foreign_histories;
+mod forms;
+mod fuzz;
+mod malformed;
+mod meanings;
+mod recorders;
+mod round_trip;

@@ -1,0 +1,11 @@
+//! The subcommands other than `test`, and the command line as a whole.
+
+mod check;
+pub(crate) mod cli;
+mod export;
+mod files;
+mod search;
+mod store;
+mod suite;
+mod templates;
+mod terminal;

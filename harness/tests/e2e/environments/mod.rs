@@ -1,0 +1,9 @@
+//! Where nodes run: over ssh, in a virtual machine, in a cluster that is already running, or without namespaces.
+
+mod agent;
+mod forbidden;
+mod guest;
+mod login;
+mod own_keys;
+mod running;
+pub(crate) mod ssh;
