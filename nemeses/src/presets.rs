@@ -68,20 +68,21 @@ mod tests {
 
     #[test]
     fn every_name_stands_for_settings() {
-        all_mean_something::<Profile>(&crate::packets::PRESETS);
-        all_mean_something::<Skew>(&crate::clock::PRESETS);
-        all_mean_something::<DiskProfile>(&crate::disk::PRESETS);
-        all_mean_something::<Damage>(&crate::files::PRESETS);
+        all_mean_something::<Profile>(&crate::kinds::packets::PRESETS);
+        all_mean_something::<Skew>(&crate::kinds::clock::PRESETS);
+        all_mean_something::<DiskProfile>(&crate::kinds::disk::PRESETS);
+        all_mean_something::<Damage>(&crate::kinds::files::PRESETS);
     }
 
     #[test]
     fn settings_may_follow_a_name_and_mistakes_are_explained() {
-        let presets = &crate::files::PRESETS;
+        let presets = &crate::kinds::files::PRESETS;
         assert_eq!(
             presets.parse::<Damage>("truncate+file=wal").unwrap().to_string(),
             "truncate=512B+file=wal"
         );
-        let error = |text: &str| format!("{:#}", crate::clock::PRESETS.parse::<Skew>(text).unwrap_err());
+        let error =
+            |text: &str| format!("{:#}", crate::kinds::clock::PRESETS.parse::<Skew>(text).unwrap_err());
         // It was `hour: expected NAME=VALUE`.
         assert_eq!(
             error("hour+hour"),
@@ -91,7 +92,7 @@ mod tests {
             error("hour+offset=5s"),
             "hour+offset=5s (hour is offset=1h): offset=5s: offset is there twice"
         );
-        let presets = &crate::packets::PRESETS;
+        let presets = &crate::kinds::packets::PRESETS;
         assert_eq!(presets.parse::<Profile>("loss=2%").unwrap().loss, 0.02);
         // The last one counted, and the others were passed over.
         let twice = presets.parse::<Profile>("delay=100ms+loss=1%+delay=200ms").unwrap_err();

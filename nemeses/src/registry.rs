@@ -1,11 +1,11 @@
 //! The list of all nemeses: what `-n` parses, and what `squall list nemeses` and `squall explain` show.
 
 pub use crate::entry::{Entry, Named, items};
-pub use crate::means::{MEANS, Means};
-use crate::{
+use crate::kinds::{
     clock, disk, files, flags, kill, leader, membership, none, packets, partition, pause, power, regions,
     replace, restart, term, throttle,
 };
+pub use crate::means::{MEANS, Means};
 
 /// Every nemesis.
 pub static ALL: [Entry; 21] = [

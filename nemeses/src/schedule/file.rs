@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::cast::{Cast, names_event};
+use super::builder::{Builder, names_event};
 use super::swarm::Swarm;
 use super::tables::{At, Source, Table};
 use super::trigger::{EVENT, Trigger};
@@ -27,7 +27,7 @@ const NO_LEADER: &str = "this target cannot tell which node leads";
 const ACTS: [&str; 4] = ["interval", "mix", "swarm", "step"];
 
 struct Reader<'a> {
-    cast: Cast<'a>,
+    builder: Builder<'a>,
     setting: &'a Setting,
     /// The choice that is made once for the run.
     swarm: Vec<usize>,
@@ -42,8 +42,8 @@ impl Schedule {
         let source = Source::new(name, text);
         let parsed = source.parse()?;
         let file = source.table(&parsed);
-        let mut reader = Reader { cast: Cast::new(setting, known), setting, swarm: Vec::new() };
-        reader.cast.skips = skips(&file)?;
+        let mut reader = Reader { builder: Builder::new(setting, known), setting, swarm: Vec::new() };
+        reader.builder.skips = skips(&file)?;
         let phases = file.tables("phase")?;
         if phases.is_empty() {
             file.only(&[&ACTS[..], &["phase", "unavailable"]].concat())?;
@@ -54,7 +54,7 @@ impl Schedule {
                     file.error("it says nothing: a schedule has a mix, a swarm, a [[step]] or a [[phase]]")
                 );
             }
-            return Ok(reader.cast.finish(vec![phase], Some(1)));
+            return Ok(reader.builder.finish(vec![phase], Some(1)));
         }
         file.only(&["interval", "swarm", "repeat", "phase", "unavailable"])?;
         let interval = file.time("interval", false)?.map_or(setting.interval, |at| at.value);
@@ -72,7 +72,7 @@ impl Schedule {
         if !reader.swarm.is_empty() && phases.iter().all(|phase| phase.swarm.is_none()) {
             return Err(file.error("no phase has swarm = true, so the swarm above them never strikes"));
         }
-        Ok(reader.cast.finish(phases, rounds))
+        Ok(reader.builder.finish(phases, rounds))
     }
 }
 
@@ -159,16 +159,16 @@ impl Reader<'_> {
         let mut faults: Vec<usize> = Vec::new();
         for At { value, span } in table.texts(key)? {
             if key == "swarm" && value == "all" {
-                faults.extend(self.cast.all(interval));
+                faults.extend(self.builder.all(interval));
                 continue;
             }
             let fault = self
-                .cast
+                .builder
                 .fault(value, None, interval)
                 .map_err(|error| table.error_at(span.clone(), format_args!("{error:#}")))?;
             let Some(fault) = fault else { continue };
-            if faults.iter().any(|&other| self.cast.kind(other) == self.cast.kind(fault)) {
-                return Err(table.error_at(span, format_args!("{} is there twice", self.cast.kind(fault))));
+            if faults.iter().any(|&other| self.builder.kind(other) == self.builder.kind(fault)) {
+                return Err(table.error_at(span, format_args!("{} is there twice", self.builder.kind(fault))));
             }
             faults.push(fault);
         }
@@ -206,8 +206,8 @@ impl Reader<'_> {
             }
             let (nodes, interval) = (nodes.as_ref().map(|at| at.value), self.setting.interval);
             let fault = match when {
-                Some(_) => self.cast.fault_after_event(value, nodes, interval),
-                None => self.cast.fault(value, nodes, interval),
+                Some(_) => self.builder.fault_after_event(value, nodes, interval),
+                None => self.builder.fault(value, nodes, interval),
             };
             faults.extend(fault.map_err(|error| table.error_at(span, format_args!("{error:#}")))?);
         }
@@ -243,7 +243,7 @@ impl Reader<'_> {
             }
             pick => pick.map_or(faults.len(), |at| at.value as usize),
         };
-        let when = when.map(|when| self.cast.trigger(when, &faults));
+        let when = when.map(|when| self.builder.trigger(when, &faults));
         Ok(Step {
             when,
             at: at.map_or(Duration::ZERO, |at| at.value),

@@ -8,11 +8,11 @@ use squall_history::{FaultSummary, Op, Process, Type};
 use squall_workloads::generator::{GeneratorExt as _, Reply, Simulation};
 
 use super::player::Player;
-use crate::after::After;
 use crate::nemesis::Ops;
 use crate::recovery::RECOVER;
-use crate::roles::FIND_LEADER;
-use crate::together::{TOGETHER, Together};
+use crate::runner::after::After;
+use crate::runner::roles::FIND_LEADER;
+use crate::runner::together::{TOGETHER, Together};
 use crate::words::count;
 
 /// What a schedule is going to do: the whole of it, found by playing it without a cluster.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use squall_history::{FaultEvent, Phase};
 
-use super::cast::Cast;
+use super::builder::Builder;
 use super::{Schedule, Step};
 use crate::entry::{Entry, Setting};
 use crate::nemesis::Plan;
@@ -28,7 +28,7 @@ impl Schedule {
             };
             times.insert(event.id, time_ns);
         }
-        let mut cast = Cast::new(setting, known);
+        let mut builder = Builder::new(setting, known);
         let mut steps: Vec<Again> = Vec::new();
         for event in events.iter().filter(|event| event.phase == Phase::Intent) {
             let FaultEvent { what, nodes, args, .. } = event.clone();
@@ -40,7 +40,7 @@ impl Schedule {
                     count(setting.nodes as u64, "node")
                 );
             }
-            let fault = cast.fault_again(&event.fault, &Plan { what, nodes, args })?;
+            let fault = builder.fault_again(&event.fault, &Plan { what, nodes, args })?;
             let injected_ns = injected_ns.get(&event.id).copied().unwrap_or(event.time_ns);
             let over_ns = over_ns.get(&event.id).copied();
             match steps.last_mut().filter(|step| event.time_ns < step.first_injected_ns) {
@@ -56,7 +56,7 @@ impl Schedule {
         }
         let steps = steps.into_iter().map(Again::step).collect();
         let phase = super::Phase { steps, ..Default::default() };
-        Ok(cast.finish(vec![phase], Some(1)))
+        Ok(builder.finish(vec![phase], Some(1)))
     }
 }
 

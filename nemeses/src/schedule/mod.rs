@@ -3,7 +3,7 @@
 //! A schedule is a list of [`Phase`]s. A `-n` list is one of a single phase without end in which each fault comes and
 //! goes at random intervals; a file ([`Schedule::of_file`]) can say everything.
 
-mod cast;
+mod builder;
 mod drawn;
 mod file;
 mod forecast;
@@ -29,7 +29,7 @@ use squall_targets::Unavailable;
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, ops};
 
-use self::cast::{Cast, Fault};
+use self::builder::{Builder, Fault};
 pub use self::forecast::{ActKind, Forecast, Foreseen};
 pub use self::load::{Load, Symptom};
 use self::player::Player;
@@ -142,11 +142,11 @@ impl Schedule {
     /// # Errors
     /// If a name or a parameter is unknown (says which there are), or the cluster is too small for it.
     pub fn of_list(text: &str, setting: &Setting, known: &[Entry]) -> Result<Schedule> {
-        let mut cast = Cast::new(setting, known);
+        let mut builder = Builder::new(setting, known);
         if text == "swarm" {
-            let swarm = Some(Swarm::new(cast.all(setting.interval), true));
+            let swarm = Some(Swarm::new(builder.all(setting.interval), true));
             let phase = Phase { swarm, ..Phase::default() };
-            return Ok(cast.finish(vec![phase], Some(1)));
+            return Ok(builder.finish(vec![phase], Some(1)));
         }
         let mut faults: Vec<usize> = Vec::new();
         for item in entry::items(text) {
@@ -155,17 +155,17 @@ impl Schedule {
                     "swarm is all by itself: a file can have it beside others (swarm = \"all\", mix = [\"kill\"])"
                 );
             }
-            let Some(fault) = cast.fault(item, None, setting.interval)? else { continue };
-            if faults.iter().any(|&other| cast.kind(other) == cast.kind(fault)) {
-                bail!("{} is there twice", cast.kind(fault));
+            let Some(fault) = builder.fault(item, None, setting.interval)? else { continue };
+            if faults.iter().any(|&other| builder.kind(other) == builder.kind(fault)) {
+                bail!("{} is there twice", builder.kind(fault));
             }
             faults.push(fault);
         }
         let (lasting, mix): (Vec<usize>, Vec<usize>) =
-            faults.into_iter().partition(|&fault| cast.lasts(fault));
+            faults.into_iter().partition(|&fault| builder.lasts(fault));
         let steps = lasting.into_iter().map(Step::to_the_end).collect();
         let phase = Phase { mix, steps, ..Phase::default() };
-        Ok(cast.finish(vec![phase], Some(1)))
+        Ok(builder.finish(vec![phase], Some(1)))
     }
 
     /// The text of the schedule file that `-n swarm` stands for in a run with this seed: few kinds of fault, a

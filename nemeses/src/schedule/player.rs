@@ -11,9 +11,9 @@ use super::swarm::Drawn;
 use super::trigger::Seen;
 use super::{Length, Phase, Plot};
 use crate::recovery::RECOVER;
-use crate::roles::{Exchange, FIND_LEADER};
+use crate::runner::roles::{Exchange, FIND_LEADER};
+use crate::runner::together::{TOGETHER, Together};
 use crate::streams::stream;
-use crate::together::{TOGETHER, Together};
 
 /// How soon a player wants to be asked again that waits for an event.
 const LOOK_EVERY_NS: u64 = 5_000_000;

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use rand::Rng as _;
 
-use super::cast::Fault;
+use super::builder::Fault;
 use crate::streams::stream;
 
 /// A list of faults of which the seed chooses some, and how often each strikes.

@@ -8,21 +8,21 @@
 //! is the data that they replicate, and the [`catalog`] describes each design and bug.
 
 pub mod catalog;
+mod compat;
 pub mod designs;
 pub mod error;
 pub mod parts;
 pub mod protocol;
-mod released;
 pub mod runtime;
 pub mod state;
 
-pub use parts::{PARTS, Part};
 #[expect(deprecated)]
-pub use released::{
+pub use compat::{
     bug::{self, BUGS, Bug, DESIGNS, Design},
     raft,
     runtime::*,
     state::*,
 };
+pub use parts::{PARTS, Part};
 pub use runtime::args::{Args, Options};
 pub use runtime::server::run;

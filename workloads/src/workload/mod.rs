@@ -24,61 +24,48 @@
 //!
 //! Those of [`MAELSTROM`] are what its users know by other names, for nodes that speak its protocol.
 
-mod append;
-mod bank;
 mod causal;
 mod convergence;
+mod coordination;
 mod counter;
-mod election;
-mod exactly_once;
 mod herd;
-mod idempotent_retry;
-mod lock;
-mod log;
-mod long_fork;
 mod maelstrom;
+mod messaging;
 mod monotonic;
-mod multi_register;
-mod mutex;
 mod overload;
 mod parts;
-mod queue;
 mod register;
 mod registry;
-mod rw_register;
 mod set;
 #[cfg(test)]
 mod testing;
 mod transactions;
-mod unique_ids;
-mod watch;
-mod write_skew;
 
-pub use append::append;
-pub use bank::bank;
 pub use causal::{causal, sequential, session, staleness};
 pub use convergence::{convergence, convergence_counter, convergence_register};
+pub use coordination::election::election;
+pub use coordination::lock::lock;
+pub use coordination::mutex::mutex;
+pub use coordination::unique_ids::unique_ids;
 pub use counter::{counter, counter_with_negative};
-pub use election::election;
-pub use exactly_once::exactly_once;
 pub use herd::herd;
-pub use idempotent_retry::idempotent_retry;
-pub use lock::lock;
-pub use log::log;
-pub use long_fork::long_fork;
 pub use maelstrom::ALL as MAELSTROM;
+pub use messaging::exactly_once::exactly_once;
+pub use messaging::idempotent_retry::idempotent_retry;
+pub use messaging::log::log;
+pub use messaging::queue::{queue, queue_fifo};
+pub use messaging::watch::watch;
 pub use monotonic::monotonic;
-pub use multi_register::multi_register;
-pub use mutex::mutex;
 pub use overload::overload;
-pub use queue::{queue, queue_fifo};
 pub use register::{register, register_with_deletes};
 pub use registry::{ALL, Entry, VARIANTS, find};
-pub use rw_register::rw_register;
 pub use set::set;
-pub use unique_ids::unique_ids;
-pub use watch::watch;
-pub use write_skew::write_skew;
+pub use transactions::append::append;
+pub use transactions::bank::bank;
+pub use transactions::long_fork::long_fork;
+pub use transactions::multi_register::multi_register;
+pub use transactions::rw_register::rw_register;
+pub use transactions::write_skew::write_skew;
 
 use squall_checkers::Checker;
 use squall_checkers::registry::{self as checkers, Facts};

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use tokio::task::JoinSet;
 
 use super::remote::{Remote, quoted};
-use super::{Access, SshOptions, trouble};
+use super::{Access, SshOptions, diagnosis};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -108,7 +108,7 @@ done
     }
     if !ended.status.success() {
         let doing = "looking for leftovers";
-        return Err(trouble::of_command(&remote.name, &remote.address, doing, &ended.said).into());
+        return Err(diagnosis::of_command(&remote.name, &remote.address, doing, &ended.said).into());
     }
     let lines = ended.output.lines();
     let left = lines.clone().filter_map(|line| line.strip_prefix("left ")).map(str::to_owned).collect();

@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use tokio::process::Command;
 
+use super::diagnosis;
 use super::remote::{Binary, Remote, Running, quoted};
-use super::trouble;
 use crate::agent::CONTROL_VARIABLE;
 
 /// A look at the machine.
@@ -59,14 +59,14 @@ b="$d/{name}"
             lines.filter(|(name, _)| *name == what).map(|(_, value)| value.trim().to_owned()).next()
         };
         let system = told("system").unwrap_or_default();
-        if let Some(missing) = trouble::of_system(&remote.name, &remote.address, &system)
+        if let Some(missing) = diagnosis::of_system(&remote.name, &remote.address, &system)
             && remote.options.agent.is_none()
         {
             return Err(missing.into());
         }
         let (Some(dir), Some(uid)) = (told("dir"), told("user").and_then(|uid| uid.parse().ok())) else {
             let doing = "making a directory for squall";
-            return Err(trouble::of_command(&remote.name, &remote.address, doing, &looked.said).into());
+            return Err(diagnosis::of_command(&remote.name, &remote.address, doing, &looked.said).into());
         };
         let connection = told("connection").unwrap_or_default();
         let ip = connection.split(' ').nth(2).and_then(|ip| ip.parse::<IpAddr>().ok());
@@ -116,7 +116,7 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
 
     /// Why something failed on it.
     pub(super) fn failed(&self, doing: &str, said: &[String]) -> anyhow::Error {
-        trouble::of_command(&self.remote.name, &self.remote.address, doing, said).into()
+        diagnosis::of_command(&self.remote.name, &self.remote.address, doing, said).into()
     }
 
     /// Copies the files in a directory there to one here.

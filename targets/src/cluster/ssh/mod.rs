@@ -7,12 +7,12 @@
 //! a directory of its own on the node, which goes with the agent.
 
 mod address;
+mod diagnosis;
 mod leftovers;
 mod link;
 mod machine;
 mod remote;
 mod said;
-mod trouble;
 mod via;
 
 use std::net::IpAddr;

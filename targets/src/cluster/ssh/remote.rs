@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::said::Said;
-use super::{Access, SshAddress, SshOptions, trouble};
+use super::{Access, SshAddress, SshOptions, diagnosis};
 use crate::cluster::Unavailable;
 
 /// How long a node may take to answer at all, ssh's own time-out for connecting included.
@@ -76,14 +76,14 @@ impl Remote {
             Ok(Ok(Some(shell))) => {
                 let mut said = running.hear_out().await;
                 said.extend(shell.filter(|_| said.is_empty()));
-                Err(trouble::of_ssh(self, &said).into())
+                Err(diagnosis::of_ssh(self, &said).into())
             }
             Ok(Err(error)) => Err(error).with_context(|| format!("{}: listening to ssh", self.name)),
             Err(_) => {
                 let seconds = BEGIN_TIMEOUT.as_secs();
                 let mut said = running.said.lines();
                 said.push(format!("no answer within {seconds} s"));
-                Err(trouble::of_ssh(self, &said).into())
+                Err(diagnosis::of_ssh(self, &said).into())
             }
         }
     }

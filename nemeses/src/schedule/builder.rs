@@ -1,0 +1,228 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+
+use super::trigger::{EVENT, Seen, Trigger, Triggers};
+use super::{Kind, Phase, Plot, Schedule};
+use crate::entry::{self, Draw, Entry, Package, Setting, constant};
+use crate::injection;
+use crate::nemesis::{Nemesis, Plan};
+use crate::nodes::names;
+use crate::runner::after::After;
+use crate::runner::chaos::do_again;
+
+/// A fault as a schedule names it.
+pub(super) struct Fault {
+    /// As it was written: `partition:halves`.
+    pub(super) text: String,
+    /// Its kind's place.
+    pub(super) kind: usize,
+    /// What an injection does.
+    pub(super) draw: Draw,
+    /// The same by the name of the node that an event came from, if it strikes there.
+    at_event: BTreeMap<String, Draw>,
+    /// Its settings as they were written; empty if the nemesis chooses.
+    pub(super) settings: String,
+    /// Mean time from one of its acts to the next, where no times are given.
+    pub(super) interval: Duration,
+    /// Whether it lasts, where no times are given.
+    pub(super) lasts: bool,
+}
+
+impl Fault {
+    /// The value of an injection, after this event if its step has waited for one.
+    pub(super) fn value(&self, seen: Option<&Seen>, rng: &mut ChaCha8Rng) -> Value {
+        let Some(Seen { node, what, .. }) = seen else { return (self.draw)(rng) };
+        let inject = self.at_event.get(node).unwrap_or(&self.draw)(rng);
+        json!(After { after: what.clone(), inject })
+    }
+}
+
+/// The faults of a schedule while it is put together.
+pub(super) struct Builder<'a> {
+    setting: &'a Setting,
+    known: &'a [Entry],
+    kinds: Vec<Kind>,
+    faults: Vec<Fault>,
+    /// That of each fault.
+    nemeses: Vec<Box<dyn Nemesis>>,
+    /// Whether faults that cannot be made here are left out.
+    pub(super) skips: bool,
+    /// What steps wait for, each with its faults.
+    triggers: Vec<(Trigger, String)>,
+}
+
+impl<'a> Builder<'a> {
+    pub(super) fn new(setting: &'a Setting, known: &'a [Entry]) -> Builder<'a> {
+        Builder {
+            setting,
+            known,
+            nemeses: Vec::new(),
+            kinds: Vec::new(),
+            faults: Vec::new(),
+            skips: false,
+            triggers: Vec::new(),
+        }
+    }
+
+    /// The place of the fault of this text, such as `kill:one`; `None` if it breaks nothing. It strikes these nodes, if
+    /// its step names any.
+    pub(super) fn fault(
+        &mut self,
+        text: &str,
+        nodes: Option<&str>,
+        interval: Duration,
+    ) -> Result<Option<usize>> {
+        let (settings, package) = self.package(text, nodes, interval)?;
+        package.map(|package| self.add(text, settings, package)).transpose()
+    }
+
+    /// The same for a step that waits for an event: it may strike the node that the event came from.
+    pub(super) fn fault_after_event(
+        &mut self,
+        text: &str,
+        nodes: Option<&str>,
+        interval: Duration,
+    ) -> Result<Option<usize>> {
+        let shared = nodes == Some(EVENT);
+        if !shared && !names_event(text) {
+            return self.fault(text, nodes, interval);
+        }
+        ensure!(shared || nodes.is_none(), "{text} cannot be told on which nodes");
+        let at = |node: &str| match shared {
+            true => (text.to_owned(), Some(node.to_owned())),
+            false => (text[..text.len() - EVENT.len()].to_owned() + node, None),
+        };
+        let mut draws = BTreeMap::new();
+        for node in names(self.setting.nodes) {
+            let (text, nodes) = at(&node);
+            draws.extend(self.package(&text, nodes.as_deref(), interval)?.1.map(|it| (node, it.draw)));
+        }
+        let (_, parameter) = entry::parse(text, self.known)?;
+        let written = parameter.unwrap_or_default().trim_start_matches('@');
+        let written = if shared { injection::text(written, EVENT) } else { written.to_owned() };
+        draws.insert(EVENT.to_owned(), constant(written));
+        let (first, nodes) = at("n1");
+        let Some(fault) = self.fault(&first, nodes.as_deref(), interval)? else { return Ok(None) };
+        self.faults[fault].text = text.to_owned();
+        self.faults[fault].at_event = draws;
+        Ok(Some(fault))
+    }
+
+    /// The place of the event that a step with these faults waits for.
+    pub(super) fn trigger(&mut self, trigger: Trigger, faults: &[usize]) -> usize {
+        let faults: Vec<&str> = faults.iter().map(|&fault| self.faults[fault].text.as_str()).collect();
+        self.triggers.push((trigger, faults.join(", ")));
+        self.triggers.len() - 1
+    }
+
+    /// The settings of a fault and its package, if it breaks anything.
+    fn package<'b>(
+        &self,
+        text: &'b str,
+        nodes: Option<&str>,
+        interval: Duration,
+    ) -> Result<(&'b str, Option<Package>)> {
+        let (entry, parameter) = entry::parse(text, self.known)?;
+        let setting = Setting { interval, ..*self.setting };
+        let build = |parameter: Option<&str>| {
+            entry.package(parameter, &setting).with_context(|| format!("nemesis {}", entry.name))
+        };
+        let mut package = build(parameter)?;
+        let settings = parameter.unwrap_or_default();
+        if let Some(nodes) = nodes {
+            let on_nodes =
+                (!settings.contains('@')).then(|| build(Some(&injection::text(settings, nodes))).ok());
+            package = on_nodes.flatten().with_context(|| format!("{text} cannot be told on which nodes"))?;
+        }
+        Ok((settings, package))
+    }
+
+    fn add(&mut self, text: &str, settings: &str, package: Package) -> Result<usize> {
+        let Package { name, nemesis, interval, draw, lasts, prepare } = package;
+        let prepare = BTreeSet::from_iter(prepare.iter().copied());
+        let kind = match self.kinds.iter().position(|kind| kind.name == name) {
+            Some(kind) => {
+                // One nemesis acts for both, and was made for one way.
+                let other =
+                    self.faults.iter().find(|fault| fault.kind == kind).map_or("", |fault| &fault.text);
+                ensure!(
+                    self.kinds[kind].prepare == prepare,
+                    "{text} is done in another way than {other}: a run can have one of them"
+                );
+                kind
+            }
+            None => {
+                self.kinds.push(Kind { name, ops: nemesis.ops(), prepare });
+                self.kinds.len() - 1
+            }
+        };
+        let (text, settings) = (text.to_owned(), settings.to_owned());
+        let at_event = BTreeMap::new();
+        self.faults.push(Fault { text, kind, draw, at_event, settings, interval, lasts });
+        self.nemeses.push(nemesis);
+        Ok(self.faults.len() - 1)
+    }
+
+    /// The place of a fault of this kind that does exactly this.
+    pub(super) fn fault_again(&mut self, kind: &str, plan: &Plan) -> Result<usize> {
+        let package = |entry: &Entry, parameter: Option<&str>| (entry.build)(parameter, self.setting);
+        let mut known = self.known.iter().filter_map(|entry| Some((entry, package(entry, None).ok()??)));
+        let (entry, mut again) = known
+            .find(|(_, package)| package.name == kind)
+            .with_context(|| format!("there was a {kind}, for which there is no nemesis here"))?;
+        let mut text = kind.to_owned();
+        // What must be there for it may depend on what it does.
+        if let Some(parameter) = again.nemesis.parameter(plan) {
+            again = package(entry, Some(&parameter))?.unwrap_or(again);
+            text += &format!(":{parameter}");
+        }
+        let value = do_again(plan);
+        self.add(&text, "", Package { draw: Box::new(move |_| value.clone()), ..again })
+    }
+
+    /// A fault of every nemesis that suits the target and the cluster, but those that last.
+    pub(super) fn all(&mut self, interval: Duration) -> Vec<usize> {
+        // What cannot be built is what does not suit.
+        let comes_and_goes =
+            |entry: &&Entry| matches!((entry.build)(None, self.setting), Ok(Some(package)) if !package.lasts);
+        let known: Vec<&Entry> = self.known.iter().filter(comes_and_goes).collect();
+        known.into_iter().filter_map(|entry| self.fault(entry.name, None, interval).ok().flatten()).collect()
+    }
+
+    /// Whether a fault lasts, where no times are given.
+    pub(super) fn lasts(&self, fault: usize) -> bool {
+        self.faults[fault].lasts
+    }
+
+    /// The name of a fault's kind.
+    pub(super) fn kind(&self, fault: usize) -> &str {
+        &self.kinds[self.faults[fault].kind].name
+    }
+
+    pub(super) fn finish(mut self, phases: Vec<Phase>, rounds: Option<u32>) -> Schedule {
+        // Healed last: nodes can only join again when nothing else is broken.
+        let mut order: Vec<usize> = (0..self.kinds.len()).collect();
+        order.sort_by_key(|&at| changes_members(&self.kinds[at].name));
+        for fault in &mut self.faults {
+            fault.kind = order.iter().position(|&at| at == fault.kind).expect("every kind has a place");
+        }
+        self.kinds.sort_by_key(|kind| changes_members(&kind.name));
+        let Builder { kinds, faults, nemeses, skips, triggers, .. } = self;
+        let triggers = Triggers::new(triggers);
+        Schedule { nemeses, plot: Arc::new(Plot { kinds, faults, phases, rounds, skips, triggers }) }
+    }
+}
+
+/// Whether a fault strikes the node that an event came from.
+pub(super) fn names_event(text: &str) -> bool {
+    text.strip_suffix(EVENT).is_some_and(|before| before.ends_with(['@', ':']))
+}
+
+fn changes_members(kind: &str) -> bool {
+    matches!(kind, "membership" | "replace")
+}

@@ -1,0 +1,217 @@
+//! Events that steps of a schedule wait for, and the board on which whoever watches the nodes reports them.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anyhow::{Error, Result, bail, ensure};
+use squall_history::Unknown;
+
+/// In a step that waits, stands for the node that the event came from: `kill@event`.
+pub(super) const EVENT: &str = "event";
+
+/// Longer log lines are cut when they are quoted.
+const QUOTED_MAX: usize = 160;
+
+/// An event of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Trigger {
+    /// A new line of its log contains this text.
+    Log(String),
+    /// It leads, and another node did before.
+    Leader,
+    /// It answers clients, which it did not before.
+    Recovered,
+}
+
+impl FromStr for Trigger {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Trigger> {
+        if let Some(line) = text.strip_prefix("log:") {
+            ensure!(!line.trim().is_empty(), "log: is followed by a part of the line to wait for");
+            ensure!(!line.contains('\n'), "log: waits for one line, and this text has several");
+            return Ok(Trigger::Log(line.to_owned()));
+        }
+        match text {
+            "leader" => Ok(Trigger::Leader),
+            "recovered" => Ok(Trigger::Recovered),
+            _ => {
+                let known = ["leader", "recovered", "or log: and a part of a log line"];
+                bail!(Unknown::new("event", text, known))
+            }
+        }
+    }
+}
+
+impl Trigger {
+    /// What this node did when the event came.
+    fn told(&self, node: &str) -> String {
+        match self {
+            Trigger::Log(text) => format!("{node} logged: {text}"),
+            Trigger::Leader => format!("{node} became leader"),
+            Trigger::Recovered => format!("{node} answered again"),
+        }
+    }
+}
+
+impl fmt::Display for Trigger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Trigger::Log(text) => write!(f, "log:{text}"),
+            Trigger::Leader => f.write_str("leader"),
+            Trigger::Recovered => f.write_str("recovered"),
+        }
+    }
+}
+
+/// An event that came.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Seen {
+    /// Nanoseconds since the start of the run.
+    pub(super) time_ns: u64,
+    pub(super) node: String,
+    /// For a person: `n2 became leader`.
+    pub(super) what: String,
+}
+
+impl Seen {
+    /// An event of any node, for a forecast.
+    pub(super) fn foreseen(trigger: &Trigger, time_ns: u64) -> Seen {
+        Seen { time_ns, node: EVENT.to_owned(), what: trigger.told("a node") }
+    }
+}
+
+/// The events that the steps of a schedule wait for. Clones share them: one watches the nodes and reports what happens,
+/// and the schedule's generator looks here each time that it is asked.
+#[derive(Clone, Debug, Default)]
+pub struct Triggers(Arc<Board>);
+
+#[derive(Debug, Default)]
+struct Board {
+    /// That of each step that waits.
+    triggers: Vec<Trigger>,
+    /// The faults of each of these steps.
+    faults: Vec<String>,
+    /// How many events were reported: tells without a lock whether there is a new one.
+    events: AtomicU64,
+    steps: Mutex<Vec<Waiting>>,
+}
+
+/// How far a step has come.
+#[derive(Clone, Debug, Default)]
+struct Waiting {
+    /// Whether its phase has begun.
+    begun: bool,
+    /// Whether an event came in time.
+    met: bool,
+    last: Option<Arc<Seen>>,
+}
+
+impl Triggers {
+    /// Those of steps with these faults.
+    pub(super) fn new(steps: Vec<(Trigger, String)>) -> Triggers {
+        let waiting = Mutex::new(vec![Waiting::default(); steps.len()]);
+        let (triggers, faults) = steps.into_iter().unzip();
+        Triggers(Arc::new(Board { triggers, faults, events: AtomicU64::new(0), steps: waiting }))
+    }
+
+    /// Whether no step waits for an event.
+    pub fn is_empty(&self) -> bool {
+        self.0.triggers.is_empty()
+    }
+
+    /// Whether a step waits for a line of a log.
+    pub fn needs_logs(&self) -> bool {
+        self.0.triggers.iter().any(|trigger| matches!(trigger, Trigger::Log(_)))
+    }
+
+    /// Whether a step waits for a new leader.
+    pub fn needs_leaders(&self) -> bool {
+        self.0.triggers.contains(&Trigger::Leader)
+    }
+
+    /// Whether a step waits for a node that answers again.
+    pub fn needs_recoveries(&self) -> bool {
+        self.0.triggers.contains(&Trigger::Recovered)
+    }
+
+    /// Reports a new line of a node's log, at a time in nanoseconds since the start of the run.
+    pub fn logged(&self, time_ns: u64, node: &str, line: &str) {
+        let matches = |trigger: &Trigger| matches!(trigger, Trigger::Log(text) if line.contains(text));
+        if self.0.triggers.iter().any(matches) {
+            let line: String =
+                line.trim().chars().map(|c| if c.is_control() { ' ' } else { c }).take(QUOTED_MAX).collect();
+            self.report(
+                matches,
+                Seen { time_ns, node: node.to_owned(), what: Trigger::Log(line).told(node) },
+            );
+        }
+    }
+
+    /// Reports that this node leads, and another did before.
+    pub fn leads(&self, time_ns: u64, node: &str) {
+        let what = Trigger::Leader.told(node);
+        self.report(|it| *it == Trigger::Leader, Seen { time_ns, node: node.to_owned(), what });
+    }
+
+    /// Reports that this node answers clients, which it did not before.
+    pub fn recovered(&self, time_ns: u64, node: &str) {
+        let what = Trigger::Recovered.told(node);
+        self.report(|it| *it == Trigger::Recovered, Seen { time_ns, node: node.to_owned(), what });
+    }
+
+    /// The steps that waited in vain, a sentence each.
+    pub fn unmet(&self) -> Vec<String> {
+        let steps = self.steps();
+        let unmet = steps.iter().enumerate().filter(|(_, step)| step.begun && !step.met);
+        let told = |(at, _)| {
+            let (trigger, faults) = (&self.0.triggers[at], &self.0.faults[at]);
+            format!("The schedule waited in vain for the event `{trigger}`: {faults} did not strike.")
+        };
+        unmet.map(told).collect()
+    }
+
+    fn report(&self, which: impl Fn(&Trigger) -> bool, seen: Seen) {
+        let seen = Arc::new(seen);
+        for (trigger, step) in self.0.triggers.iter().zip(self.steps().iter_mut()) {
+            if which(trigger) {
+                step.last = Some(seen.clone());
+            }
+        }
+        self.0.events.fetch_add(1, Ordering::Release);
+    }
+
+    fn steps(&self) -> std::sync::MutexGuard<'_, Vec<Waiting>> {
+        self.0.steps.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How many events were reported so far.
+    pub(super) fn events(&self) -> u64 {
+        self.0.events.load(Ordering::Acquire)
+    }
+
+    /// What the step at this place waits for.
+    pub(super) fn trigger(&self, at: usize) -> &Trigger {
+        &self.0.triggers[at]
+    }
+
+    /// Notes that the phase of a step has begun.
+    pub(super) fn begin(&self, at: usize) {
+        self.steps()[at].begun = true;
+    }
+
+    /// The last event that a step waits for.
+    pub(super) fn last(&self, at: usize) -> Option<Arc<Seen>> {
+        self.steps()[at].last.clone()
+    }
+
+    /// Notes that a step strikes for an event.
+    pub(super) fn meet(&self, at: usize) {
+        self.steps()[at].met = true;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,17 @@
+//! `unique-ids`: ask for ids, and look whether one comes twice.
+//!
+//! **Promise.** No id is given out twice, by any node, through restarts and clocks that jump.
+//!
+//! **How.** Every client asks for ids. There is nothing to wait for at the end.
+//!
+//! **Judged by** `unique-ids`.
+
+use squall_checkers::Op;
+
+use crate::generator::forever;
+use crate::workload::{Options, Workload};
+
+/// Requests for ids; op set `unique-ids`.
+pub fn unique_ids(_: &Options) -> Workload {
+    Workload::new("unique-ids", forever(Op::new("generate"))).judged_by(&["unique-ids", "stats"])
+}

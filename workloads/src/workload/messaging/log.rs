@@ -1,0 +1,98 @@
+//! `log`: send messages to logs and poll them, as with Kafka.
+//!
+//! **Promise.** A message that was acknowledged stays at its offset, and every consumer gets all messages of a log,
+//! each once, in the order of their offsets.
+//!
+//! **How.** There are four logs. Each client sends messages, each with a value of its own, and polls some of the logs;
+//! now and then it goes on with others. A client that was replaced begins anew, for its position is gone.
+//!
+//! **The end.** When the cluster is healed, two threads for each node poll all logs until nothing comes: a message that
+//! is then missing before one that was read is lost.
+//!
+//! **Judged by** `kafka`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rand::Rng as _;
+use serde_json::json;
+use squall_checkers::{Op, Process, Type, Value};
+
+use crate::generator::{Context, GeneratorExt as _};
+use crate::workload::parts::UntilEmpty;
+use crate::workload::{Options, Workload};
+use crate::{Generator, Next};
+
+/// Logs.
+const LOGS: u64 = 4;
+
+/// Operations between two assignments, on average.
+const ASSIGN_EVERY: u32 = 50;
+
+/// A client that sends and polls, or that only polls until all is read.
+#[derive(Clone, Debug)]
+struct Client {
+    /// The process that was assigned its logs.
+    assigned: Option<Process>,
+    messages: Arc<AtomicU64>,
+    /// In the final phase: when all is read.
+    last: Option<UntilEmpty>,
+}
+
+impl Client {
+    fn assign(&self, ctx: &mut Context<'_>) -> Op {
+        let some = if self.last.is_some() { u64::MAX } else { ctx.rng.random_range(1..1_u64 << LOGS) };
+        Op::new("assign")
+            .value((0..LOGS).filter(|log| some & 1 << log != 0).map(Value::from).collect::<Vec<_>>())
+    }
+}
+
+impl Generator for Client {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        let Some(thread) = ctx.free.nth(0) else { return Next::Pending(None) };
+        if let Some(last) = &mut self.last
+            && (self.assigned == Some(ctx.process(thread)) || last.is_over(ctx))
+        {
+            return last.next(ctx);
+        }
+        let again = self.last.is_none() && ctx.rng.random_ratio(1, ASSIGN_EVERY);
+        let op = if self.assigned != Some(ctx.process(thread)) || again {
+            self.assign(ctx)
+        } else if ctx.rng.random_bool(0.5) {
+            let message = self.messages.fetch_add(1, Ordering::Relaxed);
+            Op::new("send").value(json!([["send", ctx.rng.random_range(0..LOGS), message]]))
+        } else {
+            poll()
+        };
+        ctx.fill(op).map_or(Next::Pending(None), Next::Op)
+    }
+
+    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
+        if event.f == "assign" && event.kind == Type::Ok {
+            self.assigned = Some(event.process);
+        }
+        if let Some(last) = &mut self.last {
+            last.update(ctx, event);
+        }
+    }
+}
+
+fn poll() -> Op {
+    Op::new("poll").value(json!([["poll"]]))
+}
+
+/// Whether a poll brought no message.
+fn is_empty(polled: &Value) -> bool {
+    polled[0][1]
+        .as_object()
+        .is_none_or(|logs| logs.values().all(|log| log.as_array().is_none_or(Vec::is_empty)))
+}
+
+/// Messages to four logs, and their consumers; op set `log`.
+pub fn log(options: &Options) -> Workload {
+    let client = Client { assigned: None, messages: Arc::default(), last: None };
+    let last = Client { last: Some(UntilEmpty::new(poll(), is_empty)), ..client.clone() };
+    Workload::new("log", client.each_thread())
+        .finally(last.each_thread().on_threads(options.final_readers()))
+        .judged_by(&["kafka", "stats"])
+}

@@ -1,0 +1,93 @@
+//! Transactions of one to four reads and writes on a window of active keys.
+
+pub(crate) mod append;
+pub(crate) mod bank;
+pub(crate) mod long_fork;
+pub(crate) mod multi_register;
+pub(crate) mod rw_register;
+pub(crate) mod write_skew;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use rand::Rng as _;
+use squall_checkers::{Op, Value};
+
+use super::{Options, Workload};
+use crate::generator::{Context, GeneratorExt as _, from_fn};
+
+/// Active keys.
+const WINDOW: u64 = 10;
+
+/// Most micro-operations in a transaction.
+pub(super) const MOPS_MAX: usize = 4;
+
+/// Most writes to a key.
+const WRITES_MAX: u64 = 256;
+
+/// Keys that are read at the end.
+const FINAL_KEYS: u64 = 32;
+
+/// Writes to each active key so far, and the key that comes next.
+#[derive(Debug)]
+struct Keys {
+    /// The micro-operation that writes: `append` or `w`.
+    write: &'static str,
+    active: Vec<(u64, u64)>,
+    next: u64,
+    writes_max: u64,
+}
+
+impl Keys {
+    fn mop(&mut self, ctx: &mut Context<'_>) -> Value {
+        // Of the tickets 1 to 2^10 - 1, slot i has 2^i.
+        let slot = ctx.rng.random_range(1..1_u64 << WINDOW).ilog2() as usize;
+        let (key, writes) = &mut self.active[slot];
+        if ctx.rng.random_bool(0.5) {
+            return read(*key);
+        }
+        *writes += 1;
+        let mop = mop(self.write, *key, *writes);
+        if *writes >= self.writes_max {
+            self.active[slot] = (self.next, 0);
+            self.next += 1;
+        }
+        mop
+    }
+
+    fn txn(&mut self, ctx: &mut Context<'_>) -> Op {
+        let mops = ctx.rng.random_range(1..=MOPS_MAX);
+        txn((0..mops).map(|_| self.mop(ctx)))
+    }
+
+    fn read_youngest(&self) -> Op {
+        txn((self.next.saturating_sub(FINAL_KEYS)..self.next).map(read))
+    }
+}
+
+/// A transaction of these micro-operations.
+pub(super) fn txn(mops: impl IntoIterator<Item = Value>) -> Op {
+    Op::new("txn").value(mops.into_iter().collect::<Vec<_>>())
+}
+
+/// A micro-operation that writes.
+pub(super) fn mop(f: &str, key: u64, value: u64) -> Value {
+    Value::Array(vec![f.into(), key.into(), value.into()])
+}
+
+/// A micro-operation that reads.
+pub(super) fn read(key: u64) -> Value {
+    Value::Array(vec!["r".into(), key.into(), Value::Null])
+}
+
+/// A workload of random transactions that write with this micro-operation; it ends with reads of the youngest keys.
+pub(super) fn transactions(name: &str, write: &'static str, options: &Options) -> Workload {
+    let writes_max = (options.ops_per_key as u64 / 2).clamp(1, WRITES_MAX);
+    let active = (0..WINDOW).map(|key| (key, 0)).collect();
+    let keys = Arc::new(Mutex::new(Keys { write, active, next: WINDOW, writes_max }));
+    let end = keys.clone();
+    let main = from_fn(move |ctx| keys.lock().unwrap_or_else(PoisonError::into_inner).txn(ctx));
+    let last = from_fn(move |_| end.lock().unwrap_or_else(PoisonError::into_inner).read_youngest());
+    let last = last.delay(Duration::from_millis(500)).until_ok().limit(10).each_thread();
+    Workload::new(name, main).finally(last.on_threads(options.final_readers()))
+}

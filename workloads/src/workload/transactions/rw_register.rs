@@ -1,0 +1,20 @@
+//! `rw-register`: transactions that write registers and read them.
+//!
+//! **Promise.** Transactions are strict serializable: they seem to run one after the other, in an order that respects
+//! real time.
+//!
+//! **How.** As [`append`](super::append()), but a write replaces the value instead of adding to a list: any
+//! transactional store can do it. The price is that a read tells only the last write, not the order of those before it.
+//! That order is inferred, and where it is not known a solver looks for one that explains all reads.
+//!
+//! **The end.** When the cluster is healed, every node reads the 32 youngest keys in one transaction.
+//!
+//! **Judged by** `rw-register`.
+
+use super::transactions;
+use crate::workload::{Options, Workload};
+
+/// Transactions over registers; op set `txn-register`.
+pub fn rw_register(options: &Options) -> Workload {
+    transactions("rw-register", "w", options).op_set("txn-register").judged_by(&["rw-register", "stats"])
+}
