@@ -1,11 +1,10 @@
 //! The short way: a history in, a verdict out.
 
-use crate::checker::check_all;
-use crate::registry::{CheckerEntry, Facts, ModelName, fitting, unless_empty};
-use crate::{Budget, History, Verdict};
+use crate::{Budget, History, Judge, Verdict};
 
-/// Judges a history by the strongest model that its operations suggest: a linearizable register, a queue, strictly
-/// serializable transactions … The verdict says which one. Where nothing fits, it is unknown and gives the reason.
+/// Judges a history as [`Judge::of`] chooses: as its run did, or else by the strongest model that its operations
+/// suggest (a linearizable register, a queue, strictly serializable transactions …). The result is the verdict of the
+/// checker that decides. If no checker fits, it is unknown and gives the reason.
 ///
 /// ```
 /// use squall_checkers::{check, history};
@@ -19,15 +18,14 @@ use crate::{Budget, History, Verdict};
 /// # Ok::<(), history::ReadError>(())
 /// ```
 pub fn check(history: &History) -> Verdict {
-    let facts = Facts::of(history);
-    match fitting(&facts) {
-        Ok(entry) => by(entry, history, &facts, &Budget::default()),
+    match Judge::of(history) {
+        Ok(judge) => judge.deciding_part(history, &Budget::default()),
         Err(why) => Verdict::unknown("fitting", why),
     }
 }
 
 /// Judges a history by a model of `squall list models`, such as `snapshot-isolation`, `causal` or `queue`, or by
-/// another [`ModelName`], such as `linearizable`.
+/// another [`ModelName`](crate::registry::ModelName), such as `linearizable`.
 ///
 /// ```
 /// use squall_checkers::{Valid, check_model, history};
@@ -46,15 +44,7 @@ pub fn check(history: &History) -> Verdict {
 /// # Errors
 /// There is no such model, or it is none of such operations: the text says what there is.
 pub fn check_model(history: &History, model: &str) -> Result<Verdict, String> {
-    let facts = Facts::of(history);
-    let entry = ModelName::find(model).map_err(|unknown| unknown.to_string())?.checker(&facts)?;
-    Ok(by(entry, history, &facts, &Budget::default()))
-}
-
-/// The verdict of a ready-made checker, as the command line gives it.
-pub(crate) fn by(entry: &CheckerEntry, history: &History, facts: &Facts, budget: &Budget) -> Verdict {
-    let mut verdict = check_all(entry.name, &[(entry.build)(facts)], history.canonical(), budget);
-    unless_empty(verdict.parts.remove(0), facts)
+    Ok(Judge::of_model(history, model)?.deciding_part(history, &Budget::default()))
 }
 
 #[cfg(test)]

@@ -22,24 +22,28 @@
 //! # Ok::<(), history::ReadError>(())
 //! ```
 //!
-//! | module | decides | by |
-//! |---|---|---|
-//! | [`linear`] | linearizability of registers, maps, locks, semaphores, counters and any [`Model`] | zones where values are set once; else a search whose memory is bounded by concurrency |
-//! | [`Collection`] | linearizability of queues, stacks, priority queues and sets | near-linear engines where values are put in once |
-//! | [`sequential`], [`regular`], [`eventual`], [`atomicity`] | sequential consistency, regular and safe registers, eventual consistency, k- and Δ-atomicity | saturation and search; real-time order; zones |
-//! | [`causal`], [`session`] | CC, CCv, CM, PRAM; the session guarantees | bad patterns, vector clocks |
-//! | [`elle`] | transactions over lists and registers, from read uncommitted to strict serializable | cycles in dependency graphs |
-//! | [`isolation`] | read committed, read atomic, causal consistency of transactions | commit orders that reads force |
-//! | [`polygraph`] | prefix, PSI, SI, serializable, strict serializable, where nobody knows the order of versions | pruning and a solver |
-//! | [`domain`] | sets, counters, queues, ids, banks, locks … as they are used | one pass or a few |
+//! - [`linear`]: linearizability of registers, maps, locks, semaphores, counters and any [`Model`]. It uses zones where
+//!   values are set once, and otherwise a search whose memory is bounded by concurrency.
+//! - [`Collection`]: linearizability of queues, stacks, priority queues and sets, in near-linear time where values are
+//!   inserted once.
+//! - [`sequential`], [`regular`], [`eventual`], [`atomicity`]: sequential consistency, regular and safe registers,
+//!   eventual consistency, k- and Δ-atomicity.
+//! - [`causal`], [`session`]: CC, CCv, CM, PRAM and the session guarantees, by bad patterns and vector clocks.
+//! - [`elle`]: transactions over lists and registers, from read uncommitted to strict serializable, by cycles in
+//!   dependency graphs.
+//! - [`isolation`]: read committed, read atomic and causal transactions, by the commit orders that reads force.
+//! - [`polygraph`]: prefix, PSI, SI, serializable and strict serializable transactions whose version order is unknown,
+//!   by pruning and a solver.
+//! - [`domain`]: sets, counters, queues, ids, banks and locks as they are used, in one pass or a few.
 //!
-//! [`read_file`] reads a history in any format.
-//! [`check`] takes the one that fits, [`check_model`] the one of a model, [`Profile`] all of an object, and
-//! [`registry`] has all by name. Each module tells its algorithm, its cost, its source, and shows an example.
+//! [`read_file`] reads a history in any format. [`check`] picks the checkers, [`check_model`] checks a named model, and
+//! [`Profile`] checks all models of an object. All of them use the [`Judge`], which also takes a budget and checkers of
+//! your own. [`registry`] has every checker by name. Each module gives its algorithm, cost and source, and an example.
 
 #[cfg(test)]
 mod agreement;
 mod check;
+mod compat;
 pub mod domain;
 mod entry;
 mod errors;
@@ -48,11 +52,12 @@ mod graph;
 mod implied;
 #[cfg(test)]
 mod intake;
+mod judge;
 pub mod model;
+mod models;
 mod objects;
 mod operations;
 mod prefilled;
-pub mod profile;
 mod recovered;
 mod registers;
 pub mod registry;
@@ -66,10 +71,11 @@ mod transactions;
 pub use check::{check, check_model};
 pub use domain::SetFull;
 pub use errors::UnhandledErrors;
+pub use judge::Judge;
+pub use judge::profile::{self, Profile};
 pub use model::Model;
 pub use objects::collection::Collection;
 pub use objects::linear::{self, Linearizable};
-pub use profile::Profile;
 pub use recovered::Recovered;
 pub use registers::atomicity::{self, DeltaAtomicity, KAtomicity};
 pub use registers::causal::{self, Causal, CausalModel};
@@ -83,8 +89,8 @@ use squall_history::intern;
 pub use squall_history::read_file;
 pub use squall_history::{
     Anomaly, Budget, Checker, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase, Process,
-    Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn, oks_by_key, unknown,
-    verdict,
+    Properties, Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn, oks_by_key,
+    unknown, verdict,
 };
 pub use stats::Stats;
 pub use transactions::elle::{self, Append, Consistency, RwRegister};

@@ -34,6 +34,52 @@ pub trait Checker: Send + Sync {
     fn implies(&self) -> &[&str] {
         &[]
     }
+
+    /// The model that it decides, and what it needs of a history. The table of models has these facts for the built-in
+    /// checkers; a checker of your own states them here.
+    fn properties(&self) -> Properties {
+        Properties::default()
+    }
+}
+
+/// The facts that a [`Checker`] states about itself, so that it is treated like a built-in checker of the same kind.
+///
+/// A checker that names a model of `squall list models` has the needs of that model in addition to those stated here.
+///
+/// ```
+/// use squall_history::Properties;
+///
+/// // A checker that compares replicas at the end of a run.
+/// let properties = Properties::default().needs_final_reads();
+/// assert!(properties.final_reads && !properties.real_time);
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Properties {
+    /// The model that it decides. A checker of a consistency model does not judge a system whose promise does not
+    /// imply that model.
+    pub model: Option<String>,
+    /// Whether it needs the real-time order. On a history without one, its verdict is unknown.
+    pub real_time: bool,
+    /// Whether a violation counts only after the final reads. In a run that was cut off, it is unknown at worst.
+    pub final_reads: bool,
+}
+
+impl Properties {
+    /// The properties of a checker that decides this model.
+    pub fn of_model(model: impl Into<String>) -> Properties {
+        Properties { model: Some(model.into()), ..Properties::default() }
+    }
+
+    /// Sets [`real_time`](Properties::real_time).
+    pub fn needs_real_time(self) -> Properties {
+        Properties { real_time: true, ..self }
+    }
+
+    /// Sets [`final_reads`](Properties::final_reads).
+    pub fn needs_final_reads(self) -> Properties {
+        Properties { final_reads: true, ..self }
+    }
 }
 
 /// The reason why the age of a stale read is unknown.

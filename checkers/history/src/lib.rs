@@ -42,7 +42,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 pub use budget::{Budget, Lease, Spent};
-pub use checker::{Checker, from_fn};
+pub use checker::{Checker, Properties, from_fn};
 pub use format::FileFormat;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
@@ -297,6 +297,7 @@ impl History {
         events.dedup();
         let mut witness = self.only(&events);
         witness.about.numbers = [].into();
+        witness.about.is_excerpt = witness.about.origin.is_some();
         witness
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::{Raw, split_input};
-use crate::{Anomaly, Budget, Checker, History, Spent, Type, Valid, Verdict};
+use crate::{Anomaly, Budget, Checker, History, Properties, Spent, Type, Valid, Verdict};
 
 /// Anomalies that a verdict spells out.
 const SHOWN: usize = 10;
@@ -15,6 +15,10 @@ pub(super) struct ByKey<C>(pub(super) C);
 impl<C: Checker> Checker for ByKey<C> {
     fn name(&self) -> &str {
         self.0.name()
+    }
+
+    fn properties(&self) -> Properties {
+        self.0.properties()
     }
 
     fn judges_prefixes(&self) -> bool {

@@ -8,7 +8,7 @@ use super::calls::{Calls, brief, judged};
 use super::findings::Findings;
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::Raw;
-use crate::{Budget, Checker, History, Type, Valid, Value, Verdict};
+use crate::{Anomaly, Budget, Checker, History, Type, Valid, Value, Verdict};
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[ECHO, PN_COUNTER];
 
@@ -61,6 +61,43 @@ fn echoes(calls: &Calls<'_>) -> Verdict {
     }
     let summary = format!("{} of {ops} echoes wrong", found.count("wrong-echo"));
     found.verdict(summary, None).stat("ops", ops)
+}
+
+/// Checks that no committed offset is ahead of all requested commits: a consumer that resumed there would skip
+/// messages. One that is behind only repeats messages, which is allowed.
+pub(crate) struct Commits;
+
+impl Checker for Commits {
+    fn name(&self) -> &str {
+        "committed-offsets"
+    }
+
+    fn judges_prefixes(&self) -> bool {
+        true
+    }
+
+    fn check_within(&self, history: &History, _budget: &Budget) -> Verdict {
+        const SHOWN_MAX: usize = 8;
+        let mut wrong = Vec::new();
+        for event in history.iter().filter(|event| event.f() == "assign" && event.kind() == Type::Ok) {
+            let value = event.value();
+            for (key, listed) in value["committed"].as_object().into_iter().flatten() {
+                let requested = value["requested"][key].as_u64().unwrap_or(0);
+                // A node may list the next offset to read, as Kafka does.
+                if listed.as_u64().is_some_and(|listed| listed > requested.saturating_add(1)) {
+                    let sentence = format!(
+                        "{} got {listed} as the committed offset of log {key}, but no client had committed \
+                         beyond {requested}",
+                        event.actor()
+                    );
+                    wrong.push(Anomaly::new("uncommitted-offset", sentence, [event.index()]));
+                }
+            }
+        }
+        let wrongs = wrong.len();
+        wrong.truncate(SHOWN_MAX);
+        Verdict::of(self.name(), wrong).stat("uncommitted_offset", wrongs)
+    }
 }
 
 /// Judges the last read of each process, if it began after the last add.

@@ -1,8 +1,14 @@
 //! [`Linearizable`] as a checker: a model that has a fast engine gets it.
 
+use std::sync::LazyLock;
+
 use super::collection::Collection;
 use super::linear::{Keys, Linearizable};
-use crate::{Budget, Checker, History, Model, Verdict};
+use crate::models::{self, linearizability};
+use crate::{Budget, Checker, History, Model, Properties, Verdict};
+
+/// The model of a linearizable register.
+const REGISTER: &str = models::REGISTERS[0].model.name;
 
 impl<M: Model> Checker for Linearizable<M> {
     fn name(&self) -> &str {
@@ -14,11 +20,18 @@ impl<M: Model> Checker for Linearizable<M> {
         true
     }
 
-    /// That order of registers explains the reads of all sessions.
     fn implies(&self) -> &[&str] {
-        const WEAKER: &[&str] =
-            &["sequential", "causal", "causal-convergence", "causal-memory", "pram", "session"];
-        if self.model.register_names().is_some() { WEAKER } else { &[] }
+        static WEAKER: LazyLock<Vec<&str>> = LazyLock::new(|| {
+            let register = models::named(REGISTER).expect("the table has registers");
+            let weaker = models::rows().filter(|row| row.entry.name != REGISTER && register.implies(row));
+            weaker.map(|row| row.entry.checkers[0]).collect()
+        });
+        if self.model.register_names().is_some() { &WEAKER } else { &[] }
+    }
+
+    fn properties(&self) -> Properties {
+        let is_register = self.model.register_names().is_some_and(|names| names.cas.is_some());
+        if is_register { Properties::of_model(REGISTER) } else { linearizability(&self.name) }
     }
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {

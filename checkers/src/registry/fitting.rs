@@ -1,6 +1,6 @@
 //! The checker that a history gets where nobody names one.
 
-use super::{CheckerEntry, Facts, all};
+use super::{CheckerEntry, Facts, named};
 use crate::history::PEEKS;
 
 /// The checker that fits the operations of a history, or what its file says that they are on.
@@ -8,8 +8,7 @@ use crate::history::PEEKS;
 /// # Errors
 /// If none does: says which operations it has and how to name a checker.
 pub fn fitting(facts: &Facts) -> Result<&'static CheckerEntry, String> {
-    let known = |name: &str| all().find(|entry| entry.name == name);
-    name_of_fitting(facts).and_then(known).ok_or_else(|| {
+    name_of_fitting(facts).and_then(named).ok_or_else(|| {
         let fs: Vec<&str> = facts.fs.iter().map(String::as_str).collect();
         format!(
             "no checker is known to fit the operations {}: name one with -c (see squall list checkers), or \
@@ -87,6 +86,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::registry::all;
     use crate::registry::find_model;
     use crate::{History, Op, Type, Valid};
 

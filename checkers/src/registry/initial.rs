@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::{Facts, Object, all};
-use crate::{Checker, History};
+use super::{Facts, Object, named};
+use crate::{Checker, History, models};
 
 /// Says that the objects of a history held `initial` before their first operation: see [`History::set_initial`].
 ///
@@ -16,11 +16,10 @@ pub fn begin_with(
     initial: &Value,
 ) -> Result<(), String> {
     let any = |fs: &[&str]| fs.iter().any(|f| facts.has(f));
-    let of_elements =
-        |name: &str| name == "set-full" || ["queue", "stack", "set"].iter().any(|end| name.ends_with(end));
+    let of_elements = |checker: &dyn Checker| models::of(checker).is_some_and(|row| row.holds_elements);
     if facts.lists && !facts.registers
         || facts.has("add") && facts.reads_lists
-        || checkers.iter().any(|checker| of_elements(checker.name()))
+        || checkers.iter().any(|checker| of_elements(checker.as_ref()))
     {
         if !initial.is_array() {
             return Err(format!(
@@ -31,7 +30,7 @@ pub fn begin_with(
         history.set_initial(initial.clone());
         return Ok(());
     }
-    let on = |checker: &dyn Checker| all().find(|entry| entry.name == checker.name()).map(|entry| entry.on);
+    let on = |checker: &dyn Checker| named(checker.name()).map(|entry| entry.on);
     let counts = || checkers.iter().any(|checker| on(&**checker) == Some(Object::Counter));
     let counter = (any(&["add"]) || (!any(&["write", "cas"]) && counts())) && !facts.reads_lists;
     let integer = initial.is_i64() || initial.is_u64();
@@ -57,6 +56,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::registry::all;
     use crate::registry::{find_model, fitting};
     use crate::{Budget, Op, Process, Type, Valid, Verdict};
 

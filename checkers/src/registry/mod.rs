@@ -4,17 +4,18 @@ mod fitting;
 mod initial;
 mod model_name;
 mod models;
-mod released;
+mod workloads;
 
+#[doc(hidden)]
+#[expect(deprecated)]
+pub use crate::compat::{Begun, mind_initial, with_initial};
+pub use crate::entry::{CheckerEntry, Facts, Object, Order};
+pub use crate::models::{MODELS, ModelEntry, find_model};
 pub use fitting::fitting;
 pub use initial::begin_with;
 pub use model_name::ModelName;
-pub use models::{MODELS, ModelEntry, find_model};
 #[doc(hidden)]
-#[expect(deprecated)]
-pub use released::{Begun, mind_initial, with_initial};
-
-pub use crate::entry::{CheckerEntry, Facts, Object, Order};
+pub use workloads::of_workload;
 
 use crate::checker::judged_nothing;
 use crate::objects::{collection, linear};
@@ -41,6 +42,11 @@ pub fn all() -> impl Iterator<Item = &'static CheckerEntry> {
         OTHERS,
     ];
     families.into_iter().flatten()
+}
+
+/// The ready-made checker of this name.
+pub(crate) fn named(name: &str) -> Option<&'static CheckerEntry> {
+    all().find(|entry| entry.name == name)
 }
 
 const OTHERS: &[CheckerEntry] = &[

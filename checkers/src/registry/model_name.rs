@@ -1,7 +1,8 @@
-//! The names that `--model` takes: those of the models, and the others that users try.
+//! The names that `--model` takes.
 
-use super::{CheckerEntry, Facts, ModelEntry, all, find_model, fitting};
-use crate::{Consistency, Unknown, elle};
+use super::{CheckerEntry, Facts, MODELS, fitting, named};
+use crate::Unknown;
+use crate::models::{self, Row, Source};
 
 /// A name that leads to a checker once the operations are known: that of a model, of a checker, of an isolation level
 /// or of a workload of Maelstrom, or `linearizable`.
@@ -10,39 +11,24 @@ pub struct ModelName(Meaning);
 
 #[derive(Clone, Debug)]
 enum Meaning {
-    Model(&'static ModelEntry),
-    /// Of whatever object the operations are on.
-    Linearizable,
+    Model(&'static Row),
     Checker(&'static CheckerEntry),
-    /// An isolation level: its checkers of lists and of registers.
-    Level([&'static CheckerEntry; 2]),
-}
-
-fn checker(name: &str) -> Option<&'static CheckerEntry> {
-    all().find(|entry| entry.name == name)
 }
 
 impl ModelName {
     /// Looks up a name. A model goes before a checker of the same name.
     ///
     /// # Errors
-    /// As [`find_model`].
+    /// As [`find_model`](super::find_model).
     pub fn find(name: &str) -> Result<ModelName, Unknown> {
-        let name = match name.to_ascii_lowercase().as_str() {
-            "linearizable" | "linearizability" => return Ok(ModelName(Meaning::Linearizable)),
-            "eventual" => "eventual-consistency",
-            "broadcast" | "g-set" => "set-full",
-            "g-counter" => "pn-counter",
-            "lin-kv" => "register",
-            "txn-list-append" => "list-append",
-            "txn-rw-register" => "rw-register",
-            _ => name,
+        let meaning = match models::named(name) {
+            Some(row) if row.source == Source::Checker => named(row.entry.name).map(Meaning::Checker),
+            Some(row) => Some(Meaning::Model(row)),
+            None => named(name).or_else(|| named(&name.to_ascii_lowercase())).map(Meaning::Checker),
         };
-        let lower = name.to_ascii_lowercase();
-        let of = |object: &str| checker(&elle::checker_name(object, Consistency::from_name(name)?));
-        let level = || Some(Meaning::Level([of("append")?, of("rw-register")?]));
-        let other = |unknown| checker(&lower).map(Meaning::Checker).or_else(level).ok_or(unknown);
-        find_model(name).map(Meaning::Model).or_else(other).map(ModelName)
+        meaning
+            .map(ModelName)
+            .ok_or_else(|| Unknown::new("model", name, MODELS.iter().map(|model| model.name)))
     }
 
     /// The checker that decides it for a history of these operations.
@@ -51,27 +37,52 @@ impl ModelName {
     /// If none does.
     pub fn checker(&self, facts: &Facts) -> Result<&'static CheckerEntry, String> {
         let (entry, what) = match self.0 {
-            Meaning::Model(model) => return model.checker(facts),
             Meaning::Checker(entry) => return Ok(entry),
-            Meaning::Linearizable => (linearizable(facts), "linearizability"),
-            Meaning::Level(entries) => {
-                (entries.into_iter().find(|entry| facts.are_of(entry.on)), "an isolation level")
-            }
+            Meaning::Model(row) => match row.source {
+                Source::Generic => (linearizable(facts), "linearizability"),
+                Source::Level => (row.entry.checker(facts).ok(), "an isolation level"),
+                Source::Model | Source::Checker => return row.entry.checker(facts),
+            },
         };
         entry.ok_or_else(|| {
             let fs: Vec<&str> = facts.fs.iter().map(String::as_str).collect();
             format!("no checker decides {what} for the operations {} (see squall list models)", fs.join(", "))
         })
     }
+
+    /// The name of the model or checker, where an alias was given.
+    pub(crate) fn name(&self) -> &'static str {
+        match self.0 {
+            Meaning::Model(row) => row.entry.name,
+            Meaning::Checker(entry) => entry.name,
+        }
+    }
+
+    /// Its row in the table of models.
+    pub(crate) fn row(&self) -> Option<&'static Row> {
+        match self.0 {
+            Meaning::Model(row) => Some(row),
+            Meaning::Checker(entry) => models::decided_by(entry.name),
+        }
+    }
+
+    /// The checkers that may decide it.
+    pub(crate) fn candidates(&self) -> Vec<&'static CheckerEntry> {
+        match self.0 {
+            Meaning::Model(row) => row.entry.checkers.iter().filter_map(|name| named(name)).collect(),
+            Meaning::Checker(entry) => vec![entry],
+        }
+    }
 }
 
 /// Linearizability of transactions is strict serializability.
 fn linearizable(facts: &Facts) -> Option<&'static CheckerEntry> {
     if facts.transactions() {
-        return find_model("strict-serializable").ok()?.checker(facts).ok();
+        return models::TRANSACTIONS[0].model.checker(facts).ok();
     }
-    match fitting(facts).ok()? {
-        entry if entry.name == "set-full" => checker("set"),
-        entry => entry.name.starts_with("linearizable-").then_some(entry),
+    let entry = fitting(facts).ok()?;
+    match models::rows().find(|row| row.fallback == Some(entry.name)) {
+        Some(stronger) => named(stronger.entry.name),
+        None => models::decided_by(entry.name)?.is_linearizability.then_some(entry),
     }
 }

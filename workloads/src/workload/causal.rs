@@ -17,12 +17,10 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use rand::Rng as _;
 use serde_json::json;
 use squall_checkers::Op;
-use squall_checkers::domain::Staleness;
 
 use super::register::last_reads;
 use super::{Options, Workload};
@@ -32,29 +30,24 @@ use crate::generator::{GeneratorExt as _, from_fn};
 /// Keys in use at a time.
 const WINDOW: u64 = 4;
 
-/// How old a read may be.
-const BOUND: Duration = Duration::from_secs(5);
-
 /// Causes and effects across keys; op set `register`.
 pub fn causal(options: &Options) -> Workload {
-    workload("causal", options, 0.5).judged_by(&["causal", "stats"])
+    workload("causal", options, 0.5).built_in()
 }
 
 /// One order of all operations across keys; op set `register`.
 pub fn sequential(options: &Options) -> Workload {
-    workload("sequential", options, 0.5).judged_by(&["sequential", "stats"])
+    workload("sequential", options, 0.5).built_in()
 }
 
 /// Sessions that move between nodes; op set `register-session`.
 pub fn session(options: &Options) -> Workload {
-    workload("session", options, 0.5).op_set("register-session").judged_by(&["session", "stats"])
+    workload("session", options, 0.5).op_set("register-session").built_in()
 }
 
 /// How old reads are; op set `register`.
 pub fn staleness(options: &Options) -> Workload {
-    workload("staleness", options, 0.2)
-        .check(Box::new(Staleness::new().independent().bound(BOUND)))
-        .judged_by(&["stats"])
+    workload("staleness", options, 0.2).built_in()
 }
 
 /// Operations of which this share are writes, and final reads: a store that promises only to converge is judged by

@@ -43,7 +43,7 @@ pub fn convergence(options: &Options) -> Workload {
     Workload::new("convergence", main)
         .op_set("set-remove")
         .finally(quiet(last(options, Op::new("read"))))
-        .judged_by(&["convergence", "stats"])
+        .built_in()
 }
 
 /// Additions on all nodes; op set `counter`.
@@ -52,7 +52,7 @@ pub fn convergence_counter(options: &Options) -> Workload {
     Workload::new("convergence-counter", add)
         .op_set("counter")
         .finally(quiet(last(options, Op::new("read"))))
-        .judged_by(&["counter", "convergence", "stats"])
+        .built_in()
 }
 
 /// Writes that collide; op set `register`.
@@ -64,10 +64,7 @@ pub fn convergence_register(options: &Options) -> Workload {
     });
     let reads = ops((0..KEYS).map(|key| Op::new("read").value(json!([key, null])))).repeat(2);
     let reads = reads.delay(Duration::from_millis(100)).each_thread().on_threads(options.final_readers());
-    Workload::new("convergence-register", main)
-        .op_set("register")
-        .finally(quiet(reads))
-        .judged_by(&["eventual-consistency", "stats"])
+    Workload::new("convergence-register", main).op_set("register").finally(quiet(reads)).built_in()
 }
 
 fn quiet(reads: impl Generator + 'static) -> impl Generator + 'static {

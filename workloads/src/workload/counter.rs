@@ -35,5 +35,5 @@ fn workload(options: &Options, least: i64) -> Workload {
     let add = from_fn(move |ctx| Op::new("add").value(ctx.rng.random_range(least..=MOST)));
     Workload::new("counter", mix([add.boxed(), forever(Op::new("read")).boxed()]))
         .finally(last(options, Op::new("read")))
-        .judged_by(&["counter", "stats"])
+        .built_in()
 }

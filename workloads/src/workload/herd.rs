@@ -15,5 +15,5 @@ use crate::generator::forever;
 
 /// Reads of one cached value; op set `cached`.
 pub fn herd(_: &Options) -> Workload {
-    Workload::new("herd", forever(Op::new("read"))).op_set("cached").judged_by(&["herd", "stats"])
+    Workload::new("herd", forever(Op::new("read"))).op_set("cached").built_in()
 }

@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use rand::Rng as _;
-use squall_checkers::{Anomaly, Budget, Checker, History, Op, Type, Verdict};
+use squall_checkers::Op;
 
 use super::parts::{counting, last};
 use super::registry::{Entry, entry};
@@ -27,9 +27,6 @@ const QUIET: Duration = Duration::from_secs(10);
 /// Mean time between reads during the run.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Anomalies that a checker reports.
-const TOLD_MAX: usize = 8;
-
 /// Those whose names [`super::ALL`] does not have.
 pub const ALL: &[Entry] = &[
     entry("broadcast", "messages that must reach all nodes (Maelstrom)", "broadcast", broadcast),
@@ -41,9 +38,7 @@ pub const ALL: &[Entry] = &[
         g_counter,
     ),
     entry("g-set", "elements of a set, which all nodes have in the end (Maelstrom)", "set", g_set),
-    entry("kafka", "Maelstrom's name for log", "log", |options| {
-        named("kafka", log(options).check(Box::new(Commits)))
-    }),
+    entry("kafka", "Maelstrom's name for log", "log", |options| named("kafka", log(options))),
     entry("lin-kv", "Maelstrom's name for register", "register", |options| {
         named("lin-kv", register(options))
     }),
@@ -62,7 +57,7 @@ pub const ALL: &[Entry] = &[
 ];
 
 fn named(name: &str, workload: Workload) -> Workload {
-    Workload { name: name.to_owned(), ..workload }
+    Workload { name: name.to_owned(), ..workload }.built_in()
 }
 
 fn broadcast(options: &Options) -> Workload {
@@ -78,7 +73,7 @@ fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
     let read = forever(Op::new("read")).stagger(READ_INTERVAL);
     Workload::new(name, any([counting(f).boxed(), read.boxed()]))
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
-        .judged_by(&["set-full", "convergence", "stats"])
+        .built_in()
 }
 
 fn g_counter(options: &Options) -> Workload {
@@ -92,11 +87,7 @@ fn pn_counter(options: &Options) -> Workload {
 /// Nobody reads before the end: a node may know any part of the sum until then.
 fn sum(name: &str, least: i64, options: &Options) -> Workload {
     let add = from_fn(move |ctx| Op::new("add").value(ctx.rng.random_range(least..=5)));
-    Workload::new(name, add).finally(sleep(QUIET).then(last(options, Op::new("read")))).judged_by(&[
-        "pn-counter",
-        "convergence",
-        "stats",
-    ])
+    Workload::new(name, add).finally(sleep(QUIET).then(last(options, Op::new("read")))).built_in()
 }
 
 fn echo(_: &Options) -> Workload {
@@ -105,41 +96,5 @@ fn echo(_: &Options) -> Workload {
         sent += 1;
         Op::new("echo").value(format!("Please echo {sent}"))
     });
-    Workload::new("echo", echo).judged_by(&["echo", "stats"])
-}
-
-/// Checks that no committed offset is ahead of all requested commits: a consumer that resumed there would skip
-/// messages. One that is behind only repeats messages, which is allowed.
-struct Commits;
-
-impl Checker for Commits {
-    fn name(&self) -> &str {
-        "committed-offsets"
-    }
-
-    fn judges_prefixes(&self) -> bool {
-        true
-    }
-
-    fn check_within(&self, history: &History, _budget: &Budget) -> Verdict {
-        let mut wrong = Vec::new();
-        for event in history.iter().filter(|event| event.f() == "assign" && event.kind() == Type::Ok) {
-            let value = event.value();
-            for (key, listed) in value["committed"].as_object().into_iter().flatten() {
-                let requested = value["requested"][key].as_u64().unwrap_or(0);
-                // A node may list the next offset to read, as Kafka does.
-                if listed.as_u64().is_some_and(|listed| listed > requested.saturating_add(1)) {
-                    let sentence = format!(
-                        "{} got {listed} as the committed offset of log {key}, but no client had committed \
-                         beyond {requested}",
-                        event.actor()
-                    );
-                    wrong.push(Anomaly::new("uncommitted-offset", sentence, [event.index()]));
-                }
-            }
-        }
-        let wrongs = wrong.len();
-        wrong.truncate(TOLD_MAX);
-        Verdict::of(self.name(), wrong).stat("uncommitted_offset", wrongs)
-    }
+    Workload::new("echo", echo).built_in()
 }

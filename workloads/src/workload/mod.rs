@@ -141,6 +141,14 @@ impl Workload {
         self
     }
 
+    /// Takes the checkers from the table of built-in workloads, which also judges a history by its header alone.
+    fn built_in(self) -> Workload {
+        Workload {
+            checkers: checkers::of_workload(&self.name).expect("the table lists the workload"),
+            ..self
+        }
+    }
+
     /// The same workload, judged by the ready-made checkers of these names too (`squall list checkers`). Name the op
     /// set first.
     ///

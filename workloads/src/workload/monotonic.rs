@@ -18,7 +18,5 @@ use crate::generator::{forever, mix_weighted};
 /// Increments and reads; op set `monotonic`.
 pub fn monotonic(options: &Options) -> Workload {
     let main = mix_weighted([(1, forever(Op::new("inc"))), (2, forever(Op::new("read")))]);
-    Workload::new("monotonic", main)
-        .finally(last(options, Op::new("read")))
-        .judged_by(&["monotonic", "stats"])
+    Workload::new("monotonic", main).finally(last(options, Op::new("read"))).built_in()
 }

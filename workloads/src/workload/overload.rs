@@ -74,5 +74,5 @@ pub fn overload(options: &Options) -> Workload {
     Workload::new("overload", Surges { ops: surges, due_ns: 0 })
         .op_set("register")
         .finally(calm.delay(PAUSE).time_limit(END))
-        .judged_by(&["answered", "linearizable-registers", "stats"])
+        .built_in()
 }

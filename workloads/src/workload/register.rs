@@ -39,8 +39,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use squall_checkers::model::Register as Model;
-use squall_checkers::{Linearizable, Op, Type, Value};
+use squall_checkers::{Op, Type, Value};
 
 use super::{Options, Workload};
 use crate::Generator;
@@ -155,11 +154,7 @@ fn workload(options: &Options, deletes: bool) -> Workload {
     let count = begun.clone();
     let keys = (0_u64..).inspect(move |key| count.store(key + 1, Ordering::Relaxed));
     let main = concurrent_keys(threads, keys, move |_| one_key(threads, apart, deletes).limit(ops_per_key));
-    Workload::new("register", main)
-        .finally(last_reads(begun))
-        // Stored verdicts and promises know this checker by a name that the registry does not have.
-        .check(Box::new(Linearizable::new("linearizable", Model).independent()))
-        .judged_by(&["causal", "causal-convergence", "causal-memory", "session", "stats"])
+    Workload::new("register", main).finally(last_reads(begun)).built_in()
 }
 
 /// Two threads a key, so that they can disagree; each until it has read it or five tries have failed.

@@ -33,7 +33,7 @@ pub fn set(options: &Options) -> Workload {
     let read = forever(Op::new("read")).stagger(READ_INTERVAL);
     Workload::new("set", any([counting("add").boxed(), read.boxed()]))
         .finally(last(options, Op::new("read")))
-        .judged_by(&["set", "stats"])
+        .built_in()
 }
 
 #[cfg(test)]

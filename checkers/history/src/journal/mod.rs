@@ -3,3 +3,4 @@
 pub(crate) mod event;
 pub(crate) mod faults;
 pub(crate) mod recovery;
+mod run;

@@ -28,6 +28,8 @@ pub(crate) struct About {
     pub(crate) format: Option<crate::FileFormat>,
     /// The run that recorded it.
     pub(crate) origin: Option<Origin>,
+    /// Whether it holds only some events of that run, as a witness does.
+    pub(crate) is_excerpt: bool,
     /// Number of synthetic events at the start, which insert the initial elements.
     pub(crate) synthetic: usize,
     /// Of a part of a history: the numbers that its other events have in the whole.

@@ -132,6 +132,9 @@ fn write_header(history: &History, out: &mut Vec<u8>) {
     if let Some(origin) = history.origin() {
         header.insert("run".into(), serde_json::json!(origin));
     }
+    if history.about.is_excerpt {
+        header.insert("excerpt".into(), true.into());
+    }
     if !header.is_empty() {
         out.extend_from_slice(HEADER);
         serde_json::to_writer(&mut *out, &header).expect("a Value is always JSON");

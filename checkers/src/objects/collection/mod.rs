@@ -194,6 +194,10 @@ impl Checker for Collection {
         self.name
     }
 
+    fn properties(&self) -> crate::Properties {
+        crate::models::linearizability(self.name)
+    }
+
     fn judges_prefixes(&self) -> bool {
         true
     }

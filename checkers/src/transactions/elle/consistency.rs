@@ -45,7 +45,7 @@ macro_rules! lattice {
     };
 }
 
-super::levels::levels!(lattice);
+crate::models::levels!(lattice);
 
 /// Something that a model may rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

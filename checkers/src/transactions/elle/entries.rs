@@ -3,14 +3,11 @@
 use super::consistency::Consistency;
 use super::{Append, RwRegister};
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::models::{checker_name, levels};
 
 /// The name of a checker: that of strict serializability is the plain one.
 pub(crate) fn name(family: &str, model: Consistency) -> String {
-    if is_default(model) { family.to_owned() } else { format!("{family}-{model}") }
-}
-
-const fn is_default(model: Consistency) -> bool {
-    matches!(model, Consistency::StrictSerializable)
+    if model == Consistency::StrictSerializable { family.to_owned() } else { format!("{family}-{model}") }
 }
 
 const fn order(model: Consistency) -> Order {
@@ -29,14 +26,14 @@ macro_rules! entries {
                 build: |_| Box::new(Append::causal()),
             },
             $(CheckerEntry {
-                name: if is_default(Consistency::$model) { "append" } else { concat!("append-", $name) },
+                name: checker_name!("append", $model, $name),
                 about: concat!("list-append transactions are ", $name),
                 order: order(Consistency::$model),
                 on: Object::Lists,
                 build: |_| Box::new(Append::new(Consistency::$model)),
             },)*
             $(CheckerEntry {
-                name: if is_default(Consistency::$model) { "rw-register" } else { concat!("rw-register-", $name) },
+                name: checker_name!("rw-register", $model, $name),
                 about: concat!("transactions over registers with unique writes are ", $name),
                 order: order(Consistency::$model),
                 on: Object::Registers,
@@ -53,7 +50,7 @@ macro_rules! entries {
     };
 }
 
-super::levels::levels!(entries);
+levels!(entries);
 
 #[cfg(test)]
 mod tests {

@@ -48,7 +48,6 @@ mod direct_anomalies;
 mod entries;
 mod explain;
 mod judge;
-mod levels;
 mod lists;
 mod monotonic_view;
 mod registers;
@@ -58,7 +57,7 @@ mod witness;
 pub(crate) mod tests;
 
 pub use consistency::Consistency;
-pub(crate) use entries::{CHECKERS, name as checker_name};
+pub(crate) use entries::CHECKERS;
 
 use crate::checker::without_real_time;
 use crate::prefilled::prefilled_lists;

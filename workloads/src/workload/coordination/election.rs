@@ -15,5 +15,5 @@ use crate::workload::{Options, Workload};
 
 /// Questions for the leader; op set `leader`.
 pub fn election(_: &Options) -> Workload {
-    Workload::new("election", forever(Op::new("read"))).op_set("leader").judged_by(&["election", "stats"])
+    Workload::new("election", forever(Op::new("read"))).op_set("leader").built_in()
 }

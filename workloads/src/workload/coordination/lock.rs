@@ -12,7 +12,6 @@
 //! **Judged by** `fencing`, by its tokens alone.
 
 use rand::Rng as _;
-use squall_checkers::domain::Fencing;
 use squall_checkers::{Op, Type, Value};
 
 use crate::generator::{Context, GeneratorExt as _};
@@ -64,7 +63,5 @@ impl Generator for Holder {
 
 /// Acquisitions, writes with their tokens, and releases; op set `lock`.
 pub fn lock(_: &Options) -> Workload {
-    Workload::new("lock", Holder::default().each_thread())
-        .check(Box::new(Fencing::new().leases()))
-        .judged_by(&["stats"])
+    Workload::new("lock", Holder::default().each_thread()).built_in()
 }

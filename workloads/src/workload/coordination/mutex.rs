@@ -9,7 +9,6 @@
 //! **Judged by** `fencing`, which looks for two holders where there are no tokens.
 
 use rand::Rng as _;
-use squall_checkers::domain::Fencing;
 use squall_checkers::{Op, Type};
 
 use crate::generator::{Context, GeneratorExt as _};
@@ -55,8 +54,5 @@ impl Generator for Holder {
 
 /// Acquisitions and releases of a lock without tokens; op set `mutex`.
 pub fn mutex(_: &Options) -> Workload {
-    Workload::new("lock", Holder::default().each_thread())
-        .op_set("mutex")
-        .check(Box::new(Fencing::new().leases()))
-        .judged_by(&["stats"])
+    Workload::new("lock", Holder::default().each_thread()).op_set("mutex").built_in()
 }

@@ -13,5 +13,5 @@ use crate::workload::{Options, Workload};
 
 /// Requests for ids; op set `unique-ids`.
 pub fn unique_ids(_: &Options) -> Workload {
-    Workload::new("unique-ids", forever(Op::new("generate"))).judged_by(&["unique-ids", "stats"])
+    Workload::new("unique-ids", forever(Op::new("generate"))).built_in()
 }

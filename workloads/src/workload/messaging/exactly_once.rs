@@ -44,5 +44,5 @@ pub fn exactly_once(options: &Options) -> Workload {
     Workload::new("exactly-once", any([submit.boxed(), read.boxed()]))
         .op_set("jobs")
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
-        .judged_by(&["exactly-once", "stats"])
+        .built_in()
 }

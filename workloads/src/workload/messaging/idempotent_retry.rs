@@ -67,7 +67,7 @@ pub fn idempotent_retry(options: &Options) -> Workload {
     Workload::new("idempotent-retry", any([Stubborn::default().each_thread().boxed(), read.boxed()]))
         .op_set("jobs")
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
-        .judged_by(&["exactly-once", "stats"])
+        .built_in()
 }
 
 #[cfg(test)]

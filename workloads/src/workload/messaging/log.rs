@@ -94,5 +94,5 @@ pub fn log(options: &Options) -> Workload {
     let last = Client { last: Some(UntilEmpty::new(poll(), is_empty)), ..client.clone() };
     Workload::new("log", client.each_thread())
         .finally(last.each_thread().on_threads(options.final_readers()))
-        .judged_by(&["kafka", "stats"])
+        .built_in()
 }

@@ -23,12 +23,12 @@ use crate::workload::{Options, Workload};
 
 /// A queue that loses nothing; op set `queue`.
 pub fn queue(options: &Options) -> Workload {
-    workload("queue", options).judged_by(&["total-queue", "stats"])
+    workload("queue", options).built_in()
 }
 
 /// A queue that is linearizable, first in, first out; op set `queue-fifo`.
 pub fn queue_fifo(options: &Options) -> Workload {
-    workload("queue-fifo", options).judged_by(&["linearizable-queue", "stats"])
+    workload("queue-fifo", options).built_in()
 }
 
 fn workload(name: &str, options: &Options) -> Workload {

@@ -29,5 +29,5 @@ pub fn watch(_: &Options) -> Workload {
     let is_empty = |changes: &Value| changes.as_array().is_none_or(Vec::is_empty);
     let last = UntilEmpty::new(watch.clone(), is_empty);
     let main = any([counting("write").boxed(), forever(watch).stagger(INTERVAL).boxed()]);
-    Workload::new("watch", main).finally(last.each_thread()).judged_by(&["watch", "stats"])
+    Workload::new("watch", main).finally(last.each_thread()).built_in()
 }

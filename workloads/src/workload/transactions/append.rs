@@ -32,7 +32,7 @@ use crate::workload::{Options, Workload};
 
 /// List-append transactions; op set `txn`.
 pub fn append(options: &Options) -> Workload {
-    transactions("append", "append", options).op_set("txn").judged_by(&["append", "stats"])
+    transactions("append", "append", options).op_set("txn").built_in()
 }
 
 #[cfg(test)]

@@ -35,5 +35,5 @@ pub fn bank(options: &Options) -> Workload {
     });
     Workload::new("bank", mix([transfer.boxed(), forever(Op::new("read")).boxed()]))
         .finally(last(options, Op::new("read")))
-        .judged_by(&["bank", "stats"])
+        .built_in()
 }

@@ -39,5 +39,5 @@ pub fn long_fork(_: &Options) -> Workload {
     });
     Workload::new("long-fork", mix_weighted([(1, write.boxed()), (2, read_group.boxed())]))
         .op_set("txn-register")
-        .judged_by(&["long-fork", "stats"])
+        .built_in()
 }

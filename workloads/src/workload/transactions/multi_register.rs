@@ -31,5 +31,5 @@ pub fn multi_register(options: &Options) -> Workload {
         let some = ctx.rng.random_range(1..1_u64 << GROUP);
         txn(keys.filter(|key| some & 1 << (key - first) != 0).map(|key| mop("w", key, done)))
     });
-    Workload::new("multi-register", main).op_set("txn-register").judged_by(&["rw-register", "stats"])
+    Workload::new("multi-register", main).op_set("txn-register").built_in()
 }

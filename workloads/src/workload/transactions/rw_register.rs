@@ -16,5 +16,5 @@ use crate::workload::{Options, Workload};
 
 /// Transactions over registers; op set `txn-register`.
 pub fn rw_register(options: &Options) -> Workload {
-    transactions("rw-register", "w", options).op_set("txn-register").judged_by(&["rw-register", "stats"])
+    transactions("rw-register", "w", options).op_set("txn-register").built_in()
 }

@@ -24,5 +24,5 @@ pub fn write_skew(options: &Options) -> Workload {
         let written = pair + ctx.rng.random_range(0..2);
         txn([read(pair), read(pair + 1), mop("w", written, done)])
     });
-    Workload::new("write-skew", main).op_set("txn-register").judged_by(&["rw-register-serializable", "stats"])
+    Workload::new("write-skew", main).op_set("txn-register").built_in()
 }

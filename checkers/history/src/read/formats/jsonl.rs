@@ -50,13 +50,15 @@ fn header(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     let wrong = || {
         c.misread_since(
             start,
-            "{\"history\":{\"real_time\":BOOLEAN,\"object\":STRING,\"keyed\":BOOLEAN,\"initial\":VALUE,\"run\":{\"workload\":STRING}}}",
+            "{\"history\":{\"real_time\":BOOLEAN,\"object\":STRING,\"keyed\":BOOLEAN,\
+             \"initial\":VALUE,\"run\":{\"workload\":STRING}}}",
         )
     };
     for (key, value) in header["history"].as_object().ok_or_else(wrong)? {
         match (key.as_str(), value) {
             ("real_time", Value::Bool(known)) => loader.history.set_real_time(*known),
             ("keyed", Value::Bool(keyed)) => loader.history.set_keyed(*keyed),
+            ("excerpt", Value::Bool(is_excerpt)) => loader.history.about.is_excerpt = *is_excerpt,
             ("object", Value::String(object)) => loader.history.set_object(object.as_str()),
             ("initial", initial) => loader.history.set_initial(initial.clone()),
             ("run", run) => {

@@ -1,8 +1,8 @@
 //! Names of the first release, which forward to today's.
 #![expect(deprecated)]
 
-use super::{Facts, begin_with};
 use crate::checker::check_all;
+use crate::registry::{Facts, begin_with};
 use crate::{Budget, Checker, History, Value, Verdict};
 
 /// A history of which the initial value is known.

@@ -1,4 +1,5 @@
-//! The table of isolation levels, from which their enum, their lattice and their checkers are made.
+//! Elle's isolation levels: the part of the table from which [`Consistency`](crate::Consistency), its lattice and its
+//! checkers are generated too.
 
 /// Calls a macro with a row for each level: its names, its meaning, the next weaker levels, and the phenomena that it
 /// forbids beyond theirs. A level comes after those that it implies.
@@ -65,7 +66,8 @@ macro_rules! levels {
                 implies [CursorStability MonotonicAtomicView] forbids [G2 Internal];
             SnapshotIsolation ["snapshot-isolation" "PL-SI" "SI"]
                 "Adya's PL-SI in the generalized form: a snapshot may be old"
-                implies [ForwardConsistentView MonotonicAtomicView MonotonicSnapshotRead ParallelSnapshotIsolation Prefix] forbids [Nonadjacent];
+                implies [ForwardConsistentView MonotonicAtomicView MonotonicSnapshotRead
+                    ParallelSnapshotIsolation Prefix] forbids [Nonadjacent];
             StrongSessionSnapshotIsolation ["strong-session-snapshot-isolation"]
                 "snapshots hold all that the process did before"
                 implies [SnapshotIsolation StrongSessionReadCommitted] forbids [NonadjacentProcess];
@@ -85,4 +87,14 @@ macro_rules! levels {
     };
 }
 
-pub(super) use levels;
+/// The name of a level's checker. The checker of strict serializability has the plain name of its object.
+macro_rules! checker_name {
+    ($object:literal, StrictSerializable, $name:literal) => {
+        $object
+    };
+    ($object:literal, $model:ident, $name:literal) => {
+        concat!($object, "-", $name)
+    };
+}
+
+pub(crate) use {checker_name, levels};

@@ -1,103 +1,15 @@
 //! Profiles: all models that a history satisfies, and what refutes the others.
 //!
-//! The models of an object form a ladder, from the strongest to the weakest: registers from linearizable to eventually
+//! The models of an object form a hierarchy, from the strongest to the weakest: registers from linearizable to eventually
 //! consistent, transactions from strict serializable to read uncommitted, queues, sets and counters from linearizable
 //! to what their use asks for. They are checked from the top. What follows from a model that holds is not checked, and
 //! where a model cannot be decided but a weaker one is refuted, it is refuted, too.
 
-use crate::check::by;
 use crate::history::Kind;
-use crate::registry::{CheckerEntry, Facts, all, find_model, fitting};
+use crate::models::{self, Hierarchy};
+pub use crate::models::{REGISTERS, Rung, TRANSACTIONS};
+use crate::registry::{CheckerEntry, Facts, fitting};
 use crate::{Budget, History, Valid, Verdict};
-
-/// A model of a ladder.
-#[derive(Clone, Copy, Debug)]
-pub struct Rung {
-    /// Its name in a profile.
-    pub name: &'static str,
-    by: By,
-    /// The next weaker ones. What they imply, it implies, too.
-    pub implies: &'static [&'static str],
-}
-
-/// What decides a model, by name.
-#[derive(Clone, Copy, Debug)]
-enum By {
-    /// A model of the registry, which chooses its checker by the operations.
-    Model(&'static str),
-    Checker(&'static str),
-}
-
-const fn rung(name: &'static str, implies: &'static [&'static str]) -> Rung {
-    Rung { name, by: By::Model(name), implies }
-}
-
-const fn of(name: &'static str, checker: &'static str, implies: &'static [&'static str]) -> Rung {
-    Rung { name, by: By::Checker(checker), implies }
-}
-
-/// Models of registers, from strong to weak.
-pub const REGISTERS: &[Rung] = &[
-    Rung {
-        name: "linearizable",
-        by: By::Model("register"),
-        implies: &["sequential", "regular-register", "eventual-consistency"],
-    },
-    rung("sequential", &["causal-convergence", "causal-memory"]),
-    rung("causal-convergence", &["causal"]),
-    rung("causal-memory", &["causal", "pram"]),
-    rung("causal", SESSION),
-    // It does not ask whether a cas by others found what it expected, and the guarantees do.
-    rung("pram", &[]),
-    rung("read-your-writes", &[]),
-    rung("monotonic-reads", &[]),
-    rung("monotonic-writes", &[]),
-    rung("writes-follow-reads", &[]),
-    rung("regular-register", &[]),
-    of("eventual-consistency", "eventual-consistency", &[]),
-];
-
-const SESSION: &[&str] = &["read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"];
-
-/// Models of transactions, from strong to weak.
-pub const TRANSACTIONS: &[Rung] = &[
-    rung("strict-serializable", &["strong-session-serializable"]),
-    rung("strong-session-serializable", &["serializable", "strong-session-snapshot-isolation"]),
-    rung("serializable", &["repeatable-read", "snapshot-isolation"]),
-    rung("repeatable-read", &["read-uncommitted"]),
-    rung("strong-session-snapshot-isolation", &["snapshot-isolation", "causal"]),
-    rung("snapshot-isolation", &["parallel-snapshot-isolation", "prefix"]),
-    rung("parallel-snapshot-isolation", &["read-uncommitted"]),
-    rung("prefix", &["read-uncommitted"]),
-    rung("causal", &["read-atomic"]),
-    rung("read-atomic", &["read-committed"]),
-    rung("read-committed", &["read-uncommitted"]),
-    rung("read-uncommitted", &[]),
-];
-
-const QUEUES: &[Rung] = &[
-    of("linearizable", "linearizable-queue", &["total-queue", "unordered-queue"]),
-    of("total-queue", "total-queue", &[]),
-    of("unordered-queue", "unordered-queue", &[]),
-];
-
-const SETS: &[Rung] = &[
-    of("linearizable", "set", &["set-full", "convergence"]),
-    of("set-full", "set-full", &[]),
-    of("convergence", "convergence", &[]),
-];
-
-const COUNTERS: &[Rung] = &[
-    of("linearizable", "linearizable-counter", &["counter", "convergence"]),
-    of("counter", "counter", &[]),
-    of("convergence", "convergence", &[]),
-];
-
-const LOCKS: &[Rung] = &[
-    of("linearizable", "linearizable-mutex", &[]),
-    of("fencing", "fencing", &["fencing-leases"]),
-    of("fencing-leases", "fencing-leases", &[]),
-];
 
 /// All models of a history's object, each with its verdict.
 #[derive(Clone, Debug)]
@@ -149,18 +61,18 @@ impl Profile {
     pub fn beside(history: &History, budget: &Budget, known: &[Verdict]) -> Result<Profile, String> {
         let facts = Facts::of(history);
         let fitting = fitting(&facts)?;
-        let Some(ladder) = ladder(fitting, &facts) else {
+        let Some(hierarchy) = hierarchy(fitting, &facts) else {
             let verdict = by(fitting, history, &facts, budget);
             let strongest = if verdict.valid == Valid::True { vec![fitting.name] } else { Vec::new() };
             let level = Level { model: fitting.name, verdict, follows_from: None };
             return Ok(Profile { levels: vec![level], strongest });
         };
         let mut levels: Vec<Level> = Vec::new();
-        for rung in ladder {
-            let Some(entry) = checker_of(rung, &facts) else { continue };
+        for rung in hierarchy.rungs() {
+            let Some(entry) = checker_of(&rung, &facts) else { continue };
             let stronger = levels
                 .iter()
-                .find(|level| level.verdict.valid == Valid::True && implies(ladder, level.model, rung.name))
+                .find(|level| level.verdict.valid == Valid::True && hierarchy.implies(level.model, rung.name))
                 .map(|level| level.follows_from.unwrap_or(level.model));
             let decides = |verdict: &&Verdict| {
                 verdict.valid != Valid::Unknown && [rung.name, entry.name].contains(&verdict.checker.as_str())
@@ -172,7 +84,7 @@ impl Profile {
             };
             levels.push(Level { model: rung.name, verdict, follows_from: stronger });
         }
-        refute_above(ladder, &mut levels);
+        refute_above(hierarchy, &mut levels);
         let holds = |level: &&Level| level.verdict.valid == Valid::True;
         let strongest = levels.iter().filter(holds).filter(|level| level.follows_from.is_none());
         let strongest = strongest.map(|level| level.model).collect();
@@ -180,56 +92,41 @@ impl Profile {
     }
 }
 
-/// The ladder for these operations; nothing for objects with a single model.
-fn ladder(fitting: &CheckerEntry, facts: &Facts) -> Option<&'static [Rung]> {
+/// The verdict of one ready-made checker.
+fn by(entry: &CheckerEntry, history: &History, facts: &Facts, budget: &Budget) -> Verdict {
+    super::run(&[(entry.build)(facts)], history, budget).remove(0)
+}
+
+/// The hierarchy for these operations; `None` for objects with a single model.
+fn hierarchy(fitting: &CheckerEntry, facts: &Facts) -> Option<Hierarchy> {
     let any = |fs: &[&str]| fs.iter().any(|f| facts.has(f));
-    Some(
-        if ["kafka", "watch", "bank", "election", "unique-ids", "linearizable-multi-register"]
-            .contains(&fitting.name)
-        {
-            return None;
-        } else if facts.transactions() {
-            TRANSACTIONS
-        } else if any(&["enqueue", "dequeue"]) {
-            QUEUES
-        } else if any(&["acquire", "release"]) {
-            LOCKS
-        } else if any(&["add"]) && !any(&["poll", "peek"]) {
-            if facts.reads_lists { SETS } else { COUNTERS }
-        } else if facts.fs.iter().all(|f| Kind::of(f).is_some()) {
-            REGISTERS
-        } else {
-            return None;
-        },
-    )
+    Some(if models::decided_by(fitting.name).is_some_and(|row| row.stands_alone) {
+        return None;
+    } else if facts.transactions() {
+        Hierarchy::Transactions
+    } else if any(&["enqueue", "dequeue"]) {
+        Hierarchy::Queues
+    } else if any(&["acquire", "release"]) {
+        Hierarchy::Locks
+    } else if any(&["add"]) && !any(&["poll", "peek"]) {
+        if facts.reads_lists { Hierarchy::Sets } else { Hierarchy::Counters }
+    } else if facts.fs.iter().all(|f| Kind::of(f).is_some()) {
+        Hierarchy::Registers
+    } else {
+        return None;
+    })
 }
 
 /// The checker that decides a model for these operations, if there is one.
 fn checker_of(rung: &Rung, facts: &Facts) -> Option<&'static CheckerEntry> {
-    let named = |name: &str| all().find(|entry| entry.name == name);
-    let shrinks = ["remove", "contains"].iter().any(|f| facts.has(f));
-    match rung.by {
-        By::Model(name) => find_model(name).ok()?.checker(facts).ok(),
-        By::Checker("set") if shrinks => named("linearizable-set"),
-        // Only sets that grow are judged element by element, and a plain lock guards nothing that is written.
-        By::Checker("set-full") if shrinks => None,
-        By::Checker("linearizable-mutex") if facts.has("write") => None,
-        By::Checker(name) => named(name),
-    }
-}
-
-fn implies(ladder: &[Rung], stronger: &str, weaker: &str) -> bool {
-    ladder
-        .iter()
-        .filter(|rung| rung.name == stronger)
-        .any(|rung| rung.implies.iter().any(|&next| next == weaker || implies(ladder, next, weaker)))
+    rung.model.checker(facts).ok().filter(|_| (rung.fits)(facts))
 }
 
 /// Refutes what could not be decided, where a weaker model is refuted.
-fn refute_above(ladder: &[Rung], levels: &mut [Level]) {
+fn refute_above(hierarchy: Hierarchy, levels: &mut [Level]) {
     for at in (0..levels.len()).filter(|&at| levels[at].verdict.valid == Valid::Unknown).collect::<Vec<_>>() {
         let refutes = |level: &&Level| {
-            level.verdict.valid == Valid::False && implies(ladder, levels[at].model, level.model)
+            level.verdict.valid == Valid::False && hierarchy.implies(levels[at].model, level.model)
         };
         if let Some(weaker) = levels.iter().find(refutes).cloned() {
             let checker = levels[at].verdict.checker.clone();
@@ -361,7 +258,7 @@ mod tests {
         history
     }
 
-    /// The ladders are claims: whatever holds, all that it implies holds, too.
+    /// The hierarchies are claims: whatever holds, all that it implies holds, too.
     #[test]
     fn what_a_model_implies_holds_where_it_does() {
         let mut rng = Random::of(33);
@@ -378,16 +275,16 @@ mod tests {
                 }
             };
             let facts = Facts::of(&history);
-            let Some(ladder) = ladder(fitting(&facts).unwrap(), &facts) else { continue };
-            let verdicts: Vec<(&str, Verdict)> = ladder
-                .iter()
+            let Some(hierarchy) = hierarchy(fitting(&facts).unwrap(), &facts) else { continue };
+            let verdicts: Vec<(&str, Verdict)> = hierarchy
+                .rungs()
                 .filter_map(|rung| {
-                    Some((rung.name, by(checker_of(rung, &facts)?, &history, &facts, &Budget::default())))
+                    Some((rung.name, by(checker_of(&rung, &facts)?, &history, &facts, &Budget::default())))
                 })
                 .collect();
             for (stronger, _) in verdicts.iter().filter(|(_, verdict)| verdict.valid == Valid::True) {
                 for (weaker, verdict) in
-                    verdicts.iter().filter(|(weaker, _)| implies(ladder, stronger, weaker))
+                    verdicts.iter().filter(|(weaker, _)| hierarchy.implies(stronger, weaker))
                 {
                     *held.entry((*stronger, *weaker)).or_insert(0) += 1;
                     assert_ne!(

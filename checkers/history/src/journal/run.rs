@@ -1,0 +1,34 @@
+//! The facts that a history records about the run that produced it.
+
+use crate::{History, Op, Origin, Process, Type};
+
+/// The function of the nemesis' operation that ends the history of a run that was cut off.
+const CUT_OFF: &str = "cut-off";
+
+impl History {
+    /// Names the run that recorded this history, as the header of its file does.
+    #[doc(hidden)]
+    pub fn set_origin(&mut self, origin: Origin) {
+        self.about.origin = Some(origin);
+    }
+
+    /// Whether this is the history of a run, and not an external history or an excerpt such as a witness.
+    #[doc(hidden)]
+    pub fn is_of_run(&self) -> bool {
+        self.about.origin.is_some() && !self.about.is_excerpt
+    }
+
+    /// Whether the run was interrupted or killed before its final reads were over.
+    #[doc(hidden)]
+    pub fn is_cut_off(&self) -> bool {
+        self.labels().any(|label| label.f == CUT_OFF)
+            && self.iter().any(|event| !event.is_client() && event.f() == CUT_OFF)
+    }
+
+    /// Appends the event which says that the run was cut off, and returns it. `None` if the history says so already.
+    #[doc(hidden)]
+    pub fn mark_cut_off(&mut self) -> Option<Op> {
+        let mark = Op::new(CUT_OFF).process(Process::Nemesis).kind(Type::Info).at(self.end_ns());
+        (!self.is_cut_off()).then_some(mark).inspect(|mark| self.push(mark))
+    }
+}

@@ -1,0 +1,211 @@
+//! The only way from a history to a verdict.
+
+pub mod profile;
+mod promise;
+#[cfg(test)]
+mod tests;
+
+use std::cell::LazyCell;
+use std::fmt;
+use std::time::Duration;
+
+use self::profile::{Level, Profile};
+use crate::checker::{check_all, judged_nothing, without_real_time};
+use crate::registry::{self, Facts, ModelName};
+use crate::{Budget, Checker, History, Recovered, Type, UnhandledErrors, Valid, Verdict, models};
+
+/// A run with fewer acknowledged operations says nothing about a system.
+const OK_MIN: usize = 10;
+
+/// The time that the verdict of a run may spend on its profile.
+const PROFILE_MAX: Duration = Duration::from_secs(1);
+
+/// Turns histories into verdicts: a choice of checkers, and the rules that hold whichever were chosen.
+///
+/// A run, `squall check` and [`check`](crate::check) all use it, so they agree. The rules read the history alone:
+///
+/// - A checker that panics, judged nothing, or lacks the real-time order that it needs, is unknown.
+/// - If the run was cut off, a checker that needs the final reads is unknown at worst.
+/// - A cluster that did not recover after its faults is invalid.
+/// - A run with fewer than ten acknowledged operations is unknown at best.
+///
+/// ```
+/// use squall_checkers::{Budget, Judge, Valid, history};
+///
+/// let text = "[0 :invoke :write 1] [0 :ok :write 1] [1 :invoke :read nil] [1 :ok :read nil]";
+/// let history = history::read(text.as_bytes(), "history.edn")?.history;
+/// let valid = |judge: Judge| judge.judge(&history, &Budget::default()).valid;
+/// assert_eq!(valid(Judge::of(&history)?), Valid::False);
+/// assert_eq!(valid(Judge::of_model(&history, "sequential")?), Valid::True);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[non_exhaustive]
+pub struct Judge {
+    checkers: Vec<Box<dyn Checker>>,
+}
+
+impl Judge {
+    /// Judges by these checkers.
+    pub fn new(checkers: Vec<Box<dyn Checker>>) -> Judge {
+        Judge { checkers }
+    }
+
+    /// The judge of the run that the history's header names. Without a header, or for a workload that is not built in,
+    /// it checks the strongest model that the operations suggest.
+    ///
+    /// # Errors
+    /// If no checker fits the operations, or the header names an unknown model.
+    pub fn of(history: &History) -> Result<Judge, String> {
+        if let Some(origin) = history.origin()
+            && let Some(checkers) = registry::of_workload(&origin.workload)
+        {
+            return Judge::new(checkers).promised(origin.model.as_deref()).map_err(|error| error.to_string());
+        }
+        let facts = Facts::of(history);
+        Ok(Judge::new(vec![(registry::fitting(&facts)?.build)(&facts)]))
+    }
+
+    /// Judges the history by a model of `squall list models`, or by another [`ModelName`].
+    ///
+    /// # Errors
+    /// If there is no such model, or it is not defined for these operations.
+    pub fn of_model(history: &History, model: &str) -> Result<Judge, String> {
+        let facts = Facts::of(history);
+        let entry = ModelName::find(model).map_err(|unknown| unknown.to_string())?.checker(&facts)?;
+        Ok(Judge::new(vec![(entry.build)(&facts)]))
+    }
+
+    /// Its checkers, in the order of the verdict's first parts.
+    pub fn checkers(&self) -> &[Box<dyn Checker>] {
+        &self.checkers
+    }
+
+    /// The verdict, with a part for each checker and for each rule that applies. The verdict of a run also lists the
+    /// errors that clients met and the models that hold.
+    pub fn judge(&self, history: &History, budget: &Budget) -> Verdict {
+        let mut parts = run(&self.checkers, history, budget);
+        if history.is_of_run() {
+            parts.push(UnhandledErrors.check(history));
+        }
+        parts.extend(recovery(history));
+        match too_few(history) {
+            None if history.is_of_run() => parts.extend(summarize_profile(history, &parts)),
+            too_few => parts.extend(too_few),
+        }
+        Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts)
+    }
+
+    /// The part that decides the verdict: the first of the worst.
+    pub(crate) fn deciding_part(&self, history: &History, budget: &Budget) -> Verdict {
+        let parts = run(&self.checkers, history, budget).into_iter().chain(recovery(history));
+        let worst = parts.chain(too_few(history)).min_by_key(|part| std::cmp::Reverse(part.valid));
+        worst.expect("a judge of the library has a checker")
+    }
+
+    /// All models of the history's object, and a verdict that is valid if some model holds. A rule that a run breaks
+    /// follows the models as a further level.
+    ///
+    /// # Errors
+    /// If no checker fits the operations.
+    pub fn profile(history: &History, budget: &Budget) -> Result<(Profile, Verdict), String> {
+        let mut profile = Profile::of(history, budget)?;
+        let mut valid =
+            profile.levels.iter().map(|level| level.verdict.valid).min().unwrap_or(Valid::Unknown);
+        for (model, verdict) in [("recovered", recovery(history)), ("coverage", too_few(history))] {
+            let Some(verdict) = verdict.filter(|verdict| verdict.valid != Valid::True) else { continue };
+            if verdict.valid == Valid::Unknown {
+                profile.strongest.clear();
+            }
+            valid = valid.max(verdict.valid);
+            profile.levels.push(Level { model, verdict, follows_from: None });
+        }
+        let summary = match profile.strongest.as_slice() {
+            [] => "no model is known to hold".to_owned(),
+            strongest => strongest.join(", "),
+        };
+        let reason = (valid == Valid::Unknown).then(|| summary.clone());
+        let parts = profile.levels.iter().map(|level| level.verdict.clone()).collect();
+        Ok((profile, Verdict { valid, reason, parts, ..Verdict::valid("profile", summary) }))
+    }
+
+    /// Whether any of its checkers can find a violation while the run goes on.
+    pub fn judges_live_prefixes(&self) -> bool {
+        self.checkers.iter().any(|checker| checker.judges_live_prefixes())
+    }
+
+    /// Whether the beginning of a run's history proves that the whole will be invalid.
+    pub fn finds_violation(&self, prefix: &History, budget: &Budget) -> bool {
+        let mut implied: Vec<&str> = Vec::new();
+        for checker in self.checkers.iter().filter(|checker| checker.judges_live_prefixes()) {
+            if implied.contains(&checker.name()) {
+                continue;
+            }
+            match run(std::slice::from_ref(checker), prefix, budget)[0].valid {
+                Valid::False => return true,
+                Valid::True => implied.extend(checker.implies()),
+                Valid::Unknown => {}
+            }
+        }
+        false
+    }
+
+    /// Whether each of its models needs the final reads, so that a longer run only delays the verdict.
+    pub fn judges_only_the_end(&self) -> bool {
+        let mut checkers = self.checkers.iter().map(Box::as_ref);
+        checkers.all(|checker| models::properties(checker).final_reads || models::only_counts(checker))
+    }
+}
+
+impl fmt::Debug for Judge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.checkers.iter().map(|checker| checker.name())).finish()
+    }
+}
+
+/// The verdict of each checker, as far as the history gives the checker what it needs.
+fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec<Verdict> {
+    let (is_cut_off, facts) = (history.is_cut_off(), LazyCell::new(|| Facts::of(history)));
+    let parts = check_all("", checkers, history.canonical(), budget).parts;
+    let limited = |(checker, part): (&Box<dyn Checker>, Verdict)| {
+        let needs = models::properties(checker.as_ref());
+        match part.valid {
+            Valid::Unknown => part,
+            _ if needs.real_time && !history.has_real_time() => {
+                without_real_time(&part.checker, history).unwrap_or(part)
+            }
+            Valid::False if is_cut_off && needs.final_reads && !checker.judges_live_prefixes() => {
+                let reason =
+                    format!("the run was cut off before its final reads; until then: {}", part.summary);
+                Verdict::unknown(part.checker, reason)
+            }
+            Valid::True if judged_nothing(&part) => registry::unless_empty(part, &facts),
+            _ => part,
+        }
+    };
+    checkers.iter().zip(parts).map(limited).collect()
+}
+
+/// Whether the cluster recovered, if the history says that it had to.
+fn recovery(history: &History) -> Option<Verdict> {
+    Recovered::applies(history).then(|| Recovered.check(history))
+}
+
+/// An unknown verdict if a run has too few acknowledged operations: an empty pass must not look like a pass.
+fn too_few(history: &History) -> Option<Verdict> {
+    let acknowledged = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok);
+    let ok = history.is_of_run().then(|| acknowledged.take(OK_MIN).count()).filter(|&ok| ok < OK_MIN)?;
+    Some(Verdict::unknown("coverage", format!("only {ok} operations took effect: too few to say anything")))
+}
+
+/// The models that hold, are refuted and are undecided, in one line. Models that these verdicts decide are not checked
+/// again.
+fn summarize_profile(history: &History, known: &[Verdict]) -> Option<Verdict> {
+    let profile = Profile::beside(history, &Budget::default().time(PROFILE_MAX), known).ok()?;
+    let group = |(word, valid)| {
+        let levels = profile.levels.iter().filter(|level| level.verdict.valid == valid);
+        let names: Vec<&str> = levels.map(|level| level.model).collect();
+        (!names.is_empty()).then(|| format!("{word}: {}", names.join(", ")))
+    };
+    let groups = [("holds", Valid::True), ("refuted", Valid::False), ("undecided", Valid::Unknown)];
+    Some(Verdict::valid("profile", groups.into_iter().filter_map(group).collect::<Vec<_>>().join("; ")))
+}

@@ -1,0 +1,91 @@
+//! The checkers that judge a system which promises less than linearizability.
+
+use super::Judge;
+use crate::models::{self, Applies, Hierarchy, Row};
+use crate::registry::{self, Facts, ModelName};
+use crate::{Budget, Checker, History, Properties, Unknown, Verdict};
+
+impl Judge {
+    /// Adapts the checkers of a workload to a system that promises this model: checkers of models that the promise does
+    /// not imply are dropped, and a checker of the promise itself is added. Any [`ModelName`] can be promised.
+    ///
+    /// # Errors
+    /// If there is no such model.
+    pub fn promised(self, model: Option<&str>) -> Result<Judge, Unknown> {
+        let Some(model) = model.filter(|model| Judge::is_weaker(model)) else { return Ok(self) };
+        let model = ModelName::find(model)?;
+        let (promise, candidates) = (model.row(), model.candidates());
+        let decides_promise =
+            |checker: &dyn Checker| candidates.iter().any(|entry| entry.name == checker.name());
+        let waits = self.checkers.iter().any(|checker| models::of(checker.as_ref()).is_some_and(is_eventual));
+        let mut checkers = Vec::new();
+        for checker in self.checkers {
+            let applies = |row: &&Row| match row.applies {
+                Applies::Always => true,
+                Applies::IfImplied => promise.is_some_and(|promise| promise.implies(row)),
+                Applies::IfReadsAreFresh => waits || !promise.is_some_and(is_eventual),
+            };
+            match models::of(checker.as_ref())
+                .filter(|row| !applies(row) && !decides_promise(checker.as_ref()))
+            {
+                Some(dropped) => {
+                    let fallback = dropped.fallback.and_then(registry::named);
+                    checkers.extend(fallback.map(|entry| (entry.build)(&Facts::default())));
+                }
+                None => checkers.push(checker),
+            }
+        }
+        if !checkers.iter().any(|checker| decides_promise(checker.as_ref())) {
+            let alone = checkers.iter().all(|checker| models::only_counts(checker.as_ref()));
+            checkers.insert(0, Box::new(Promised { model, alone }));
+        }
+        Ok(Judge { checkers })
+    }
+
+    /// Whether a promise is weaker than the models that workloads are written for.
+    #[doc(hidden)]
+    pub fn is_weaker(promise: &str) -> bool {
+        !models::named(promise).is_some_and(Row::is_strongest)
+    }
+}
+
+/// Whether a model says only that replicas agree in the end.
+fn is_eventual(row: &Row) -> bool {
+    let is_replicated = |hierarchy| matches!(hierarchy, Hierarchy::Registers | Hierarchy::Counters);
+    row.needs_final_reads && row.places.iter().any(|place| is_replicated(place.hierarchy))
+}
+
+/// Checks a promise by the checker that fits the operations, which are not known before the run.
+struct Promised {
+    model: ModelName,
+    /// Whether no other checker decides a model.
+    alone: bool,
+}
+
+impl Checker for Promised {
+    fn name(&self) -> &str {
+        self.model.name()
+    }
+
+    fn properties(&self) -> Properties {
+        let mut properties = Properties::default();
+        let needs = |entry: &&registry::CheckerEntry| {
+            models::decided_by(entry.name).is_some_and(|row| row.needs_final_reads)
+        };
+        properties.final_reads = self.model.candidates().iter().any(needs);
+        properties
+    }
+
+    fn judges_live_prefixes(&self) -> bool {
+        self.model.candidates().iter().all(|entry| (entry.build)(&Facts::default()).judges_live_prefixes())
+    }
+
+    fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
+        let facts = Facts::of(history);
+        match self.model.checker(&facts) {
+            Ok(entry) => (entry.build)(&facts).check_within(history, budget),
+            Err(why) if self.alone => Verdict::unknown(self.name(), why),
+            Err(_) => Verdict::valid(self.name(), "says nothing of these operations"),
+        }
+    }
+}

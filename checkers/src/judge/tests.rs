@@ -1,0 +1,174 @@
+//! Tests of the rules that the judge adds to its checkers.
+
+use serde_json::json;
+
+use super::*;
+use crate::history::{self, Origin};
+use crate::model::Counter;
+use crate::{Anomaly, Linearizable, Op, Process, Properties, check, check_model};
+
+/// A checker from a user's crate, which finds a violation in every history.
+struct Strict(&'static str, Properties);
+
+impl Checker for Strict {
+    fn name(&self) -> &str {
+        self.0
+    }
+
+    fn properties(&self) -> Properties {
+        self.1.clone()
+    }
+
+    fn check_within(&self, _: &History, _: &Budget) -> Verdict {
+        Verdict::of(self.0, vec![Anomaly::new("kind", "wrong", [0])])
+    }
+}
+
+/// The history of a run, of operations that follow each other.
+fn run_of(workload: &str, model: Option<&str>, ops: &[(u32, &'static str, serde_json::Value)]) -> History {
+    let events = ops.iter().flat_map(|(process, f, value)| {
+        let op = Op::new(*f).process(Process::Client(*process));
+        let asked = if *f == "read" && workload != "register" { json!(null) } else { value.clone() };
+        [op.clone().value(asked), op.kind(Type::Ok).value(value.clone())]
+    });
+    let mut history: History = events.collect();
+    history.set_origin(Origin { workload: workload.to_owned(), model: model.map(str::to_owned) });
+    history
+}
+
+fn writes(count: u64) -> History {
+    run_of("register", None, &Vec::from_iter((0..count).map(|n| (0, "write", json!([0, n])))))
+}
+
+/// The verdict on a history after a round trip through its file, on which all entries of the library must agree.
+fn valid(history: &History) -> Valid {
+    let mut file = Vec::new();
+    history::write_jsonl(history, &mut file).unwrap();
+    let history = history::read(&file[..], "history").unwrap().history;
+    let verdict = Judge::of(&history).unwrap().judge(&history, &Budget::default());
+    assert_eq!(check(&history).valid, verdict.valid, "{verdict:#?}");
+    verdict.valid
+}
+
+fn names(judge: &Judge) -> Vec<&str> {
+    judge.checkers().iter().map(|checker| checker.name()).collect()
+}
+
+#[test]
+fn a_run_with_too_few_operations_is_unknown_and_its_witness_is_not() {
+    assert_eq!(valid(&writes(9)), Valid::Unknown);
+    assert_eq!(valid(&writes(10)), Valid::True);
+    assert_eq!(valid(&writes(10).witness(&[0])), Valid::True);
+    let (profile, verdict) = Judge::profile(&writes(9), &Budget::default()).unwrap();
+    assert_eq!((profile.strongest.len(), verdict.valid), (0, Valid::Unknown));
+}
+
+/// The history file of a run that had not recovered was valid.
+#[test]
+fn a_cluster_that_did_not_recover_is_invalid_on_every_path() {
+    let mut history = writes(10);
+    let silent =
+        json!({"took_s": 30.0, "nodes": {}, "silent": {"n1": "503"}, "expected": {"within_s": 30.0}});
+    history.push(&Op::new("recover").process(Process::Nemesis).kind(Type::Info).value(silent));
+    assert_eq!(valid(&history), Valid::False);
+    assert_eq!(check(&history).anomalies[0].kind, "not-recovered");
+    assert_eq!(check_model(&history, "sequential").unwrap().valid, Valid::False);
+    assert_eq!(Judge::profile(&history, &Budget::default()).unwrap().1.valid, Valid::False);
+}
+
+#[test]
+fn the_header_names_the_promise() {
+    let mut ops = Vec::from_iter((0..10).map(|n| (0, "write", json!([0, n]))));
+    ops.push((1, "read", json!([0, 3])));
+    assert_eq!(valid(&run_of("register", None, &ops)), Valid::False);
+    assert_eq!(valid(&run_of("register", Some("sequential"), &ops)), Valid::True);
+}
+
+/// Ctrl-C, or the end of a hunt, made runs of correct stores invalid: their replicas had not converged yet.
+#[test]
+fn a_run_that_was_cut_off_is_not_judged_by_its_end() {
+    let mut ops = Vec::from_iter((0..10).map(|n| (0, "add", json!(n))));
+    ops.extend([(0, "read", json!([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])), (1, "read", json!([0]))]);
+    for (workload, cut_off) in
+        [("convergence", Valid::Unknown), ("g-set", Valid::Unknown), ("set", Valid::False)]
+    {
+        let mut history = run_of(workload, None, &ops);
+        assert_eq!(valid(&history), Valid::False, "{workload}");
+        assert!(history.mark_cut_off().is_some() && history.mark_cut_off().is_none());
+        assert_eq!(valid(&history), cut_off, "{workload}");
+    }
+}
+
+#[test]
+fn a_checker_of_a_user_is_treated_as_its_properties_say() {
+    let judge = |properties| Judge::new(vec![Box::new(Strict("queue", properties))]);
+    let valid = |properties, history: &History| judge(properties).judge(history, &Budget::default()).valid;
+    let (mut cut_off, mut untimed) = (writes(10), writes(10));
+    cut_off.mark_cut_off();
+    untimed.set_real_time(false);
+    let plain = Properties::default;
+    assert_eq!([&cut_off, &untimed].map(|history| valid(plain(), history)), [Valid::False; 2]);
+    assert_eq!(valid(plain().needs_final_reads(), &writes(10)), Valid::False);
+    assert_eq!(valid(plain().needs_final_reads(), &cut_off), Valid::Unknown);
+    assert_eq!(valid(Properties::of_model("convergence"), &cut_off), Valid::Unknown);
+    assert_eq!(valid(plain().needs_real_time(), &untimed), Valid::Unknown);
+    let promised = |properties, model| judge(properties).promised(Some(model)).unwrap();
+    assert_eq!(names(&promised(plain(), "causal")), ["causal", "queue"], "a name claims no model");
+    assert_eq!(names(&promised(Properties::of_model("sequential"), "causal")), ["causal"]);
+    assert_eq!(names(&promised(Properties::of_model("causal"), "sequential")), ["sequential", "queue"]);
+    let linearizable = Judge::new(vec![Box::new(Linearizable::new("mine", Counter))]);
+    assert_eq!(names(&linearizable.promised(Some("convergence")).unwrap()), ["convergence"]);
+}
+
+#[test]
+fn a_weaker_promise_replaces_the_checkers_that_it_does_not_imply() {
+    let of = |workload, promise| Judge::new(registry::of_workload(workload).unwrap()).promised(Some(promise));
+    for (workload, promise, expected) in [
+        ("register", "linearizable", "linearizable causal causal-convergence causal-memory session stats"),
+        ("register", "sequential", "sequential causal causal-convergence causal-memory session stats"),
+        ("register", "causal", "causal session stats"),
+        ("register", "regular", "regular-register stats"),
+        ("register", "eventual-consistency", "eventual-consistency stats"),
+        ("append", "si", "snapshot-isolation stats"),
+        ("write-skew", "si", "snapshot-isolation stats"),
+        ("bank", "si", "snapshot-isolation bank stats"),
+        ("bank", "read-committed", "read-committed stats"),
+        ("set", "snapshot-isolation", "snapshot-isolation set-full stats"),
+        ("set", "set-full", "set-full stats"),
+        ("counter", "convergence", "convergence stats"),
+        ("counter", "sequential", "sequential counter stats"),
+        ("convergence-counter", "convergence", "counter convergence stats"),
+        ("queue-fifo", "total-queue", "total-queue stats"),
+        ("overload", "causal", "causal answered stats"),
+    ] {
+        assert_eq!(names(&of(workload, promise).unwrap()).join(" "), expected, "{workload} under {promise}");
+    }
+    assert_eq!(of("set", "serialisable").unwrap_err().nearest(), Some("serializable"));
+}
+
+/// Two transactions that read each other's key and append to their own: write skew.
+#[test]
+fn write_skew_is_allowed_where_snapshot_isolation_is_promised() {
+    let txn = |process, mops, kind| Op::new("txn").process(Process::Client(process)).kind(kind).value(mops);
+    let skew = |process, read, write, kind| {
+        let seen = if kind == Type::Ok { json!([]) } else { json!(null) };
+        txn(process, json!([["r", read, seen], ["append", write, 1]]), kind)
+    };
+    let [invoke, ok] = [Type::Invoke, Type::Ok];
+    let mut history = History::from_iter([
+        skew(0, 1, 2, invoke),
+        skew(1, 2, 1, invoke),
+        skew(0, 1, 2, ok),
+        skew(1, 2, 1, ok),
+    ]);
+    for _ in 0..10 {
+        let last = |seen: bool| json!([["r", 1, seen.then_some([1])], ["r", 2, seen.then_some([1])]]);
+        history.push(&txn(0, last(false), invoke));
+        history.push(&txn(0, last(true), ok));
+    }
+    let verdicts = ["strict-serializable", "serializable", "snapshot-isolation"].map(|model| {
+        history.set_origin(Origin { workload: "append".to_owned(), model: Some(model.to_owned()) });
+        valid(&history)
+    });
+    assert_eq!(verdicts, [Valid::False, Valid::False, Valid::True]);
+}

@@ -1,0 +1,176 @@
+//! The table of models, and its views.
+//!
+//! A row says everything about a model that is not an algorithm: its names, the models that it implies, its checkers,
+//! and what it needs of a history. `squall list models`, profiles, promises and the [`Judge`](crate::Judge) all read
+//! these rows; no other code decides anything by the name of a checker.
+
+mod levels;
+mod table;
+mod views;
+
+pub(crate) use levels::{checker_name, levels};
+use table::LINEARIZABLE;
+pub use views::{MODELS, ModelEntry, REGISTERS, Rung, TRANSACTIONS, find_model};
+
+use crate::entry::Facts;
+use crate::{Checker, Properties};
+
+/// One model.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Row {
+    /// Its names, description and checkers.
+    pub(crate) entry: ModelEntry,
+    pub(crate) source: Source,
+    /// Names that `--model` accepts and `list models` does not show, such as those of Maelstrom's workloads.
+    pub(crate) unlisted_aliases: &'static [&'static str],
+    /// Its place in each hierarchy that it belongs to.
+    pub(crate) places: &'static [Place],
+    /// The weakest model that implies this one, if this one has no place in a hierarchy.
+    pub(crate) implied_by: Option<&'static str>,
+    pub(crate) applies: Applies,
+    /// The checker that takes over when a system promises less than this model.
+    pub(crate) fallback: Option<&'static str>,
+    /// Whether it is decided only for histories that say which operation ended before which began.
+    pub(crate) needs_real_time: bool,
+    /// Whether a violation counts only after the final reads of a healed and quiet system.
+    pub(crate) needs_final_reads: bool,
+    /// Whether it is the linearizability of a single object.
+    pub(crate) is_linearizability: bool,
+    /// Whether its object holds elements, so that its initial value is a list.
+    pub(crate) holds_elements: bool,
+    /// Whether its operations only look like those of a hierarchy, so that a profile shows this model alone.
+    pub(crate) stands_alone: bool,
+    /// Whether it only counts operations, and so says nothing about the values that they returned.
+    only_counts: bool,
+}
+
+/// The list that a row's name comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// [`MODELS`].
+    Model,
+    /// The checker of the same name. A model may have that name too: the model `set` has two checkers, and neither is
+    /// the checker `set`.
+    Checker,
+    /// Elle's isolation levels.
+    Level,
+    /// None: linearizability of whatever object the operations act on.
+    Generic,
+}
+
+/// The objects whose models form a hierarchy from strong to weak.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hierarchy {
+    Registers,
+    Transactions,
+    Queues,
+    Sets,
+    Counters,
+    Locks,
+}
+
+/// The place of a model in a hierarchy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Place {
+    pub(crate) hierarchy: Hierarchy,
+    /// The name of the model there, if it is not that of its row.
+    name: Option<&'static str>,
+    /// The next weaker models.
+    implies: &'static [&'static str],
+    /// Whether the model makes sense for these operations.
+    fits: fn(&Facts) -> bool,
+}
+
+/// When a workload's checker of this model judges a system that promises less than linearizability.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Applies {
+    /// The model defines the object, whatever the order of operations: a queue invents no elements.
+    Always,
+    /// Only if the promise implies the model.
+    IfImplied,
+    /// Unless the system promises only to converge and the workload does not wait for that before it reads.
+    IfReadsAreFresh,
+}
+
+/// All rows. Within a hierarchy, a model comes before those that it implies.
+pub(crate) fn rows() -> impl Iterator<Item = &'static Row> {
+    table::TABLE.iter().chain(table::LEVELS)
+}
+
+/// The row of a name that a user gave: a listed model, else another row, by any name and in any letter case.
+pub(crate) fn named(name: &str) -> Option<&'static Row> {
+    rows()
+        .find(|row| row.source == Source::Model && row.is_called(name))
+        .or_else(|| rows().find(|row| row.is_called(name)))
+}
+
+/// The row of the model that the ready-made checker of this name decides.
+pub(crate) fn decided_by(checker: &str) -> Option<&'static Row> {
+    let deciding = || rows().filter(|row| row.entry.checkers.contains(&checker));
+    deciding().find(|row| row.entry.name == checker).or_else(|| deciding().next())
+}
+
+/// The row of the model that a checker states, or else decides as a ready-made one.
+pub(crate) fn of(checker: &dyn Checker) -> Option<&'static Row> {
+    checker.properties().model.map_or_else(|| decided_by(checker.name()), |model| named(&model))
+}
+
+/// The properties that a checker states, and those of its model.
+pub(crate) fn properties(checker: &dyn Checker) -> Properties {
+    let mut properties = checker.properties();
+    if let Some(row) = of(checker) {
+        properties.real_time |= row.needs_real_time;
+        properties.final_reads |= row.needs_final_reads;
+    }
+    properties
+}
+
+/// Whether a checker only counts operations, and decides no model.
+pub(crate) fn only_counts(checker: &dyn Checker) -> bool {
+    of(checker).is_some_and(|row| row.only_counts)
+}
+
+/// The properties of a checker of linearizability, which may have any name.
+pub(crate) fn linearizability(checker: &str) -> Properties {
+    let is_ready_made = decided_by(checker).is_some_and(|row| row.is_linearizability);
+    if is_ready_made { Properties::default() } else { Properties::of_model(LINEARIZABLE) }
+}
+
+impl Row {
+    fn is_called(&self, name: &str) -> bool {
+        let mut names = [&self.entry.name].into_iter().chain(self.entry.aliases).chain(self.unlisted_aliases);
+        names.any(|known| known.eq_ignore_ascii_case(name))
+    }
+
+    /// Whether it is the strongest model of registers or of transactions, which workloads are written for.
+    pub(crate) fn is_strongest(&self) -> bool {
+        self.source == Source::Generic || self.entry.name == TRANSACTIONS[0].name
+    }
+
+    /// Whether every history of this model is one of the other.
+    pub(crate) fn implies(&self, weaker: &Row) -> bool {
+        let in_hierarchy = |place: &Place| {
+            let name = |row: &Row| row.rung(place.hierarchy).map(|rung| rung.name);
+            name(self).zip(name(weaker)).is_some_and(|(own, other)| place.hierarchy.implies(own, other))
+        };
+        (self.source, self.entry.name) == (weaker.source, weaker.entry.name)
+            || self.places.iter().any(in_hierarchy)
+            || weaker.implied_by.and_then(named).is_some_and(|between| self.implies(between))
+    }
+}
+
+impl Hierarchy {
+    /// Its models, from strong to weak.
+    pub(crate) fn rungs(self) -> impl Iterator<Item = Rung> {
+        table::TABLE.iter().filter_map(move |row| row.rung(self))
+    }
+
+    /// Whether the first model implies the second, which is another one.
+    pub(crate) fn implies(self, stronger: &str, weaker: &str) -> bool {
+        let mut next = self.rungs().filter(|rung| rung.name == stronger).flat_map(|rung| rung.implies);
+        next.any(|&next| next == weaker || self.implies(next, weaker))
+    }
+}
+
+#[cfg(test)]
+mod tests;
