@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, anyhow};
 use serde::Serialize;
 use serde_json::Value;
 use squall_checkers::history::FinalRecovery;
-use squall_checkers::{Budget, Profile, Unknown};
+use squall_checkers::{Budget, Judge, Unknown};
 use squall_results::{Availability, Losses, Report, RunData, Store, seed_hex};
 use squall_targets::target::Entry;
 
@@ -111,13 +111,13 @@ fn run(args: &CompareArgs, target: &[String], workload: &str, seed: u64, store: 
 }
 
 fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Measured {
-    let profile = Profile::of(&registers.history, &Budget::default().time(PROFILE_MAX));
+    let profile = Judge::profile(&registers.history, &Budget::default().time(PROFILE_MAX));
     let report = Report::new(registers);
     Measured {
         system: system.to_owned(),
         availability: report.availability(),
         losses: report.losses(),
-        holds: profile.map(|profile| profile.strongest).unwrap_or_default(),
+        holds: profile.map(|(profile, _)| profile.strongest).unwrap_or_default(),
         elements: elements.map(|elements| Report::new(elements).losses()),
         runs: [registers].into_iter().chain(elements).map(|run| run.id.clone()).collect(),
         recovered_s: FinalRecovery::last(&registers.history)

@@ -78,7 +78,7 @@ fn bug(name: &str) -> Result<()> {
 fn test(squall: &Squall, args: &TestArgs) -> Result<()> {
     args.bug.iter().try_for_each(|name| bug(name))?;
     if let Some(model) = args.model.as_ref().filter(|model| !is_placeholder(model)) {
-        crate::promise::judges(model, Vec::new())?;
+        squall_checkers::Judge::new(Vec::new()).promised(Some(model))?;
     }
     // Files of the reader's, and systems that they have started.
     let target = match is_file(&args.target) || args.running.is_some() || is_placeholder(&args.target) {

@@ -136,6 +136,9 @@ fn load(args: &ExportArgs, file: &Path, run: Option<&Run>) -> Result<RunData> {
         None => RunData { id: args.history.clone(), ..RunData::default() },
     };
     data.history = read_file(run.map_or(file.to_owned(), Run::history_path))?.history;
+    if let Some(run) = run {
+        run.complete_history(&data.config, &mut data.history);
+    }
     if let Some(key) = &args.key {
         let key = serde_json::from_str(key).unwrap_or_else(|_| Value::from(key.as_str()));
         let keys = export::keys(&data.history);

@@ -17,7 +17,7 @@ use crate::exit::Exit;
 use crate::output::summary;
 use crate::output::summary::count;
 use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally, Trials, Until};
-use crate::{Squall, promise, seed};
+use crate::{Squall, seed};
 
 /// Local runs side by side, for each processor: a cluster under faults mostly waits.
 const RUNS_A_PROCESSOR: usize = 3;
@@ -61,7 +61,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
         // No weaker model bounds the age of reads.
         let promise = base.model.as_deref().or(target.promises(workload.op_set));
         target.op_sets().contains(&workload.op_set)
-            && !(workload.name == "staleness" && promise::is_weaker(promise))
+            && !(workload.name == "staleness" && promise.is_some_and(squall_checkers::Judge::is_weaker))
     };
     let workloads = squall.workloads.iter().filter(serves).map(|workload| workload.name.to_owned()).collect();
     let variations =

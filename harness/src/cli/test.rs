@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Parser as _;
-use squall_checkers::{Budget, Unknown, Valid, Verdict};
+use squall_checkers::{Budget, Judge, Unknown, Valid, Verdict};
 use squall_nemeses::{Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Figures, Run, RunConfig, Store, Timestamp, seed_hex};
@@ -21,10 +21,9 @@ use crate::controller::environment::Environment;
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::run::{Plan, Ran, run};
 use crate::exit::Exit;
-use crate::judge::{cut_off, judge};
 use crate::output::summary::tell;
 use crate::signals::Signals;
-use crate::{Squall, promise, seed};
+use crate::{Squall, seed};
 
 /// How long the history of a run is judged, as `squall check` does: it may take longer.
 const JUDGE_MAX: Duration = Duration::from_secs(600);
@@ -34,9 +33,6 @@ const DEMO_TIME: &str = "10s";
 
 /// The same with a bug, some of which need luck.
 const DEMO_BUG_TIME: &str = "40s";
-
-/// Workloads whose violations show in the final reads: a longer run only delays the verdict.
-const JUDGED_AT_THE_END: [&str; 4] = ["convergence", "exactly-once", "idempotent-retry", "queue"];
 
 /// `squall demo`: the reference KV, under everything or under what brings its bug out.
 pub(super) fn demo(
@@ -53,12 +49,9 @@ pub(super) fn demo(
         Some(name) => {
             let bug = find_bug(name)?;
             nodes = bug.nodes.to_string();
+            let checkers = squall_checkers::registry::of_workload(bug.workload).unwrap_or_default();
             words.extend([
-                if JUDGED_AT_THE_END.iter().any(|name| bug.workload.starts_with(name)) {
-                    DEMO_TIME
-                } else {
-                    DEMO_BUG_TIME
-                },
+                if Judge::new(checkers).judges_only_the_end() { DEMO_TIME } else { DEMO_BUG_TIME },
                 "-w",
                 bug.workload,
                 "-n",
@@ -238,18 +231,15 @@ pub(super) fn plan(squall: &Squall, args: &TestArgs, store: &Store, seed: u64, q
     let promised =
         |op_set: &str| args.model.as_deref().or_else(|| target.promises(op_set)).map(str::to_owned);
     let mut entry = squall.find_workload_for(&wanted, target.op_sets()).map_err(|error| bad(&error))?;
-    if promise::is_weaker(promised(entry.op_set).as_deref()) {
+    if promised(entry.op_set).as_deref().is_some_and(Judge::is_weaker) {
         // Checkers of weaker models tell writes apart by their values, and a delete has none.
         entry = squall.find_workload(&wanted).map_err(|error| bad(&error))?;
     }
     let options = Options { concurrency, nodes: nodes.clone(), ops_per_key: args.ops_per_key as usize };
     let mut workload = (entry.build)(&options);
     let promise = promised(&workload.op_set);
-    let mut checkers = std::mem::take(&mut workload.checkers);
-    if let Some(promise) = &promise {
-        checkers = promise::judges(promise, checkers).map_err(|error| bad(&error))?;
-    }
-    let checkers = checkers.into();
+    let judge = Judge::new(std::mem::take(&mut workload.checkers));
+    let judge = Arc::new(judge.promised(promise.as_deref()).map_err(|error| bad(&error))?);
     if !target.op_sets().contains(&workload.op_set.as_str()) {
         let served = squall.workloads.iter().filter(|entry| target.op_sets().contains(&entry.op_set));
         let served: Vec<&str> = served.map(|entry| entry.name).collect();
@@ -309,7 +299,7 @@ pub(super) fn plan(squall: &Squall, args: &TestArgs, store: &Store, seed: u64, q
         environment,
         target,
         workload,
-        checkers,
+        judge,
         schedule,
         op_timeout: args.op_timeout,
         sticky: args.sticky,
@@ -348,7 +338,7 @@ fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> 
 /// What `run.toml` holds besides: the environment, and what the run is judged by.
 fn recorded(environment: &Environment, promise: Option<String>) -> toml::Table {
     let mut table = environment.table();
-    table.extend(promise.map(|promise| (promise::RECORDED.to_owned(), promise.into())));
+    table.extend(promise.map(|promise| (RunConfig::MODEL.to_owned(), promise.into())));
     table
 }
 
@@ -367,8 +357,7 @@ async fn run_and_judge(plan: Plan, store: &Store, json: bool) -> Result<Exit> {
     let (stop, stopped) = watch::channel(false);
     let signalled = Arc::new(OnceLock::new());
     tokio::spawn(stop_on_signal(signals, stop, signalled.clone()));
-    let workload = plan.workload.name.clone();
-    let checkers = plan.checkers.clone();
+    let judge = plan.judge.clone();
     let mut ran = match (run(plan, &dir, stopped).await, signalled.get()) {
         (Err(error), Some(&exit)) => {
             eprintln!("stopped before it began: {error:#}");
@@ -386,10 +375,7 @@ async fn run_and_judge(plan: Plan, store: &Store, json: bool) -> Result<Exit> {
     };
     // On a thread of its own, so that a second signal is heard while a long history is judged.
     let history = std::mem::take(&mut ran.history);
-    let judging = move || {
-        let verdict = judge(&workload, &checkers, &history, &Budget::default().time(JUDGE_MAX));
-        (if ran.is_cut_off { cut_off(verdict, &checkers) } else { verdict }, history)
-    };
+    let judging = move || (judge.judge(&history, &Budget::default().time(JUDGE_MAX)), history);
     let (verdict, history) = tokio::task::spawn_blocking(judging).await?;
     ran.history = history;
     let told = keep_and_tell(&dir, &mut ran, &verdict, json);

@@ -5,8 +5,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::spawn;
 use std::time::{Duration, Instant};
 
-use squall_checkers::checker::check_all;
-use squall_checkers::{Budget, Checker, History, Op, Valid};
+use squall_checkers::{Budget, History, Judge, Op};
 use tokio::sync::watch;
 
 use crate::event::{Event, Sink};
@@ -26,15 +25,15 @@ pub(crate) struct Lookout(Sender<Op>);
 impl Lookout {
     /// Judges by those of the checkers that can judge a beginning, until one finds a violation: then `found` turns
     /// true. `None` if none of them can.
-    pub(crate) fn new(checkers: &Arc<[Box<dyn Checker>]>, found: watch::Sender<bool>) -> Option<Lookout> {
-        if !checkers.iter().any(|checker| checker.judges_live_prefixes()) {
+    pub(crate) fn new(judge: &Arc<Judge>, found: watch::Sender<bool>) -> Option<Lookout> {
+        if !judge.judges_live_prefixes() {
             return None;
         }
         let (ops, receiver) = channel();
-        let checkers = checkers.clone();
+        let judge = judge.clone();
         // It ends by itself soon after the run.
         spawn(move || {
-            if watch_for_violation(&receiver, &checkers) {
+            if watch_for_violation(&receiver, &judge) {
                 found.send_replace(true);
             }
         });
@@ -52,7 +51,7 @@ impl Sink for Lookout {
 }
 
 /// Returns whether there was a violation before the run was over.
-fn watch_for_violation(ops: &Receiver<Op>, checkers: &[Box<dyn Checker>]) -> bool {
+fn watch_for_violation(ops: &Receiver<Op>, judge: &Judge) -> bool {
     let mut history = History::new();
     let mut next_look = Instant::now() + EVERY;
     let mut judged = 0;
@@ -68,26 +67,10 @@ fn watch_for_violation(ops: &Receiver<Op>, checkers: &[Box<dyn Checker>]) -> boo
         let began = Instant::now();
         if history.len() > judged {
             judged = history.len();
-            if is_violated(&history, checkers) {
+            if judge.finds_violation(&history, &Budget::default().time(LOOK_MAX)) {
                 return true;
             }
         }
         next_look = Instant::now() + EVERY.max(began.elapsed() * SHARE);
     }
-}
-
-fn is_violated(history: &History, checkers: &[Box<dyn Checker>]) -> bool {
-    let budget = Budget::default().time(LOOK_MAX);
-    let mut implied: Vec<&str> = Vec::new();
-    for checker in checkers.iter().filter(|checker| checker.judges_live_prefixes()) {
-        if implied.contains(&checker.name()) {
-            continue;
-        }
-        match check_all("", std::slice::from_ref(checker), history, &budget).valid {
-            Valid::False => return true,
-            Valid::True => implied.extend(checker.implies()),
-            Valid::Unknown => {}
-        }
-    }
-    false
 }

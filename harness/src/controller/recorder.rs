@@ -1,5 +1,6 @@
 //! Writes the history to disk as it happens, on a thread of its own.
 
+use std::fs::File;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
@@ -17,7 +18,7 @@ const FLUSH_EVERY: Duration = Duration::from_secs(1);
 /// Keeps the history in memory and in `history.jsonl.zst`.
 pub(crate) struct Recorder {
     ops: Sender<Op>,
-    thread: JoinHandle<(History, std::io::Result<()>)>,
+    thread: JoinHandle<(History, JsonlWriter<File>, std::io::Result<()>)>,
 }
 
 /// What was recorded.
@@ -31,20 +32,25 @@ pub(crate) struct Recorded {
 impl Recorder {
     /// Starts recording to a file that must not exist yet.
     pub(crate) fn create(path: &Path, origin: Origin) -> Result<Recorder> {
-        let file =
-            std::fs::File::create_new(path).with_context(|| format!("cannot create {}", path.display()))?;
-        let writer = JsonlWriter::of_run(file, origin)?;
+        let file = File::create_new(path).with_context(|| format!("cannot create {}", path.display()))?;
+        let writer = JsonlWriter::of_run(file, origin.clone())?;
+        let mut history = History::new();
+        history.set_origin(origin);
         let (ops, receiver) = channel();
         let thread = std::thread::Builder::new()
             .name("recorder".to_owned())
-            .spawn(move || record(&receiver, writer))?;
+            .spawn(move || record(&receiver, history, writer))?;
         Ok(Recorder { ops, thread })
     }
 
-    /// Ends the recording and hands over what was recorded.
-    pub(crate) fn finish(self) -> Result<Recorded> {
+    /// Ends the recording and returns the history. That of a run that was cut off ends with an event which says so.
+    pub(crate) fn finish(self, is_cut_off: bool) -> Result<Recorded> {
         drop(self.ops);
-        let (history, on_disk) = self.thread.join().map_err(|_| anyhow::anyhow!("the recorder panicked"))?;
+        let (mut history, mut writer, mut on_disk) =
+            self.thread.join().map_err(|_| anyhow::anyhow!("the recorder panicked"))?;
+        if is_cut_off && let Some(mark) = history.mark_cut_off() {
+            on_disk = on_disk.and_then(|()| writer.push(&mark)).and_then(|()| writer.flush());
+        }
         Ok(Recorded { history, on_disk: on_disk.context("the history could not be written to disk") })
     }
 }
@@ -58,8 +64,11 @@ impl Sink for Recorder {
     }
 }
 
-fn record(ops: &Receiver<Op>, mut writer: JsonlWriter<std::fs::File>) -> (History, std::io::Result<()>) {
-    let mut history = History::new();
+fn record(
+    ops: &Receiver<Op>,
+    mut history: History,
+    mut writer: JsonlWriter<File>,
+) -> (History, JsonlWriter<File>, std::io::Result<()>) {
     let mut on_disk = Ok(());
     let mut flushed = Instant::now();
     loop {
@@ -74,7 +83,7 @@ fn record(ops: &Receiver<Op>, mut writer: JsonlWriter<std::fs::File>) -> (Histor
             flushed = Instant::now();
         }
         if ended {
-            return (history, on_disk);
+            return (history, writer, on_disk);
         }
     }
 }

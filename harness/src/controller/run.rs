@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use squall_checkers::{Checker, FaultEvent, History, Op, Type};
+use squall_checkers::{FaultEvent, History, Judge, Op, Type};
 use squall_nemeses::{Chaos, Composition, Journal, RECOVER, Scene, Schedule, forgotten};
 use squall_results::{Run, RunConfig};
 use squall_targets::systems::file::StartTimeout;
@@ -55,8 +55,8 @@ pub(crate) struct Plan {
     pub(crate) sticky: bool,
     /// Whether to show no progress.
     pub(crate) quiet: bool,
-    /// What judges the history: those of the workload.
-    pub(crate) checkers: Arc<[Box<dyn Checker>]>,
+    /// The checkers of the workload, adapted to the model that the target promises.
+    pub(crate) judge: Arc<Judge>,
     /// Whether it runs to its end, whatever it finds.
     pub(crate) keep_going: bool,
     /// Whether a cluster that does not recover is worth no more than a warning.
@@ -73,8 +73,6 @@ pub(crate) struct Ran {
     pub(crate) notes: Vec<String>,
     /// The nemeses that never acted because a machine lacks something, and what that is.
     pub(crate) lacking: Vec<(String, Unavailable)>,
-    /// Whether it was stopped, or broke off, before its final reads were over.
-    pub(crate) is_cut_off: bool,
     /// Why the controller stopped early, if it did. What was recorded until then is judged all the same.
     pub(crate) broken: Option<anyhow::Error>,
 }
@@ -112,10 +110,10 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
             return Err(error);
         }
     };
-    let mut recorder = Recorder::create(&run.history_path(), crate::promise::origin(&plan.config))?;
+    let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
     let mut log = RunLog::create(&run.log_path())?;
     let ending = Ending::new(stop);
-    let mut lookout = if plan.keep_going { None } else { Lookout::new(&plan.checkers, ending.now.clone()) };
+    let mut lookout = if plan.keep_going { None } else { Lookout::new(&plan.judge, ending.now.clone()) };
     let mut sinks = All(vec![&mut recorder, &mut log, &mut display]);
     sinks.0.extend(lookout.as_mut().map(|lookout| lookout as &mut dyn Sink));
     let (target, op_set) = (plan.target.clone(), plan.workload.op_set.clone());
@@ -133,11 +131,11 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     display.event(Event::Phase(closing));
     cluster.close().await;
     display.finish();
-    let recorded = recorder.finish()?;
+    let recorded = recorder.finish(is_cut_off)?;
     // A verdict on what nobody can look at again is worth little.
     let broken = ended.err().or(recorded.on_disk.err());
     let Stage { faults, notes, lacking } = stage;
-    Ok(Ran { history: recorded.history, faults, notes, lacking, is_cut_off, broken })
+    Ok(Ran { history: recorded.history, faults, notes, lacking, broken })
 }
 
 /// Removes what clients have written to a cluster that outlives the run. A sentence if something remains.

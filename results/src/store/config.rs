@@ -1,6 +1,7 @@
 //! The configuration of a run: `run.toml`.
 
 use serde::{Deserialize, Serialize};
+use squall_history::Origin;
 use squall_history::Process;
 
 use crate::Timestamp;
@@ -79,6 +80,17 @@ const CLIENTS_MOVE: &str = "clients_move";
 const REFUSED: &str = "refused";
 
 impl RunConfig {
+    /// The key in [`extra`](RunConfig::extra) of the model that the system promised.
+    #[doc(hidden)]
+    pub const MODEL: &str = "model";
+
+    /// The workload and the promise by which the run is judged.
+    #[doc(hidden)]
+    pub fn origin(&self) -> Origin {
+        let model = self.extra.get(RunConfig::MODEL).and_then(toml::Value::as_str);
+        Origin { workload: self.workload.clone(), model: model.map(str::to_owned) }
+    }
+
     /// Whether its notes say that the run was interrupted or killed.
     pub fn is_cut_off(&self) -> bool {
         const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_history::Verdict;
 use squall_history::{self as history, ReadError};
+use squall_history::{History, Verdict};
 
 use super::config::slug;
 use super::files;
@@ -211,6 +211,16 @@ impl Run {
         data.history = parsed.history;
         data.notes.extend(parsed.warnings.into_iter().map(|warning| format!("{HISTORY}: {warning}")));
         Ok(())
+    }
+
+    /// Adds to the run's history what only the folder records: the header, which format 1 lacks, and that the run was
+    /// cut off, which a killed controller could not write.
+    #[doc(hidden)]
+    pub fn complete_history(&self, config: &RunConfig, history: &mut History) {
+        history.set_origin(config.origin());
+        if config.is_cut_off() || !self.verdict_path().exists() {
+            history.mark_cut_off();
+        }
     }
 
     /// The same as [`load`](Run::load), for those who have the history, or read it next.

@@ -1,13 +1,14 @@
 //! Which checkers judge a history.
 
-use squall_checkers::Checker;
+use squall_checkers::Judge;
 use squall_checkers::history::Origin;
 use squall_checkers::registry::{self, CheckerEntry, Facts, ModelName};
+use squall_results::RunConfig;
 use squall_workloads::workload::Options;
 
+use crate::Squall;
 use crate::cli::BadArgument;
 use crate::cli::args::CheckArgs;
-use crate::{Squall, promise};
 
 /// What the command line asks for.
 pub(super) struct Choice<'a> {
@@ -17,9 +18,9 @@ pub(super) struct Choice<'a> {
     workloads: Vec<&'a str>,
 }
 
-/// The checkers of one history, and how they came to be chosen where nobody named them.
+/// The judge of one history, and how its checkers were chosen if the user did not name them.
 pub(super) struct Chosen {
-    pub(super) checkers: Vec<Box<dyn Checker>>,
+    pub(super) judge: Judge,
     pub(super) why: Option<String>,
 }
 
@@ -50,58 +51,46 @@ impl<'a> Choice<'a> {
         self.checkers.is_empty() && self.models.is_empty() && self.workloads.is_empty()
     }
 
-    /// The checkers of the run that a header names.
-    pub(super) fn of_header(&self, origin: &Origin) -> Result<Chosen, BadArgument> {
-        let checkers = of_run(self.squall, origin, &any_options())?;
+    /// The judge of the run that recorded the history. Unlike [`Judge::of`], it knows the workloads of a user's crate.
+    pub(super) fn of_run(&self, origin: &Origin, config: Option<&RunConfig>) -> Result<Chosen, BadArgument> {
+        let entry = self.squall.find_workload(&origin.workload).map_err(|error| {
+            BadArgument(format!(
+                "the run names no workload whose checkers could judge it, name some with -c: {error}"
+            ))
+        })?;
+        let judge = Judge::new((entry.build)(&options(config)).checkers).promised(origin.model.as_deref());
         let why = format!("those of workload {}, which the header names", origin.workload);
-        Ok(Chosen { checkers, why: Some(why) })
+        Ok(Chosen { judge: judge.map_err(|error| BadArgument(error.to_string()))?, why: Some(why) })
     }
 
-    /// The checkers for a history of these operations.
-    pub(super) fn checkers(&self, facts: &Facts) -> Result<Chosen, BadArgument> {
+    /// The judge for a history of these operations.
+    pub(super) fn of_operations(&self, facts: &Facts) -> Result<Chosen, BadArgument> {
+        let (mut checkers, mut why) = (Vec::new(), None);
         if self.is_open() {
-            let entry = registry::fitting(facts).map_err(BadArgument)?;
-            let why = "chosen by the operations; -c CHECKER or --model MODEL asks for another".to_owned();
-            return Ok(Chosen { checkers: vec![(entry.build)(facts)], why: Some(why) });
+            checkers.push((registry::fitting(facts).map_err(BadArgument)?.build)(facts));
+            why = Some("chosen by the operations; -c CHECKER or --model MODEL asks for another".to_owned());
         }
-        let mut chosen = Chosen { checkers: Vec::new(), why: None };
         for entry in &self.checkers {
             let checker = (entry.build)(facts);
             if facts.keyed && checker.name() != entry.name {
-                chosen.why = Some(format!("in place of {}, since every value is [key, value]", entry.name));
+                why = Some(format!("in place of {}, since every value is [key, value]", entry.name));
             }
-            chosen.checkers.push(checker);
+            checkers.push(checker);
         }
         for model in &self.models {
-            chosen.checkers.push((model.checker(facts).map_err(BadArgument)?.build)(facts));
+            checkers.push((model.checker(facts).map_err(BadArgument)?.build)(facts));
         }
         for name in &self.workloads {
             let entry = self.squall.find_workload(name).map_err(|error| BadArgument(error.to_string()))?;
-            chosen.checkers.extend((entry.build)(&any_options()).checkers);
+            checkers.extend((entry.build)(&options(None)).checkers);
         }
-        Ok(chosen)
+        Ok(Chosen { judge: Judge::new(checkers), why })
     }
 }
 
 /// Options for a workload of which only the checkers are used.
-fn any_options() -> Options {
-    Options { concurrency: 1, nodes: vec!["n1".to_owned()], ops_per_key: 1 }
-}
-
-/// The checkers that judge a run.
-pub(super) fn of_run(
-    squall: &Squall,
-    origin: &Origin,
-    options: &Options,
-) -> Result<Vec<Box<dyn Checker>>, BadArgument> {
-    let entry = squall.find_workload(&origin.workload).map_err(|error| {
-        BadArgument(format!(
-            "the run names no workload whose checkers could judge it, name some with -c: {error}"
-        ))
-    })?;
-    let checkers = (entry.build)(options).checkers;
-    match &origin.model {
-        Some(promise) => promise::judges(promise, checkers).map_err(|error| BadArgument(error.to_string())),
-        None => Ok(checkers),
-    }
+fn options(config: Option<&RunConfig>) -> Options {
+    let (concurrency, nodes) =
+        config.map_or((1, vec!["n1".to_owned()]), |config| (config.concurrency, config.nodes.clone()));
+    Options { concurrency: concurrency as usize, nodes, ops_per_key: 1 }
 }

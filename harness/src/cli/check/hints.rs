@@ -1,14 +1,14 @@
 //! Warnings where another reading of an external history may give another verdict.
 
 use squall_checkers::history::{FileFormat, Kind, OpRef, Raw, adds, split_input};
-use squall_checkers::{History, Type, Verdict};
+use squall_checkers::{History, Judge, Type, Verdict};
 
 /// The warnings that go with this verdict.
-pub(super) fn hints(history: &History, format: FileFormat, verdict: &Verdict) -> Vec<String> {
+pub(super) fn hints(history: &History, format: FileFormat, judge: &Judge, verdict: &Verdict) -> Vec<String> {
     let hints = [
         guessed_keys(history),
         names(history, verdict),
-        nil_read(history, format, verdict),
+        nil_read(history, format, judge, verdict),
         equal_times(history, verdict),
     ];
     hints.into_iter().flatten().map(str::to_owned).collect()
@@ -41,7 +41,7 @@ fn names(history: &History, verdict: &Verdict) -> Option<&'static str> {
     })
 }
 
-fn nil_read(history: &History, format: FileFormat, verdict: &Verdict) -> Option<&'static str> {
+fn nil_read(history: &History, format: FileFormat, judge: &Judge, verdict: &Verdict) -> Option<&'static str> {
     let reads_nil = |event: OpRef<'_>| {
         let value = event.raw().pair().filter(|_| history.is_keyed()).map_or(event.raw(), |pair| pair.1);
         event.kind() == Type::Ok && Kind::of(event.f()) == Some(Kind::Read) && value == Raw::Null
@@ -54,11 +54,10 @@ fn nil_read(history: &History, format: FileFormat, verdict: &Verdict) -> Option<
             | FileFormat::JepsenTest
             | FileFormat::JsonArray
     );
-    let parts = verdict
-        .parts
-        .iter()
-        .filter(|part| part.checker == "linearizable" || part.checker.starts_with("linearizable-register"));
-    let mut witnesses = parts.flat_map(|part| &part.anomalies).flat_map(|anomaly| &anomaly.witness);
+    let parts = judge.checkers().iter().zip(&verdict.parts);
+    let parts =
+        parts.filter(|(checker, _)| checker.properties().model.is_some_and(|model| model == "register"));
+    let mut witnesses = parts.flat_map(|(_, part)| &part.anomalies).flat_map(|anomaly| &anomaly.witness);
     (of_jepsen && witnesses.any(|&at| reads_nil(history.get(at)))).then_some(
         "Knossos takes a read of nil as unknown and always allows it, so Jepsen may call this history valid",
     )

@@ -20,23 +20,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
 use serde_json::json;
-use squall_checkers::checker::check_all;
 use squall_checkers::history::intern::FastBuild;
 use squall_checkers::history::{self, FileFormat, Parsed};
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{Budget, Checker, History, Process, Profile, Spent, Type, Valid, Value, Verdict};
+use squall_checkers::{Budget, History, Judge, Process, Profile, Spent, Type, Valid, Value, Verdict};
 use squall_results::{Figures, Report, Run, RunConfig, RunData, Store};
-use squall_workloads::workload::Options;
 
-use self::choice::Choice;
+use self::choice::{Choice, Chosen};
 use self::interrupt::Interrupt;
 use self::witness::{Place, is_history, try_to_write};
 use super::args::CheckArgs;
 use super::{BadArgument, NothingRan};
+use crate::Squall;
 use crate::exit::Exit;
-use crate::judge::{cut_off, judge};
 use crate::output::summary::{count, document, text};
-use crate::{Squall, promise};
 
 /// How often a wait for input looks whether a signal came.
 const LISTEN: Duration = Duration::from_millis(50);
@@ -47,8 +44,7 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
         bail!(BadArgument("`-` (standard input) can be given only once".to_owned()));
     }
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(args.histories.len());
-    let judge = Judge {
-        squall,
+    let checking = Checking {
         args,
         store,
         choice: Choice::new(squall, args)?,
@@ -57,7 +53,7 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     };
     let witness = Place::of(args, store, json)?;
     check_report(args, store)?;
-    let mut judged = in_parallel(&args.histories, threads, |name| judge.history(name));
+    let mut judged = in_parallel(&args.histories, threads, |name| checking.history(name));
     if let (Some(path), [Ok(judged)]) = (&args.report, &mut judged[..]) {
         // A report that cannot be written changes no verdict.
         match Report::new(&judged.data).save(path) {
@@ -78,14 +74,14 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     }
     if judged.len() == 1 {
         let exit = judged.remove(0)?.verdict().valid.into();
-        return Ok(judge.interrupt.heard().unwrap_or(exit));
+        return Ok(checking.interrupt.heard().unwrap_or(exit));
     }
     for (name, error) in
         args.histories.iter().zip(&judged).filter_map(|(name, judged)| Some((name, judged.as_ref().err()?)))
     {
         eprintln!("error: {}", of_file(name, error));
     }
-    Ok(judge.interrupt.heard().unwrap_or(table::worst(&judged)))
+    Ok(checking.interrupt.heard().unwrap_or(table::worst(&judged)))
 }
 
 /// Looks at `--report` before anything is judged: it must not overwrite a history, nor one report another.
@@ -111,8 +107,7 @@ fn of_file(name: &str, error: &Error) -> String {
 }
 
 /// All that is needed to judge a history by its name.
-struct Judge<'a> {
-    squall: &'a Squall,
+struct Checking<'a> {
     args: &'a CheckArgs,
     store: &'a Store,
     choice: Choice<'a>,
@@ -152,7 +147,7 @@ impl Judged {
     }
 }
 
-impl Judge<'_> {
+impl Checking<'_> {
     fn history(&self, name: &str) -> Result<Judged> {
         if name == "-" {
             return self.read("standard input", || Ok(std::io::stdin()));
@@ -219,6 +214,10 @@ impl Judge<'_> {
             };
             bail!(NothingRan(why));
         }
+        let config = run_of_file(Path::new(name)).map(|(run, config)| {
+            run.complete_history(&config, &mut history);
+            config
+        });
         // The checkers of a workload do not follow --key.
         let is_as_recorded = self.args.key.is_none_or(|keyed| keyed == history.is_keyed());
         if let Some(keyed) = self.args.key {
@@ -230,32 +229,43 @@ impl Judge<'_> {
         }
         let facts = Facts::of(&history);
         let chosen = match history.origin().filter(|_| is_as_recorded && self.choice.is_open()) {
-            Some(origin) => self.choice.of_header(origin)?,
-            None => self.choice.checkers(&facts)?,
+            Some(origin) => self.choice.of_run(origin, config.as_ref())?,
+            None => self.choice.of_operations(&facts)?,
         };
-        if let Some(initial) = &self.args.initial {
-            registry::begin_with(&mut history, &facts, &chosen.checkers, initial).map_err(BadArgument)?;
+        let Chosen { judge, why } = chosen;
+        let mut data = RunData { id: name.to_owned(), history, notes: parsed.warnings, ..RunData::default() };
+        let (mut verdict, profile) = self.judge(&judge, &mut data.history, &self.budget(begun))?;
+        if profile.is_none() {
+            data.notes.extend(hints::hints(&data.history, format, &judge, &verdict));
+            verdict.checker = name.to_owned();
         }
-        if self.args.profile {
-            let of = Profile::of(&history, &self.budget(begun)).map_err(BadArgument)?;
-            let data = RunData { id: name.to_owned(), history, notes: parsed.warnings, ..RunData::default() };
-            return Ok(profile::judged(data, Some(format), facts.transactions(), of));
-        }
-        let verdict = check_all(name, &chosen.checkers, &history, &self.budget(begun));
-        let parts = verdict.parts.into_iter().map(|part| registry::unless_empty(part, &facts)).collect();
-        let (id, verdict) = (name.to_owned(), Some(Verdict::compose(name, parts)));
-        let mut notes = parsed.warnings;
-        notes.extend(verdict.iter().flat_map(|verdict| hints::hints(&history, format, verdict)));
-        let data = RunData { id, history, verdict, notes, ..RunData::default() };
-        let of_transactions = facts.transactions();
+        data.verdict = Some(verdict);
         Ok(Judged {
             data,
             format: Some(format),
-            of_transactions,
-            why: chosen.why,
+            of_transactions: facts.transactions(),
+            why,
             report: None,
-            profile: None,
+            profile,
         })
+    }
+
+    /// Applies `--initial`, and returns the judge's verdict, or that of `--profile` with the profile.
+    fn judge(
+        &self,
+        judge: &Judge,
+        history: &mut History,
+        budget: &Budget,
+    ) -> Result<(Verdict, Option<Profile>)> {
+        if let Some(initial) = &self.args.initial {
+            registry::begin_with(history, &Facts::of(history), judge.checkers(), initial)
+                .map_err(BadArgument)?;
+        }
+        if !self.args.profile {
+            return Ok((judge.judge(history, budget), None));
+        }
+        let (profile, verdict) = Judge::profile(history, budget).map_err(BadArgument)?;
+        Ok((verdict, Some(profile)))
     }
 
     fn run(&self, wanted: &str) -> Result<Judged> {
@@ -276,6 +286,7 @@ impl Judge<'_> {
             bail!(NothingRan(format!("{} has no history: it ended before its clients began", run.id())));
         }
         run.load_history(&mut data)?;
+        run.complete_history(&data.config, &mut data.history);
         let own = self.choice.is_open() && !self.args.profile;
         if let Some(keyed) = self.args.key {
             if own && keyed != data.history.is_keyed() {
@@ -286,28 +297,12 @@ impl Judge<'_> {
             }
             data.history.set_keyed(keyed);
         }
-        let facts =
-            if own && self.args.initial.is_none() { Facts::default() } else { Facts::of(&data.history) };
-        let checkers = if own {
-            checkers_of(self.squall, &data.config)?
-        } else if self.args.profile && self.args.initial.is_none() {
-            Vec::new()
-        } else {
-            self.choice.checkers(&facts)?.checkers
+        let chosen = match own {
+            true => self.choice.of_run(&data.config.origin(), Some(&data.config))?,
+            false => self.choice.of_operations(&Facts::of(&data.history))?,
         };
-        if let Some(initial) = &self.args.initial {
-            registry::begin_with(&mut data.history, &facts, &checkers, initial).map_err(BadArgument)?;
-        }
         let budget = self.budget(begun);
-        if self.args.profile {
-            let of = Profile::of(&data.history, &budget).map_err(BadArgument)?;
-            return Ok(profile::judged(data, None, false, of));
-        }
-        let verdict = judge(&data.config.workload, &checkers, &data.history, &budget);
-        // A run that was killed has neither a verdict nor a note.
-        let was_killed = !run.verdict_path().exists();
-        let verdict =
-            if was_killed || data.config.is_cut_off() { cut_off(verdict, &checkers) } else { verdict };
+        let (verdict, profile) = self.judge(&chosen.judge, &mut data.history, &budget)?;
         let stored = data.verdict.replace(verdict.clone());
         // Overwrite the stored verdict only if the run's own checkers finished, on the history as it was recorded.
         let mut keeps = own && self.args.initial.is_none() && self.interrupt.heard().is_none();
@@ -323,8 +318,16 @@ impl Judge<'_> {
             keeps = false;
         }
         let report = if keeps { keep(&run, &mut data, &verdict) } else { None };
-        Ok(Judged { data, format: None, of_transactions: false, why: None, report, profile: None })
+        Ok(Judged { data, format: None, of_transactions: false, why: None, report, profile })
     }
+}
+
+/// The stored run whose history is this file, with its configuration.
+fn run_of_file(file: &Path) -> Option<(Run, RunConfig)> {
+    let file = file.canonicalize().ok()?;
+    let run = Some(Run::at(file.parent()?)).filter(|run| run.history_path() == file)?;
+    let config = run.config().ok()?;
+    Some((run, config))
 }
 
 /// The history in the folder of a run of Jepsen's: the file that tells most.
@@ -370,16 +373,6 @@ fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
     }
     run.write_verdict_with(verdict, Figures::of(&data.history, &data.faults)).unwrap_or_else(warn);
     run.write_report_of(data).map_err(warn).ok().map(|path| path.display().to_string())
-}
-
-fn checkers_of(squall: &Squall, config: &RunConfig) -> Result<Vec<Box<dyn Checker>>> {
-    let options = Options {
-        concurrency: config.concurrency as usize,
-        nodes: config.nodes.clone(),
-        // Only generators mind.
-        ops_per_key: 1,
-    };
-    Ok(choice::of_run(squall, &promise::origin(config), &options)?)
 }
 
 /// What there is to say of the histories, for a person.

@@ -5,39 +5,13 @@ use std::fmt::Write as _;
 use serde_json::json;
 use squall_checkers::history::FileFormat;
 use squall_checkers::{Profile, Valid, Value, Verdict};
-use squall_results::RunData;
 
 use super::{Judged, understood};
-
-/// The history with its profile. Its verdict is valid if some model holds; its parts are those of the models.
-pub(super) fn judged(
-    mut data: RunData,
-    format: Option<FileFormat>,
-    of_transactions: bool,
-    profile: Profile,
-) -> Judged {
-    let parts: Vec<Verdict> = profile.levels.iter().map(|level| level.verdict.clone()).collect();
-    let summary = strongest(&profile);
-    let verdict = match parts.iter().map(|part| part.valid).min() {
-        Some(Valid::True) => Verdict::valid("profile", summary),
-        Some(Valid::False) => Verdict { valid: Valid::False, ..Verdict::valid("profile", summary) },
-        _ => Verdict::unknown("profile", summary),
-    };
-    data.verdict = Some(Verdict { parts, ..verdict });
-    Judged { data, format, of_transactions, why: None, report: None, profile: Some(profile) }
-}
-
-fn strongest(profile: &Profile) -> String {
-    match profile.strongest.as_slice() {
-        [] => "no model is known to hold".to_owned(),
-        strongest => strongest.join(", "),
-    }
-}
 
 /// A line for the strongest models that hold, and one for each model.
 pub(super) fn text(judged: &Judged) -> String {
     let Some(profile) = &judged.profile else { return format!("{}\n", judged.verdict()) };
-    let mut said = format!("PROFILE  {}: {}\n", judged.data.id, strongest(profile));
+    let mut said = format!("PROFILE  {}: {}\n", judged.data.id, judged.verdict().summary);
     let mut last = String::new();
     for (word, model, why) in rows(judged, profile) {
         let shown = if word != "holds" && why == last { "for the same reason" } else { &why };
@@ -58,7 +32,9 @@ pub(super) fn document(judged: &Judged, profile: &Profile) -> Value {
         .iter()
         .zip(rows(judged, profile))
         .map(|(level, (word, model, why))| {
-            json!({"model": model, "word": word, "why": why, "follows_from": level.follows_from, "verdict": level.verdict})
+            json!({
+                "model": model, "word": word, "why": why, "follows_from": level.follows_from, "verdict": level.verdict
+            })
         })
         .collect();
     json!({
