@@ -4,19 +4,18 @@
 //! up latency or consistency while they can (Abadi, IEEE Computer 2012). A comparison measures both sides: how many
 //! requests were answered and how fast, and how old reads were, which writes were lost and which models held.
 
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use serde::Serialize;
-use serde_json::Value;
 use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Budget, Judge, Unknown};
 use squall_results::{Availability, Losses, Report, RunData, Store, seed_hex};
-use squall_targets::target::Entry;
 
-use crate::cli::args::CompareArgs;
+use crate::controller::plan::{UnsupportedWorkload, plan};
 use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::runner::{Caller, Runner};
+use crate::{Squall, TestSpec};
 
 /// How long the search for the strongest model of a history may take.
 const PROFILE_MAX: Duration = Duration::from_secs(20);
@@ -44,27 +43,43 @@ struct Measured {
     recovered_s: Option<f64>,
 }
 
-/// Runs every system and prints a table, or one JSON document.
+/// Runs every system under the faults and the load of `base`, and prints a table or one JSON document.
 ///
 /// # Errors
 /// A name that there is not, or a run that did not begin.
-pub(crate) fn compare(targets: &[Entry], args: &CompareArgs, store: &Store, json: bool) -> Result<Exit> {
-    let systems: Vec<Vec<String>> =
-        args.systems.iter().map(|name| target(targets, name)).collect::<Result<_, _>>()?;
-    let seed = args.seed.unwrap_or_else(crate::seed::fresh);
+pub(crate) async fn compare(
+    squall: &Squall,
+    systems: &[String],
+    base: TestSpec,
+    store: &Store,
+    json: bool,
+) -> Result<Exit> {
+    let seed = base.seed.unwrap_or_else(crate::seed::fresh);
+    let base = TestSpec { keep_going: true, allow_unrecovered: true, ..base.seed(seed) };
+    let specs: Vec<TestSpec> =
+        systems.iter().map(|name| of_system(squall, name, &base)).collect::<Result<_, _>>()?;
     eprintln!("seed     {}", seed_hex(seed));
+    let runner = Runner::new(squall, store, Caller::Batch)?;
     let mut measured = Vec::new();
-    for (name, target) in args.systems.iter().zip(&systems) {
-        let run = |workload| {
+    for (name, spec) in systems.iter().zip(specs) {
+        let mut runs = Vec::new();
+        for workload in [REGISTERS, ELEMENTS] {
             eprintln!("running  {name}, workload {workload}");
-            run(args, target, workload, seed, store).with_context(|| format!("{name}, {workload}"))
-        };
-        let registers = run(REGISTERS)?;
-        let elements = match run(ELEMENTS) {
-            Err(error) if format!("{error:#}").contains("does not know the operations") => None,
-            elements => Some(elements?),
-        };
-        measured.push(measure(name, &registers, elements.as_ref()));
+            let spec = spec.clone().workload(workload);
+            let planned = plan(squall, &spec, store, seed, true);
+            if workload == ELEMENTS && planned.is_err_and(|error| error.is::<UnsupportedWorkload>()) {
+                continue;
+            }
+            let child = runner.run(spec).await?;
+            if let Some(exit) = runner.stop.signal() {
+                return Ok(exit);
+            }
+            let outcome = child.outcome.map_err(|error| NothingRan(error.to_string()));
+            runs.push(store.find(&outcome.with_context(|| format!("{name}, {workload}"))?.id)?.load()?);
+        }
+        // On a thread of its own, so that signals are handled during the search for models.
+        let name = name.clone();
+        measured.push(tokio::task::spawn_blocking(move || measure(&name, &runs[0], runs.get(1))).await?);
     }
     if json {
         println!("{}", serde_json::to_string_pretty(&measured)?);
@@ -74,40 +89,18 @@ pub(crate) fn compare(targets: &[Entry], args: &CompareArgs, store: &Store, json
     Ok(Exit::Valid)
 }
 
-/// The flags of `squall test` that name a system.
-fn target(targets: &[Entry], name: &str) -> Result<Vec<String>, BadArgument> {
+/// The test `base` for a design of the reference KV, a target or a target file.
+fn of_system(squall: &Squall, name: &str, base: &TestSpec) -> Result<TestSpec, BadArgument> {
+    let of_target = |target: &str| TestSpec { target: target.to_owned(), ..base.clone() };
     let designs = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
     if designs().any(|design| design == name) {
-        return Ok(["-t", "refkv", "-o", &format!("design={name}")].map(str::to_owned).into());
+        return Ok(TestSpec { options: vec![format!("design={name}")], ..of_target("refkv") });
     }
-    if targets.iter().any(|target| target.name == name) || std::path::Path::new(name).is_file() {
-        return Ok(["-t", name].map(str::to_owned).into());
+    if squall.find_target(name).is_ok() || std::path::Path::new(name).is_file() {
+        return Ok(of_target(name));
     }
-    let names = designs().chain(targets.iter().map(|target| target.name));
+    let names = designs().chain(squall.targets.iter().map(|target| target.name));
     Err(BadArgument(Unknown::new("design or target", name, names).to_string()))
-}
-
-/// Runs `squall test` in a process of its own, whatever its verdict, and loads the run.
-fn run(args: &CompareArgs, target: &[String], workload: &str, seed: u64, store: &Store) -> Result<RunData> {
-    let time = |time: Duration| humantime::format_duration(time).to_string().replace(' ', "");
-    let mut command = Command::new(std::env::current_exe()?);
-    command.args(["test", "--json", "--quiet", "--keep-going", "--allow-unrecovered", "-w", workload]);
-    command.args(target).args(["-n", &args.nemesis, "--seed", &seed_hex(seed)]);
-    command.args(["--rate", &args.rate.to_string(), "--time-limit", &time(args.time_limit)]);
-    command.args(["--interval", &time(args.interval)]);
-    if let Some(nodes) = args.nodes {
-        command.args(["--nodes", &nodes.to_string()]);
-    }
-    command.arg("--results").arg(store.dir());
-    crate::sys::kill_with_parent(&mut command);
-    let output = command.stdin(Stdio::null()).output().context("cannot run squall test")?;
-    let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-    let id = document["id"].as_str().ok_or_else(|| {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let last = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("it said nothing");
-        NothingRan(last.trim_start_matches("error: ").to_owned())
-    })?;
-    store.find(id).map_err(|error| anyhow!("{error}"))?.load()
 }
 
 fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Measured {

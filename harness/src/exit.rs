@@ -34,6 +34,23 @@ impl Exit {
     pub const HELP: &str = "Exit codes:
   0 valid   1 invalid   2 unknown, or too few ok ops   3 the environment cannot do it   4 nothing ran
   130/143 interrupted (healed, partial run kept)   254 bad arguments   255 squall itself failed";
+
+    /// The variant with this code, if there is one.
+    pub(crate) fn from_code(code: i32) -> Option<Exit> {
+        use Exit::*;
+        let all = [
+            Valid,
+            Invalid,
+            Unknown,
+            Environment,
+            NothingRan,
+            Interrupted,
+            Terminated,
+            BadArguments,
+            Internal,
+        ];
+        all.into_iter().find(|&exit| exit as i32 == code)
+    }
 }
 
 impl From<Valid> for Exit {

@@ -1,8 +1,11 @@
 //! The signals that end a command.
 
 use std::io;
+use std::sync::{Arc, OnceLock};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 use crate::exit::Exit;
 
@@ -10,7 +13,8 @@ use crate::exit::Exit;
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    hangup: Signal,
+    /// `None` under `nohup`.
+    hangup: Option<Signal>,
 }
 
 impl Signals {
@@ -18,7 +22,7 @@ impl Signals {
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
-            hangup: signal(SignalKind::hangup())?,
+            hangup: (!ignores_hangup()).then(|| signal(SignalKind::hangup())).transpose()?,
         })
     }
 
@@ -27,7 +31,69 @@ impl Signals {
         tokio::select! {
             _ = self.interrupt.recv() => Exit::Interrupted,
             _ = self.terminate.recv() => Exit::Terminated,
-            _ = self.hangup.recv() => Exit::Terminated,
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => Exit::Terminated,
         }
+    }
+}
+
+fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    // Bit 0 is signal 1, SIGHUP.
+    mask.is_some_and(|mask| mask & 1 != 0)
+}
+
+/// The effect of a signal that comes after the first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SecondSignal {
+    /// The program ends at once, and its cell or its children with it.
+    Exit,
+    Ignore,
+}
+
+/// A request to end early, made by a signal or by the program.
+#[derive(Default)]
+pub(crate) struct Stop {
+    requested: watch::Sender<bool>,
+    signal: Arc<OnceLock<Exit>>,
+    /// Dropping this ends the task that listens for signals.
+    listener: JoinSet<()>,
+}
+
+impl Stop {
+    /// A stop that the first signal requests, with a line that says what happens next.
+    pub(crate) fn on_signal(next: &'static str, second: SecondSignal) -> io::Result<Stop> {
+        let (mut signals, mut stop) = (Signals::listen()?, Stop::default());
+        let (requested, signal) = (stop.requested.clone(), stop.signal.clone());
+        stop.listener.spawn(async move {
+            let first = signals.next().await;
+            signal.get_or_init(|| first);
+            let again = if second == SecondSignal::Exit { " (Ctrl-C again to stop at once)" } else { "" };
+            eprintln!("\nstopping: {next}{again}");
+            requested.send_replace(true);
+            if second == SecondSignal::Exit {
+                std::process::exit(signals.next().await as i32);
+            }
+        });
+        Ok(stop)
+    }
+
+    pub(crate) fn request(&self) {
+        self.requested.send_replace(true);
+    }
+
+    pub(crate) fn is_requested(&self) -> bool {
+        *self.requested.borrow()
+    }
+
+    /// A channel that turns true on the request.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<bool> {
+        self.requested.subscribe()
+    }
+
+    /// The exit code for the signal that made the request, if one did.
+    pub(crate) fn signal(&self) -> Option<Exit> {
+        self.signal.get().copied()
     }
 }

@@ -1,7 +1,6 @@
 //! The registry of targets, workloads, nemeses and checkers, by name.
 
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 
 use squall_checkers::registry as checkers;
 pub use squall_checkers::registry::CheckerEntry;
@@ -77,11 +76,6 @@ impl Squall {
         self.checkers.retain(|known| known.name != entry.name);
         self.checkers.push(entry);
         self
-    }
-
-    /// Parses the command line and does what it says. Call it first thing in `main`, before any thread is started.
-    pub fn main(self) -> ExitCode {
-        crate::cli::main(&self, std::env::args_os().collect())
     }
 
     pub(crate) fn find_target(&self, name: &str) -> Result<&TargetEntry, Unknown> {

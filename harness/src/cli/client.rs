@@ -233,12 +233,16 @@ impl Trial<'_> {
     /// Whether there was an answer at all.
     async fn try_one(&mut self, client: &mut dyn Client, op: &Op) -> bool {
         let answer = client.invoke(op).await;
-        let expected = self.model.apply(op);
+        let expected = self.model.try_apply(op);
         let mistake = match &answer {
-            Ok(answer) => self.mistake(op, answer, &expected, client.lost_node()),
+            Ok(answer) => {
+                expected.as_ref().and_then(|expected| self.mistake(op, answer, expected, client.lost_node()))
+            }
             Err(error) => Some(format!("{error:#}")),
         };
-        self.in_step &= answer.as_ref().is_ok_and(|answer| answer.kind == expected.kind);
+        self.in_step &= answer.as_ref().is_ok_and(|answer| {
+            answer.kind == expected.as_ref().map_or(Type::Fail, |expected| expected.kind)
+        });
         let asked = match &op.value {
             Value::Null => op.f.to_string(),
             value => format!("{} {value}", op.f),
@@ -263,7 +267,6 @@ impl Trial<'_> {
     ) -> Option<String> {
         let error = answer.error.as_deref().unwrap_or("it does not say why");
         match (answer.kind, expected.kind) {
-            _ if expected.error.as_ref().is_some_and(|error| error.contains("does not know")) => None,
             (Type::Fail, _) if lost_node => Some(format!("the client found no node: {error}")),
             // Many stores have none.
             (Type::Fail, Type::Ok) if op.f == "cas" && error != CAS_MISMATCH => None,
@@ -384,6 +387,21 @@ mod tests {
         for op_set in OP_SETS {
             assert_eq!(mistakes(op_set.name, |_| None).await, [""; 0], "{}", op_set.name);
         }
+    }
+
+    #[tokio::test]
+    async fn an_operation_that_the_model_lacks_is_not_judged() {
+        let model = AtomClient::new().serving("register");
+        let mut trial = Trial {
+            op_set: "register",
+            model,
+            in_step: true,
+            runs_already: false,
+            tried: Vec::new(),
+            json: true,
+        };
+        trial.try_one(&mut Answer(Completion::ok()), &parse("dance 1").unwrap()).await;
+        assert!(trial.tried[0]["mistake"].is_null() && !trial.in_step, "{:?}", trial.tried);
     }
 
     #[tokio::test]

@@ -3,14 +3,13 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use anyhow::{Context as _, bail};
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
-use squall_results::{Run, Store, seed_hex};
+use clap::{Arg, ArgMatches, Command, CommandFactory as _};
+use squall_results::{Store, seed_hex};
 
-use super::args::{Cli, Command as Sub, TestArgs};
+use super::args::Cli;
 
 const FILE: &str = "squall.toml";
 
@@ -105,34 +104,12 @@ pub(super) fn of_run(store: &Store, wanted: &str) -> Result<(Command, String), c
     Ok((command, run))
 }
 
-/// The arguments of a stored run, wherever they came from then. What chose its faults by the seed is told by the
-/// schedule that came of it, so that a run with another seed has the same kinds of fault.
-pub(super) fn args_of(run: &Run) -> anyhow::Result<TestArgs> {
-    let config = run.config()?;
-    let mut command = Cli::command();
-    for arg in Cli::command().find_subcommand("test").into_iter().flat_map(Command::get_arguments) {
-        let id = arg.get_id().clone();
-        command = command.mut_subcommand("test", |sub| sub.mut_arg(id, |arg| arg.env(Resettable::Reset)));
-    }
-    let parsed = command.try_get_matches_from(&config.argv).ok();
-    let Some(Sub::Test(mut args)) =
-        parsed.and_then(|given| Some(Cli::from_arg_matches(&given).ok()?.command))
-    else {
-        bail!("{}: its run.toml does not say how it was started", run.id());
-    };
-    args.seed = Some(config.seed);
-    if args.replay.is_none() && !config.schedule.is_empty() {
-        let path = run.schedule_path();
-        std::fs::write(&path, &config.schedule)
-            .with_context(|| format!("cannot write {}", path.display()))?;
-        args.schedule = Some(path);
-    }
-    Ok(*args)
-}
-
 #[cfg(test)]
 mod tests {
+    use clap::FromArgMatches as _;
+
     use super::*;
+    use crate::cli::args::Command as Sub;
     use crate::controller::environment::Environment;
 
     fn nodes(text: &str, args: &[&str]) -> Result<usize, String> {
@@ -140,7 +117,8 @@ mod tests {
         let matches = command.try_get_matches_from(args).map_err(|error| error.to_string())?;
         match Cli::from_arg_matches(&matches).map_err(|error| error.to_string())?.command {
             Sub::Test(args) => {
-                let environment = Environment::new(&args.environment).map_err(|error| error.to_string())?;
+                let environment =
+                    Environment::new(&args.environment.spec()).map_err(|error| error.to_string())?;
                 Ok(environment.names().len())
             }
             other => Err(format!("{other:?}")),

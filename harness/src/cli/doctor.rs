@@ -22,12 +22,13 @@ use squall_targets::{Client, Cluster, NodeHandle, Target, Unavailable};
 use super::args::DoctorArgs;
 use super::{BadArgument, Ended, runtime};
 use crate::Squall;
-use crate::controller::environment::{Environment, EnvironmentArgs, Kind};
+use crate::controller::environment::Environment;
 use crate::controller::readiness::start_target;
 use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
 use crate::output::summary::count;
 use crate::signals::Signals;
+use crate::spec::EnvironmentSpec;
 
 /// What `squall demo` needs: what must work if nothing is asked for.
 const DEMO: &str = "partition,kill,pause";
@@ -158,12 +159,13 @@ struct Asked<'a> {
     /// Options of the target.
     options: Vec<String>,
     nodes: usize,
-    environment: EnvironmentArgs,
+    environment: EnvironmentSpec,
 }
 
 impl<'a> Asked<'a> {
     fn new(squall: &'a Squall, args: &DoctorArgs) -> Result<Asked<'a>> {
-        Environment::new(&args.environment)?;
+        let given = args.environment.spec();
+        Environment::new(&given)?;
         let target: Option<(String, Arc<dyn Target>)> = match &args.target {
             None => None,
             Some(name) => {
@@ -177,8 +179,8 @@ impl<'a> Asked<'a> {
             bail!(BadArgument("-o is an option of a target: name that with -t".to_owned()));
         }
         let environment = match &target {
-            Some((_, target)) => args.environment.suited_to(target.as_ref())?,
-            None => args.environment.clone(),
+            Some((_, target)) => given.suited_to(target.as_ref())?,
+            None => given,
         };
         let asked = Asked {
             squall,
@@ -326,7 +328,7 @@ impl<'a> Asked<'a> {
 
     fn verdict(&self, fine: bool) -> String {
         let nemeses = match (&self.target, &self.nemeses) {
-            (None, None) if self.environment.env == Kind::Local && self.environment.via.is_none() => None,
+            (None, None) if !self.environment.ssh && self.environment.via.is_none() => None,
             // What the nodes were tried for.
             (None, None) => Some(DEMO),
             (_, nemeses) => nemeses.as_deref(),

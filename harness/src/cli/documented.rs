@@ -13,11 +13,12 @@ use squall_refkv::catalog::{BUGS, DESIGNS};
 use squall_targets::target::TargetOptions;
 use squall_testkit::pages;
 
-use super::args::{self, Cli, Command, RECIPE, TestArgs};
+use super::args::{self, Cli, Command};
 use super::list;
-use super::test::usual_workload;
 use crate::Squall;
 use crate::controller::environment::Environment;
+use crate::controller::plan::usual_workload;
+use crate::spec::{RECIPE, TestSpec};
 
 /// `FILE`, `RUN` and the like stand for what a reader has.
 fn is_placeholder(word: &str) -> bool {
@@ -41,8 +42,8 @@ fn understand(squall: &Squall, named: &pages::Named) -> Result<()> {
         },
     };
     match Cli::from_arg_matches(&matches)?.command {
-        Command::Test(args) => test(squall, &args),
-        Command::Hunt(args) => test(squall, &args.test),
+        Command::Test(args) => test(squall, &args.spec()),
+        Command::Hunt(args) => test(squall, &args.test.spec()),
         Command::Demo(args) => args.bug.iter().try_for_each(|name| bug(name)),
         Command::Explain { name, .. }
             if !is_placeholder(&name) && list::explained(squall, &name).is_none() =>
@@ -75,28 +76,26 @@ fn bug(name: &str) -> Result<()> {
 }
 
 /// Looks up the target and its options, the workload as its clients know it, faults, bugs and the model.
-fn test(squall: &Squall, args: &TestArgs) -> Result<()> {
-    args.bug.iter().try_for_each(|name| bug(name))?;
-    if let Some(model) = args.model.as_ref().filter(|model| !is_placeholder(model)) {
+fn test(squall: &Squall, spec: &TestSpec) -> Result<()> {
+    spec.bugs.iter().try_for_each(|name| bug(name))?;
+    if let Some(model) = spec.model.as_ref().filter(|model| !is_placeholder(model)) {
         squall_checkers::Judge::new(Vec::new()).promised(Some(model))?;
     }
     // Files of the reader's, and systems that they have started.
-    let target = match is_file(&args.target) || args.running.is_some() || is_placeholder(&args.target) {
+    let target = match is_file(&spec.target) || spec.running.is_some() || is_placeholder(&spec.target) {
         true => None,
-        false => Some(squall.make_target(&args.target, &TargetOptions::parse(&args.option)?)?.1),
+        false => Some(squall.make_target(&spec.target, &TargetOptions::parse(&spec.options)?)?.1),
     };
     let op_sets = target.as_ref().map(|target| target.op_sets().to_vec()).unwrap_or_default();
-    let workload = args.workload.clone().unwrap_or_else(|| usual_workload(squall, &args.bug, &op_sets));
+    let workload = spec.workload.clone().unwrap_or_else(|| usual_workload(squall, &spec.bugs, &op_sets));
     let workload = squall.find_workload_for(&workload, &op_sets)?;
     if target.is_some() && !op_sets.contains(&workload.op_set) {
-        bail!("clients of {} do not know the op set {}", args.target, workload.op_set);
+        bail!("clients of {} do not know the op set {}", spec.target, workload.op_set);
     }
-    if args.nemesis == RECIPE {
-        return Ok(());
-    }
-    let nodes = Environment::new(&args.environment)?.names().len();
-    let setting = Setting::of(target.as_deref(), nodes, args.interval);
-    squall.schedule_of_list(&args.nemesis, &setting).map(drop)
+    let Some(list) = spec.faults.list().filter(|&list| list != RECIPE) else { return Ok(()) };
+    let nodes = Environment::new(&spec.environment)?.names().len();
+    let setting = Setting::of(target.as_deref(), nodes, spec.interval);
+    squall.schedule_of_list(list, &setting).map(drop)
 }
 
 #[test]

@@ -1,16 +1,19 @@
 //! `squall test --dry-run`.
 
 use anyhow::Result;
-use squall_nemeses::Forecast;
-use squall_results::seed_hex;
+use squall_results::{Store, seed_hex};
 
-use super::Ended;
 use crate::controller::environment::Environment;
+use crate::controller::plan::plan;
 use crate::exit::Exit;
+use crate::{Squall, TestSpec, seed};
 
-/// Prints what a run with this seed would do.
-pub(super) fn print(forecast: &Forecast, environment: &Environment, seed: u64, json: bool) -> Result<Ended> {
-    let (on_nodes, resources) = match environment {
+/// Prints what a run of this test would do.
+pub(super) fn print(squall: &Squall, spec: &TestSpec, store: &Store, json: bool) -> Result<Exit> {
+    let seed = spec.seed.unwrap_or_else(seed::fresh);
+    let plan = plan(squall, spec, store, seed, true)?;
+    let forecast = plan.schedule.forecast(seed, spec.time_limit);
+    let (on_nodes, resources) = match &plan.environment {
         Environment::Running(running) => (running.acts().on_nodes(), running.acts().resources()),
         Environment::Local(_) | Environment::Ssh(_) => (Vec::new(), None),
     };
@@ -31,5 +34,5 @@ pub(super) fn print(forecast: &Forecast, environment: &Environment, seed: u64, j
             println!("{}", serde_json::to_string_pretty(&resources)?);
         }
     }
-    Ok(Ended::Exit(Exit::Valid))
+    Ok(Exit::Valid)
 }

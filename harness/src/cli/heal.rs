@@ -4,27 +4,26 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use clap::Parser as _;
 use squall_nemeses::journal;
 use squall_results::{Run, RunConfig, Store};
-use squall_targets::cluster::ssh::{Access, SshOptions};
+use squall_targets::cluster::ssh::Access;
 use squall_targets::target::TargetOptions;
 
-use super::args::{Cli, Command};
 use super::{BadArgument, runtime};
 use crate::Squall;
 use crate::controller::environment;
-use crate::controller::environment::{Environment, EnvironmentArgs, Kind};
+use crate::controller::environment::Environment;
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
 use crate::output::summary::RESULTS;
 use crate::output::summary::count;
+use crate::spec::{EnvironmentSpec, TestSpec};
 
 /// Cleans up after runs that were killed. Their keys are removed from clusters that they did not start. Faults that
 /// were never healed are closed in the journals: a local cluster is gone with its controller, and a controller that
 /// still lives is left alone. On ssh nodes, where they are named, all that runs have left is removed.
-pub(super) fn heal(squall: &Squall, args: &EnvironmentArgs, store: &Store) -> Result<Exit> {
+pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Result<Exit> {
     // Before the first run there is none by default, but whoever names one has runs there.
     let dir = store.dir();
     if dir != Path::new(RESULTS) && !dir.is_dir() {
@@ -78,7 +77,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentArgs, store: &Store) -> Re
         }
     }
     match (healed, told) {
-        (0, 0) if args.env == Kind::Local && args.via.is_none() => println!("nothing to heal"),
+        (0, 0) if !args.ssh && args.via.is_none() => println!("nothing to heal"),
         (0, _) => {}
         (n, _) => println!("{} closed in the journals", count(n, "fault", "faults")),
     }
@@ -141,7 +140,7 @@ fn heal_run(run: &Run, live: bool, clean: &[String]) -> Result<Healed> {
 }
 
 /// Whether the nodes of a run are on this machine, and its agents have healed them: they remove the run's folder last.
-fn was_healed_here(run: &Run, environment: &EnvironmentArgs) -> bool {
+fn was_healed_here(run: &Run, environment: &EnvironmentSpec) -> bool {
     let has_run = |folder: fs::DirEntry| {
         folder.file_name().to_string_lossy().starts_with("squall-")
             && folder.path().join("runs").join(run.id()).exists()
@@ -151,16 +150,11 @@ fn was_healed_here(run: &Run, environment: &EnvironmentArgs) -> bool {
 }
 
 /// The run's own ways to reach its nodes.
-fn environment_of(config: &RunConfig) -> EnvironmentArgs {
-    let environment = match Cli::try_parse_from(&config.argv).map(|cli| cli.command) {
-        Ok(Command::Test(test)) => test.environment,
-        _ => {
-            EnvironmentArgs { env: Kind::Ssh, ssh_dir: SshOptions::DIR.into(), ..EnvironmentArgs::default() }
-        }
-    };
+fn environment_of(config: &RunConfig) -> EnvironmentSpec {
+    let environment = TestSpec::of_run(config).unwrap_or_default().environment;
     // A cluster that ran already is named by a file, and reached by what that says.
     let via = config.extra.get(environment::VIA).and_then(|via| via.as_str()?.parse().ok());
-    EnvironmentArgs { env: Kind::Ssh, via, ..environment }
+    EnvironmentSpec { ssh: true, via, ..environment }
 }
 
 /// Removes what is left on ssh nodes, and tells which are clean.

@@ -1,20 +1,22 @@
 //! The `squall` command.
 
-pub(crate) mod args;
-pub(crate) mod check;
+mod args;
+mod check;
 mod client;
 mod defaults;
 mod doctor;
 #[cfg(test)]
 mod documented;
 mod dry_run;
+mod embedding;
 mod export;
 mod heal;
 mod list;
 mod new;
-pub(crate) mod parse;
+mod parse;
 mod runs;
 mod search;
+mod suite;
 mod test;
 
 use std::ffi::OsString;
@@ -30,11 +32,12 @@ use squall_targets::systems::maelstrom::MaelstromNode;
 use squall_targets::target::TargetOptions;
 
 use crate::Squall;
+use crate::controller::plan::UnsupportedWorkload;
 use crate::exit::{BadArgument, Exit, NothingRan};
 use args::{Cli, Command};
 
 /// Parses the arguments, does what they say, and tells how it ended.
-pub(crate) fn main(squall: &Squall, args: Vec<OsString>) -> ExitCode {
+fn main(squall: &Squall, args: Vec<OsString>) -> ExitCode {
     let cli = match parse::parse(args) {
         Ok(cli) => cli,
         Err(error) => {
@@ -67,7 +70,11 @@ fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
 }
 
 fn exit_of(error: &anyhow::Error) -> Exit {
-    if error.is::<BadArgument>() || error.is::<FindError>() || error.is::<ReadError>() {
+    if error.is::<BadArgument>()
+        || error.is::<UnsupportedWorkload>()
+        || error.is::<FindError>()
+        || error.is::<ReadError>()
+    {
         Exit::BadArguments
     } else if error.is::<NothingRan>() {
         Exit::NothingRan
@@ -107,15 +114,14 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
     let store = Store::open(&cli.results);
     let exit = match cli.command {
         Command::Demo(args) => return test::demo(squall, &args, &store, cli.json, cli.quiet),
-        Command::Test(args) => return test::test(squall, &args, &store, cli.json, cli.quiet),
+        Command::Test(args) if args.dry_run => dry_run::print(squall, &args.spec(), &store, cli.json)?,
+        Command::Child { flags } => return test::child(squall, &flags, &store),
+        Command::Test(args) => return test::test(squall, &args.spec(), &store, cli.json, cli.quiet),
         Command::Hunt(args) => return search::hunt(squall, *args, &store, cli.json, cli.quiet),
-        Command::Rerun(args) => search::rerun(&args, &store, cli.json, cli.quiet)?,
+        Command::Rerun(args) => search::rerun(squall, &args, &store, cli.json, cli.quiet)?,
         Command::Shrink(args) => search::shrink(squall, &args, &store, cli.json, cli.quiet)?,
-        Command::Suite(args) => {
-            let check = |args: &args::TestArgs| test::plan(squall, args, &store, 0, true).map(drop);
-            crate::suite::suite(&args, &cli.results, cli.json, &check)?
-        }
-        Command::Compare(args) => crate::compare::compare(&squall.targets, &args, &store, cli.json)?,
+        Command::Suite(args) => suite::suite(squall, &args, &store, cli.json)?,
+        Command::Compare(args) => suite::compare(squall, &args, &store, cli.json)?,
         Command::New(new::NewCommand::Client(args)) => {
             let workload = squall.find_workload(&args.workload);
             new::client(&args, workload.map_err(|error| BadArgument(error.to_string()))?.op_set)?
@@ -129,7 +135,7 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         Command::List { what } => list::list(squall, what, cli.json)?,
         Command::Explain { name, example } => list::explain(squall, &name, example)?,
         Command::Doctor(args) => return doctor::doctor(squall, &args, &store, cli.json),
-        Command::Heal(args) => heal::heal(squall, &args.environment, &store)?,
+        Command::Heal(args) => heal::heal(squall, &args.environment.spec(), &store)?,
         Command::Completions { shell } => {
             let mut text = Vec::new();
             clap_complete::generate(shell, &mut args::command(), "squall", &mut text);

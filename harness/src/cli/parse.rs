@@ -7,9 +7,10 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use squall_results::Store;
 
-use super::args::{self, Cli, Command};
+use super::args::{self, Cli, Command, EnvironmentArgs};
 use super::defaults;
-use crate::controller::environment::EnvironmentArgs;
+use crate::TestSpec;
+use crate::exit::BadArgument;
 
 pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     let command = defaults::apply(args::command())?;
@@ -45,6 +46,21 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
             Err(Cli::command().error(ErrorKind::ArgumentConflict, what))
         }
         _ => Ok(cli),
+    }
+}
+
+/// The test that `squall test` runs with these flags, with the defaults of `squall.toml` and the environment.
+pub(super) fn test(flags: &[String]) -> Result<TestSpec, BadArgument> {
+    let words = ["squall", "test"].into_iter().chain(flags.iter().map(String::as_str));
+    match parse(words.map(Into::into).collect()).map(|cli| cli.command) {
+        Ok(Command::Test(args)) => Ok(args.spec()),
+        Ok(_) => unreachable!("the command is test"),
+        Err(error) => {
+            // The flags do not come from a command line, so clap's usage text would not help.
+            let text = error.to_string();
+            let message = text.split("\n\nUsage:").next().unwrap_or_default();
+            Err(BadArgument(message.trim_start_matches("error: ").trim_end().to_owned()))
+        }
     }
 }
 

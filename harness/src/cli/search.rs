@@ -3,20 +3,22 @@
 use std::thread::available_parallelism;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::Valid;
-use squall_results::{Store, seed_hex};
+use squall_results::{Run, Store, seed_hex};
 use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
-use super::{BadArgument, Ended, defaults, test};
+use super::{BadArgument, Ended};
 use crate::controller::environment::Environment;
+use crate::controller::plan::plan;
 use crate::exit::Exit;
 use crate::output::summary;
 use crate::output::summary::count;
 use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally, Trials, Until};
+use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed};
 
 /// Local runs side by side, for each processor: a cluster under faults mostly waits.
@@ -27,12 +29,13 @@ const GROWTH: usize = 4;
 
 /// `squall hunt`.
 pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, quiet: bool) -> Result<Ended> {
-    let HuntArgs { max, jobs, keep_runs, test: mut base, mut given } = args;
-    if base.replay.is_some() || base.dry_run {
+    let HuntArgs { max, jobs, keep_runs, test, mut given } = args;
+    let mut base = test.spec();
+    if test.replay.is_some() || test.dry_run {
         let what = "hunt draws every run anew: it takes neither --replay nor --dry-run";
         return Err(BadArgument(what.to_owned()).into());
     }
-    if matches!(base.place()?, Environment::Running(_)) {
+    if matches!(Environment::of(&base)?, Environment::Running(_)) {
         let what = "hunt starts clusters of its own; for one that runs already, repeat squall test --running, or \
             squall rerun";
         return Err(BadArgument(what.to_owned()).into());
@@ -40,18 +43,16 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let seed = base.seed.take().unwrap_or_else(seed::fresh);
     let keep_going = std::mem::take(&mut base.keep_going);
     // Mistakes are told once, before the first run.
-    let usual = test::plan(squall, &base, store, seed, true)?.config.workload;
+    let usual = plan(squall, &base, store, seed, true)?.config.workload;
     base.workload = Some(usual);
-    let options = TargetOptions::parse(&base.option)?;
+    let options = TargetOptions::parse(&base.options)?;
     let (name, target) = squall.make_target(&base.target, &options)?;
     if target.nodes().is_some() {
         base.environment = base.environment.suited_to(target.as_ref())?;
         given.push("nodes".to_owned());
     }
     // Faults that were given may name nodes that a small cluster lacks.
-    let mut small = base.clone();
-    small.environment.nodes = Some("3".to_owned());
-    if test::plan(squall, &small, store, seed, true).is_err() {
+    if plan(squall, &base.clone().nodes(3), store, seed, true).is_err() {
         given.push("nodes".to_owned());
     }
     if target.serves_one_workload() {
@@ -80,7 +81,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     if !quiet && !json {
         eprintln!("seed     {}", seed_hex(seed));
     }
-    let (tally, signalled) = super::runtime()?.block_on(search::hunt(plan, store, &mut table))?;
+    let (tally, signalled) = super::runtime()?.block_on(search::hunt(plan, squall, store, &mut table))?;
     table.finish();
     if json {
         println!("{}", serde_json::to_string_pretty(&tally.document())?);
@@ -100,17 +101,37 @@ fn side_by_side(jobs: Option<u32>, environment: &Environment) -> usize {
     }
 }
 
+/// The test of a stored run. A schedule that the seed drew is taken as a file, so that a run with another seed has the
+/// same kinds of fault.
+fn spec_of(run: &Run) -> Result<TestSpec> {
+    let config = run.config()?;
+    let unknown = || format!("{}: its run.toml does not say how it was started", run.id());
+    let spec = TestSpec::of_run(&config).with_context(unknown)?;
+    if matches!(spec.faults, Faults::Replay(_)) || config.schedule.is_empty() {
+        return Ok(spec);
+    }
+    let path = run.schedule_path();
+    std::fs::write(&path, &config.schedule).with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(spec.schedule(path))
+}
+
 /// `squall rerun`.
-pub(super) fn rerun(args: &RerunArgs, store: &Store, json: bool, quiet: bool) -> Result<Exit> {
+pub(super) fn rerun(
+    squall: &Squall,
+    args: &RerunArgs,
+    store: &Store,
+    json: bool,
+    quiet: bool,
+) -> Result<Exit> {
     let run = store.find(&args.run)?;
     let was_invalid =
         run.load_without_history()?.verdict.is_some_and(|verdict| verdict.valid == Valid::False);
-    let test = defaults::args_of(&run)?;
+    let test = spec_of(&run)?;
     let until = Until {
         hits: args.hits as usize,
         runs: args.runs as usize,
         deadline: None,
-        jobs: side_by_side(args.jobs, &test.place()?),
+        jobs: side_by_side(args.jobs, &Environment::of(&test)?),
     };
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh));
     let progress = |trials: &Trials| {
@@ -118,7 +139,7 @@ pub(super) fn rerun(args: &RerunArgs, store: &Store, json: bool, quiet: bool) ->
             eprintln!("invalid in {} of {}", trials.hits.len(), count(trials.runs, "run", "runs"));
         }
     };
-    let trials = search::trials(&test, None, until, &mut rng, store, progress);
+    let trials = search::trials(&test, None, until, &mut rng, squall, store, progress);
     let trials = super::runtime()?.block_on(trials)?;
     if json {
         println!("{}", serde_json::to_string_pretty(&trials.document())?);
@@ -146,7 +167,7 @@ pub(super) fn shrink(
     let Some(judge) = verdict.as_ref().and_then(search::judge) else {
         return Err(BadArgument(format!("{} is not invalid: there is nothing to shrink", run.id())).into());
     };
-    let before = Candidate::new(defaults::args_of(&run)?)?;
+    let before = Candidate::new(spec_of(&run)?)?;
     let progress = |step: &str| {
         if !quiet && !json {
             eprintln!("{step}");
@@ -154,21 +175,22 @@ pub(super) fn shrink(
     };
     let scratch = run.dir().join("shrinking.toml");
     // Without an option such as `fsync=always` it is another system, with violations of its own.
-    let target = test::plan(squall, &before.args, store, 0, true)?.target;
-    let mut kept = before.args.option.clone();
+    let target = plan(squall, &before.spec, store, 0, true)?.target;
+    let mut kept = before.spec.options.clone();
     kept.retain(|option| !target.variations().iter().any(|harmless| harmless.contains(&option.as_str())));
     // Mistakes are found out before a run is made.
     let is_possible = |candidate: &Candidate| {
-        let args = candidate.written_to(&scratch);
-        kept.iter().all(|option| candidate.args.option.contains(option))
-            && args.and_then(|args| test::plan(squall, &args, store, 0, true)).is_ok()
+        let spec = candidate.written_to(&scratch);
+        kept.iter().all(|option| candidate.spec.options.contains(option))
+            && spec.and_then(|spec| plan(squall, &spec, store, 0, true)).is_ok()
     };
     let search = Shrink {
+        squall,
         store,
         is_possible: &is_possible,
         schedule: run.dir().join("shrunk.toml"),
         scratch: scratch.clone(),
-        jobs: side_by_side(args.jobs, &Environment::new(&before.args.environment)?),
+        jobs: side_by_side(args.jobs, &Environment::new(&before.spec.environment)?),
         deadline: Instant::now() + args.max,
         rng: ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh)),
         progress: &progress,

@@ -4,6 +4,7 @@ mod clocks;
 pub(crate) mod environment;
 pub(crate) mod key_cleanup;
 mod live_check;
+pub(crate) mod plan;
 mod port_owner;
 mod preopened;
 pub(crate) mod readiness;

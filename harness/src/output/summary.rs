@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use anyhow::{Context as _, Result};
-use squall_checkers::history::FinalRecovery;
-use squall_checkers::{Anomaly, Valid, Value, Verdict};
-use squall_results::{Outline, Report, RunData, halves, seed_hex};
+use anyhow::Result;
+use squall_checkers::{Anomaly, Valid, Verdict};
+use squall_results::{Outline, RunData, halves};
 
 use crate::explain;
+use crate::outcome::{Document, TestOutcome};
 
 /// Where runs are kept, unless something else is said.
 pub(crate) const RESULTS: &str = "results/runs";
@@ -37,7 +37,7 @@ pub(crate) fn count(n: usize, one: &str, many: &str) -> String {
 /// Prints what there is to say of a judged run: text, or one JSON document.
 pub(crate) fn tell(data: &RunData, report: Option<String>, json: bool) -> Result<()> {
     if json {
-        println!("{}", serde_json::to_string_pretty(&document(data, report)?)?);
+        Document::Judged(Box::new(TestOutcome::of(data, report)?)).print()?;
     } else {
         print!("{}", text(data, report)?);
     }
@@ -55,36 +55,11 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
 
 /// What there is to say of a judged run, for a person.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
-    let verdict = &data.verdict_with_nodes().context("the run was not judged")?;
-    let (outline, near) = &Report::new(data).outline_and_nearest_fault();
-    let near = near.clone().filter(|_| verdict.valid == Valid::False);
-    Ok(Summary { verdict, outline, near, report, again: again(data) }.text())
-}
-
-/// What there is to say of a judged run, for a program.
-pub(crate) fn document(data: &RunData, report: Option<String>) -> Result<Value> {
-    let verdict = data.verdict_with_nodes().context("the run was not judged")?;
-    let (outline, near) = Report::new(data).outline_and_nearest_fault();
-    let again = again(data);
-    Ok(serde_json::json!({
-        "word": verdict.valid.word(),
-        "id": data.id,
-        "seed": again.is_some().then(|| seed_hex(data.config.seed)),
-        "again": again,
-        "report": report,
-        "coverage": outline.coverage,
-        "seconds": data.history.end_ns() as f64 / 1e9,
-        "during": outline.during,
-        "near": near,
-        "recovery": FinalRecovery::last(&data.history),
-        "warnings": outline.warnings,
-        "verdict": verdict,
-    }))
-}
-
-/// The command that repeats the run, if it was one of ours.
-fn again(data: &RunData) -> Option<String> {
-    (!data.config.argv.is_empty()).then(|| data.config.again())
+    let TestOutcome { verdict, coverage, warnings, during, near, report, again, .. } =
+        TestOutcome::of(data, report)?;
+    let near = near.filter(|_| verdict.valid == Valid::False);
+    Ok(Summary { verdict: &verdict, outline: &Outline { coverage, warnings, during }, near, report, again }
+        .text())
 }
 
 impl Summary<'_> {

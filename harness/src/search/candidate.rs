@@ -1,13 +1,14 @@
 //! A run that may be made smaller, part by part.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use toml::{Table, Value};
 
-use crate::cli::args::{TestArgs, parse_concurrency};
 use crate::controller::environment::Environment;
+use crate::spec::values::parse_concurrency;
+use crate::spec::{Faults, TestSpec};
 
 /// Lists of a schedule whose items can be left out.
 const LISTS: [&str; 5] = ["phase", "step", "mix", "swarm", "faults"];
@@ -35,40 +36,38 @@ impl Part {
 /// A run as it is asked for.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
-    pub(crate) args: TestArgs,
+    pub(crate) spec: TestSpec,
     /// Its schedule, if it has one.
     schedule: Option<Table>,
 }
 
 impl Candidate {
-    /// The run with these arguments.
+    /// The run of this test.
     ///
     /// # Errors
     /// If its schedule cannot be read.
-    pub(crate) fn new(args: TestArgs) -> Result<Candidate> {
-        let read = |path: &PathBuf| -> Result<Table> {
-            let text =
-                std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-            Ok(text.parse()?)
-        };
-        Ok(Candidate { schedule: args.schedule.as_ref().map(read).transpose()?, args })
+    pub(crate) fn new(spec: TestSpec) -> Result<Candidate> {
+        let Faults::File(path) = &spec.faults else { return Ok(Candidate { spec, schedule: None }) };
+        let text =
+            std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        Ok(Candidate { schedule: Some(text.parse()?), spec })
     }
 
-    /// Its arguments, with its schedule written there.
-    pub(crate) fn written_to(&self, path: &Path) -> Result<TestArgs> {
-        let mut args = self.args.clone();
+    /// Its test, with its schedule written there.
+    pub(crate) fn written_to(&self, path: &Path) -> Result<TestSpec> {
+        let mut spec = self.spec.clone();
         if let Some(schedule) = &self.schedule {
             let text = toml::to_string(schedule).context("a smaller schedule")?;
             std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))?;
-            args.schedule = Some(path.to_owned());
+            spec = spec.schedule(path);
         }
-        Ok(args)
+        Ok(spec)
     }
 
     /// The same, a step smaller in this part; `at` counts the steps that did not do. `None` if there is none left.
     pub(crate) fn smaller(&self, part: Part, at: usize) -> Option<Candidate> {
         let mut smaller = self.clone();
-        let args = &mut smaller.args;
+        let spec = &mut smaller.spec;
         match part {
             Part::Faults => match &mut smaller.schedule {
                 Some(schedule) => {
@@ -78,23 +77,24 @@ impl Candidate {
                 None => {
                     let mut faults = self.faults();
                     faults.remove(faults.len().checked_sub(at + 1)?);
-                    args.nemesis = if faults.is_empty() { "none".to_owned() } else { faults.join(",") };
+                    spec.faults =
+                        Faults::List(if faults.is_empty() { "none".to_owned() } else { faults.join(",") });
                 }
             },
             Part::Nodes => {
                 let nodes = self.nodes().checked_sub(at + 1).filter(|&nodes| nodes > 0)?;
-                args.environment.nodes =
-                    matches!(args.place(), Ok(Environment::Local(_))).then(|| Some(nodes.to_string()))?;
+                spec.environment.nodes = matches!(Environment::of(spec), Ok(Environment::Local(_)))
+                    .then(|| Some(nodes.to_string()))?;
                 // The number of clients stays.
-                args.concurrency = self.clients().to_string();
+                spec.concurrency = self.clients().to_string();
             }
             Part::Clients => {
                 let fewer = self.clients() >> (at + 1);
-                args.concurrency = Some(fewer).filter(|&clients| clients > 0)?.to_string();
+                spec.concurrency = Some(fewer).filter(|&clients| clients > 0)?.to_string();
             }
-            Part::Keys if at == 0 && args.ops_per_key < ONE_KEY => args.ops_per_key = ONE_KEY,
+            Part::Keys if at == 0 && spec.ops_per_key < ONE_KEY => spec.ops_per_key = ONE_KEY,
             Part::Keys => return None,
-            Part::Options => drop(args.option.remove(args.option.len().checked_sub(at + 1)?)),
+            Part::Options => drop(spec.options.remove(spec.options.len().checked_sub(at + 1)?)),
         }
         Some(smaller)
     }
@@ -102,7 +102,7 @@ impl Candidate {
     /// The same, whose clients run for so long.
     pub(crate) fn for_time(&self, time: Duration) -> Candidate {
         let mut shorter = self.clone();
-        shorter.args.time_limit = time;
+        shorter.spec.time_limit = time;
         shorter
     }
 
@@ -111,26 +111,26 @@ impl Candidate {
         match &self.schedule {
             Some(schedule) => texts(schedule),
             None => {
-                let items = squall_nemeses::registry::items(&self.args.nemesis);
+                let items = squall_nemeses::registry::items(self.spec.faults.list().unwrap_or("none"));
                 items.filter(|&item| item != "none").map(str::to_owned).collect()
             }
         }
     }
 
     pub(crate) fn nodes(&self) -> usize {
-        Environment::new(&self.args.environment).map_or(0, |environment| environment.names().len())
+        Environment::new(&self.spec.environment).map_or(0, |environment| environment.names().len())
     }
 
     /// How many keys there are, as one for so many operations.
     pub(crate) fn keys(&self) -> String {
-        match self.args.ops_per_key {
+        match self.spec.ops_per_key {
             ONE_KEY.. => "one".to_owned(),
             ops => format!("one for {ops} operations"),
         }
     }
 
     pub(crate) fn clients(&self) -> usize {
-        parse_concurrency(&self.args.concurrency, self.nodes()).unwrap_or_default()
+        parse_concurrency(&self.spec.concurrency, self.nodes()).unwrap_or_default()
     }
 }
 
@@ -178,21 +178,18 @@ fn texts(table: &Table) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
-    use crate::cli::args::{Cli, Command};
 
     fn candidate(words: &str, schedule: Option<&str>) -> Candidate {
-        let words = ["squall", "test"].into_iter().chain(words.split_whitespace());
-        let Command::Test(args) = Cli::try_parse_from(words).unwrap().command else { unreachable!() };
-        Candidate { args: *args, schedule: schedule.map(|text| text.parse().unwrap()) }
+        let spec = TestSpec::from_flags(words.split_whitespace()).unwrap();
+        Candidate { spec, schedule: schedule.map(|text| text.parse().unwrap()) }
     }
 
     #[test]
     fn faults_go_one_by_one_the_last_first() {
         let list = candidate("-n partition:halves,kill", None);
-        let fewer = |at| list.smaller(Part::Faults, at).map(|smaller| smaller.args.nemesis);
+        let fewer =
+            |at| list.smaller(Part::Faults, at).map(|smaller| smaller.spec.faults.list().unwrap().to_owned());
         assert_eq!(
             [fewer(0), fewer(1), fewer(2)],
             [Some("partition:halves".into()), Some("kill".into()), None]
@@ -228,8 +225,8 @@ mod tests {
         assert!(five.smaller(Part::Nodes, 4).is_none());
         let clients = |at| five.smaller(Part::Clients, at).map(|smaller| smaller.clients());
         assert_eq!([clients(0), clients(2), clients(3)], [Some(5), Some(1), None]);
-        assert_eq!(five.smaller(Part::Keys, 0).unwrap().args.ops_per_key, ONE_KEY);
-        assert!(five.smaller(Part::Options, 0).unwrap().args.option.is_empty());
+        assert_eq!(five.smaller(Part::Keys, 0).unwrap().spec.ops_per_key, ONE_KEY);
+        assert!(five.smaller(Part::Options, 0).unwrap().spec.options.is_empty());
         assert!(five.smaller(Part::Options, 1).is_none());
     }
 }

@@ -3,17 +3,18 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_results::Store;
 
 use super::capacity::Capacity;
-use super::children::Children;
 use super::space::Space;
 use super::table::Table;
 use super::tally::Tally;
+use crate::Squall;
 use crate::exit::Exit;
-use crate::signals::Signals;
+use crate::runner::{Caller, Runner};
 
 /// How often the table is drawn and the machine is measured.
 const TICK: Duration = Duration::from_millis(200);
@@ -38,37 +39,30 @@ pub(crate) struct Plan {
 }
 
 /// Searches until something is found or the time is up.
-pub(crate) async fn hunt(mut plan: Plan, store: &Store, table: &mut Table) -> Result<(Tally, Option<Exit>)> {
-    let mut signals = Signals::listen()?;
+pub(crate) async fn hunt(
+    mut plan: Plan,
+    squall: &Squall,
+    store: &Store,
+    table: &mut Table,
+) -> Result<(Tally, Option<Exit>)> {
+    let runner = Runner::new(squall, store, Caller::Search)?;
     let mut rng = ChaCha8Rng::seed_from_u64(plan.seed);
-    let (mut children, mut tally) = (Children::new(store), Tally::default());
-    let (began, mut signalled, mut troubled) = (Instant::now(), None, 0);
+    let (mut children, mut tally) = (FuturesUnordered::new(), Tally::default());
+    let (began, mut troubled) = (Instant::now(), 0);
     let mut tick = tokio::time::interval(TICK);
-    let mut ending = false;
     loop {
-        let is_over = signalled.is_some()
-            || began.elapsed() >= plan.max
-            || troubled >= TROUBLE_MAX
-            || !(plan.keep_going || tally.findings.is_empty());
-        if is_over && !ending {
-            ending = true;
-            children.stop();
+        let is_found = !(plan.keep_going || tally.findings.is_empty());
+        if is_found || began.elapsed() >= plan.max || troubled >= TROUBLE_MAX {
+            runner.stop.request();
         }
-        while !ending && plan.capacity.admits(children.len()) {
-            children.start(plan.space.draw(&mut rng));
+        while !runner.stop.is_requested() && plan.capacity.admits(children.len()) {
+            children.push(runner.run(plan.space.draw(&mut rng)));
         }
         tokio::select! {
-            ended = children.next() => match ended {
-                None => return Ok((tally, signalled)),
-                Some(outcome) => {
-                    let outcome = outcome?;
-                    troubled = if outcome.verdict.is_err() { troubled + 1 } else { 0 };
-                    tally.add(outcome, began.elapsed(), plan.keep_runs);
-                }
-            },
-            exit = signals.next(), if signalled.is_none() => {
-                signalled = Some(exit);
-                eprintln!("\nstopping: the runs under way heal and end");
+            ended = children.next() => {
+                let Some(child) = ended.transpose()? else { return Ok((tally, runner.stop.signal())) };
+                troubled = if child.outcome.is_err() { troubled + 1 } else { 0 };
+                tally.add(child, began.elapsed(), plan.keep_runs);
             }
             _ = tick.tick() => plan.capacity.look(),
         }

@@ -4,7 +4,6 @@
 mod behaviour;
 mod candidate;
 mod capacity;
-mod children;
 mod findings;
 mod hunt;
 mod shrink;
@@ -15,7 +14,7 @@ mod trials;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use capacity::Capacity;
-pub(crate) use children::judge;
+pub(crate) use findings::judge;
 pub(crate) use hunt::{Plan, hunt};
 pub(crate) use shrink::Shrink;
 pub(crate) use space::Space;

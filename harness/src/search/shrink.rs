@@ -11,10 +11,12 @@ use squall_checkers::Phase;
 use squall_results::{Run, Store};
 
 use super::candidate::{Candidate, Part};
-use super::children::Outcome;
 use super::trials::{Trials, Until, trials};
+use crate::Squall;
 use crate::output::summary;
 use crate::output::summary::count;
+use crate::runner::ChildRun;
+use crate::spec::Faults;
 
 /// Invalid runs that tell how often a candidate shows the violation.
 const HITS: usize = 3;
@@ -40,6 +42,7 @@ const COUNTING: Duration = Duration::from_secs(15);
 
 /// What a search for a smaller run is told.
 pub(crate) struct Shrink<'a> {
+    pub(crate) squall: &'a Squall,
     pub(crate) store: &'a Store,
     /// Whether a candidate can be run at all.
     pub(crate) is_possible: &'a dyn Fn(&Candidate) -> bool,
@@ -94,7 +97,7 @@ impl Shrink<'_> {
                 }
                 let detail = match part {
                     Part::Keys => format!("; keys: {}", smaller.keys()),
-                    Part::Options => format!("; options: [{}]", smaller.args.option.join(" ")),
+                    Part::Options => format!("; options: [{}]", smaller.spec.options.join(" ")),
                     _ => String::new(),
                 };
                 (self.progress)(&format!("trying {}{detail}", smaller.described()));
@@ -105,7 +108,7 @@ impl Shrink<'_> {
                     (best, is_smaller) = (smaller, true);
                     at = 0;
                 }
-                tried.hits.iter().for_each(Outcome::forget);
+                tried.hits.iter().for_each(ChildRun::forget);
             }
         }
         if !is_smaller {
@@ -116,13 +119,13 @@ impl Shrink<'_> {
             });
             return Ok(Shrunk { before, after: best, trials: first, schedule: None });
         }
-        first.hits.iter().for_each(Outcome::forget);
+        first.hits.iter().for_each(ChildRun::forget);
         (self.progress)(&format!("counting how often {} shows it", best.described()));
         let (schedule, deadline) = (self.schedule.clone(), self.deadline.max(Instant::now() + COUNTING));
         let last = self.trials(&best, judge, (HITS, FIRST_RUNS), &schedule, Some(deadline)).await?;
         // It is there if there was a schedule.
         let _ = std::fs::remove_file(&scratch);
-        let schedule = best.args.schedule.is_some().then_some(schedule);
+        let schedule = matches!(best.spec.faults, Faults::File(_)).then_some(schedule);
         Ok(Shrunk { before, after: best, trials: last, schedule })
     }
 
@@ -138,16 +141,16 @@ impl Shrink<'_> {
         schedule: &Path,
         deadline: Option<Instant>,
     ) -> Result<Trials> {
-        let args = candidate.written_to(schedule)?;
+        let spec = candidate.written_to(schedule)?;
         let until = Until { hits, runs, deadline, jobs: self.jobs };
-        trials(&args, Some(judge), until, &mut self.rng, self.store, |_| {}).await
+        trials(&spec, Some(judge), until, &mut self.rng, self.squall, self.store, |_| {}).await
     }
 
     /// How long the clients of smaller runs need to run.
     fn time_for(&self, trials: &Trials, before: &Candidate) -> Duration {
         let longest = trials.hits.iter().map(|hit| hit.totals.duration_ns).max().unwrap_or_default();
         let seconds = (longest as f64 / 1e9 * SLACK).ceil().max(1.0);
-        Duration::from_secs_f64(seconds).min(before.args.time_limit)
+        Duration::from_secs_f64(seconds).min(before.spec.time_limit)
     }
 }
 
@@ -190,7 +193,7 @@ fn cause(run: &Run) -> Option<Cause> {
 }
 
 /// From which fault on a violation is likely, in a sentence; nothing if it also comes without one.
-fn likely_from(hits: &[Outcome]) -> Option<String> {
+fn likely_from(hits: &[ChildRun]) -> Option<String> {
     let causes: Vec<Cause> = hits.iter().filter_map(|hit| cause(hit.run.as_ref()?)).collect();
     let first = causes.iter().map(|cause| cause.nth).min().filter(|_| causes.len() == hits.len())?;
     let mut kinds: Vec<&str> = causes.iter().map(|cause| cause.fault.as_str()).collect();
@@ -269,11 +272,11 @@ impl Shrunk {
                 "faults",
                 of(|it| if it.faults().is_empty() { "none".to_owned() } else { it.faults().join(", ") }),
             ),
-            ("time", of(|it| humantime::format_duration(it.args.time_limit).to_string())),
+            ("time", of(|it| humantime::format_duration(it.spec.time_limit).to_string())),
             ("nodes", of(|it| it.nodes().to_string())),
             ("clients", of(|it| it.clients().to_string())),
             ("keys", of(Candidate::keys)),
-            ("options", of(|it| it.args.option.join(" "))),
+            ("options", of(|it| it.spec.options.join(" "))),
         ]
     }
 }

@@ -7,7 +7,7 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use squall_nemeses::{Load, Symptom, Theme};
 
-use crate::cli::args::TestArgs;
+use crate::spec::{SWARM, TestSpec};
 
 /// Mean times between two acts of a fault. A cluster of this size elects a leader within a second.
 const INTERVAL_MS: std::ops::Range<u64> = 700..1300;
@@ -21,7 +21,7 @@ const GENERAL: &[&str] = &["register", "set", "append"];
 /// The runs that a search may make.
 pub(crate) struct Space {
     /// The flags that were given; the others are drawn.
-    base: TestArgs,
+    base: TestSpec,
     /// The names of the flags that were given.
     given: Vec<String>,
     /// The workloads that the target can serve.
@@ -55,20 +55,20 @@ impl<T: Clone> Deck<T> {
 impl Space {
     /// Runs like `base` in the flags that are `given`, of a target with these workloads and variations.
     pub(crate) fn new(
-        base: TestArgs,
+        base: TestSpec,
         given: Vec<String>,
         workloads: Vec<String>,
         mut variations: Vec<Vec<String>>,
     ) -> Space {
         let key = |option: &String| option.split('=').next().map(str::to_owned);
-        let is_given = |option: &String| base.option.iter().any(|given| key(given) == key(option));
+        let is_given = |option: &String| base.options.iter().any(|given| key(given) == key(option));
         variations.retain(|options| !options.iter().any(is_given));
         let (workloads, variations) = (Deck::new(workloads), Deck::new(variations));
         Space { base, given, workloads, variations, themes: Deck::new(Theme::all().collect()) }
     }
 
-    /// The arguments of the next run.
-    pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> TestArgs {
+    /// The next test.
+    pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> TestSpec {
         // Each choice is made whether or not it counts, so that a seed chooses the rest alike.
         let theme = self.themes.deal(rng).expect("there are themes");
         let workload = self.workload(theme, rng);
@@ -85,40 +85,40 @@ impl Space {
         let rate = *rates.choose(rng).expect("not empty");
         let interval = Duration::from_millis(rng.random_range(INTERVAL_MS));
         let intervals = rng.random_range(5..=7);
-        let mut args = self.base.clone();
-        args.option.extend(self.variations.deal(rng).unwrap_or_default());
-        args.seed = Some(theme.seed_near(rng.random()));
+        let mut spec = self.base.clone();
+        spec.options.extend(self.variations.deal(rng).unwrap_or_default());
+        spec.seed = Some(theme.seed_near(rng.random()));
         let is_free = |flag: &str| !self.given.iter().any(|given| given == flag);
         if let Some(workload) = workload.filter(|_| is_free("workload")) {
-            args.workload = Some(workload);
+            spec.workload = Some(workload);
         }
         if is_free("nodes") && is_free("env") {
-            args.environment.nodes = Some(nodes.to_string());
+            spec = spec.nodes(nodes);
         }
         if is_free("concurrency") {
-            args.concurrency = concurrency.to_owned();
+            spec.concurrency = concurrency.to_owned();
         }
         if is_free("rate") {
-            args.rate = rate;
+            spec.rate = rate;
         }
         if is_free("interval") {
-            args.interval = interval;
+            spec.interval = interval;
         }
         if is_free("time_limit") {
             // A system whose failover takes long is given a long interval, and needs runs to match.
-            args.time_limit = Duration::from_secs(args.interval.saturating_mul(intervals).as_secs().max(4));
+            spec.time_limit = Duration::from_secs(spec.interval.saturating_mul(intervals).as_secs().max(4));
         }
         // `overload` takes a time-out at its end for a violation.
-        if is_free("op_timeout") && args.workload.as_deref() != Some("overload") {
-            args.op_timeout = Duration::from_millis(op_timeout_ms);
+        if is_free("op_timeout") && spec.workload.as_deref() != Some("overload") {
+            spec.op_timeout = Duration::from_millis(op_timeout_ms);
         }
         if is_free("sticky") {
-            args.sticky = load == Load::Impatient;
+            spec.sticky = load == Load::Impatient;
         }
         if is_free("nemesis") && is_free("schedule") {
-            args.nemesis = "swarm".to_owned();
+            spec = spec.nemesis(SWARM);
         }
-        args
+        spec
     }
 
     /// Mostly a workload that shows the theme's symptom; else the next of all.
@@ -141,19 +141,16 @@ fn suited<T: Copy>(best: Option<T>, any: &[T], rng: &mut ChaCha8Rng) -> T {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
     use rand::SeedableRng as _;
 
     use super::*;
-    use crate::cli::args::{Cli, Command};
 
     /// So many runs of a search with these flags.
-    fn runs(words: &str, given: &[&str], count: usize) -> Vec<TestArgs> {
-        let words = ["squall", "test"].into_iter().chain(words.split_whitespace());
-        let Command::Test(base) = Cli::try_parse_from(words).unwrap().command else { unreachable!() };
+    fn runs(words: &str, given: &[&str], count: usize) -> Vec<TestSpec> {
+        let base = TestSpec::from_flags(words.split_whitespace()).unwrap();
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
         let variations = vec![Vec::new(), owned(&["flag=small"])];
-        let mut space = Space::new(*base, owned(given), owned(&["register", "bank", "queue"]), variations);
+        let mut space = Space::new(base, owned(given), owned(&["register", "bank", "queue"]), variations);
         let rng = &mut ChaCha8Rng::seed_from_u64(1);
         (0..count).map(|_| space.draw(rng)).collect()
     }
@@ -170,7 +167,7 @@ mod tests {
     /// `-o design=raft` switched all variations off.
     #[test]
     fn an_option_that_is_given_stops_only_its_own_variations() {
-        let varies = |words| runs(words, &["option"], 2).iter().any(|run| run.option.len() == 2);
+        let varies = |words| runs(words, &["option"], 2).iter().any(|run| run.options.len() == 2);
         assert!(varies("-o design=raft") && !varies("-o flag=large"));
     }
 

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use squall_checkers::Valid;
+use squall_results::shell_quoted;
 
 use super::behaviour::Behaviour;
-use super::children::{Outcome, STOPPED};
 use super::findings::{Finding, Findings};
+use crate::TestSpec;
 use crate::output::summary;
 use crate::output::summary::count;
+use crate::runner::{ChildRun, RunError};
 
 /// What came of a search.
 #[derive(Default)]
@@ -32,27 +34,25 @@ pub(crate) struct Tally {
 impl Tally {
     /// Takes the outcome of a run, so long after the beginning, and removes the folder of one without a finding unless
     /// it is to be kept.
-    pub(super) fn add(&mut self, outcome: Outcome, after: Duration, keep: bool) {
-        if outcome.verdict.as_ref().is_err_and(|why| why == STOPPED) {
-            return outcome.forget();
+    pub(super) fn add(&mut self, child: ChildRun, after: Duration, keep: bool) {
+        if matches!(child.outcome, Err(RunError::Stopped)) {
+            return child.forget();
         }
         self.runs += 1;
-        self.ops += outcome.totals.ops;
-        self.faults += outcome.totals.faults_confirmed;
-        if outcome.run.as_ref().is_some_and(|run| self.behaviour.add(run) > 0) {
+        self.ops += child.totals.ops;
+        self.faults += child.totals.faults_confirmed;
+        if child.run.as_ref().is_some_and(|run| self.behaviour.add(run) > 0) {
             self.news = after;
         }
-        match &outcome.verdict {
-            Err(why) => self.trouble.push((outcome.command(), why.clone())),
-            Ok(verdict) => match verdict.valid {
-                Valid::False => self.findings.add(outcome, after),
-                _ => {
-                    self.unknown.extend(outcome.undecided().map(str::to_owned));
-                    if !keep {
-                        outcome.forget();
-                    }
-                }
-            },
+        if let Err(why) = &child.outcome {
+            return self.trouble.push((command(&child.spec), why.to_string()));
+        }
+        if child.verdict(Valid::False).is_some() {
+            return self.findings.add(child, after);
+        }
+        self.unknown.extend(child.verdict(Valid::Unknown).map(|verdict| verdict.summary.clone()));
+        if !keep {
+            child.forget();
         }
     }
 
@@ -72,7 +72,7 @@ impl Tally {
             );
             if let Some(run) = &shortest.run {
                 let _ = writeln!(text, "report   {}#anomaly-1", run.report_path().display());
-                let _ = writeln!(text, "again    {}", shortest.again);
+                let _ = writeln!(text, "again    {}", shortest.again());
                 let name = summary::name(run.dir());
                 let _ = writeln!(text, "often?   squall rerun {name}\nsmaller? squall shrink {name}");
             }
@@ -105,7 +105,7 @@ impl Tally {
     pub(crate) fn document(&self) -> Value {
         let finding = |finding: &Finding| {
             json!({
-                "workload": finding.shortest.args.workload,
+                "workload": finding.shortest.spec.workload,
                 "checker": finding.judge,
                 "kinds": finding.kinds,
                 "sentence": finding.sentence(),
@@ -113,7 +113,7 @@ impl Tally {
                 "runs": finding.runs(),
                 "run": finding.shortest.run.as_ref().map(|run| run.id()),
                 "report": finding.shortest.run.as_ref().map(|run| run.report_path()),
-                "again": finding.shortest.again,
+                "again": finding.shortest.again(),
             })
         };
         json!({
@@ -126,4 +126,12 @@ impl Tally {
             "trouble": self.trouble.iter().map(|(again, why)| json!({"again": again, "why": why})).collect::<Vec<_>>(),
         })
     }
+}
+
+/// The shell command that runs a test.
+fn command(spec: &TestSpec) -> String {
+    format!(
+        "squall test {}",
+        spec.flags().iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")
+    )
 }

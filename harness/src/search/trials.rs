@@ -5,16 +5,18 @@ use std::fmt::Write as _;
 use std::time::Instant;
 
 use anyhow::Result;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
+use squall_checkers::Valid;
 use squall_results::{Run, Store, seed_hex};
 
-use super::children::{Children, Outcome};
-use crate::cli::args::TestArgs;
+use super::findings;
 use crate::exit::Exit;
 use crate::output::summary::count;
-use crate::signals::Signals;
+use crate::runner::{Caller, ChildRun, Runner};
+use crate::{Squall, TestSpec};
 
 /// How likely a clean series may be although the bug is still there.
 const DOUBT: f64 = 0.05;
@@ -38,7 +40,7 @@ pub(crate) struct Trials {
     /// Runs that were valid or invalid.
     pub(crate) runs: usize,
     /// Those that show the violation.
-    pub(crate) hits: Vec<Outcome>,
+    pub(crate) hits: Vec<ChildRun>,
     /// Why runs came to no verdict.
     pub(crate) trouble: Vec<String>,
     /// The signal that ended it.
@@ -50,64 +52,59 @@ pub(crate) struct Trials {
 /// Runs count in the order in which they began: an invalid run ends early, and would otherwise count more often than a
 /// valid one that began with it.
 pub(crate) async fn trials(
-    args: &TestArgs,
+    spec: &TestSpec,
     judge: Option<&str>,
     until: Until,
     rng: &mut ChaCha8Rng,
+    squall: &Squall,
     store: &Store,
     mut progress: impl FnMut(&Trials),
 ) -> Result<Trials> {
-    let mut signals = Signals::listen()?;
-    let (mut children, mut trials) = (Children::new(store), Trials::default());
-    let mut early: BTreeMap<usize, Outcome> = BTreeMap::new();
-    let mut counted = 0;
+    let runner = &Runner::new(squall, store, Caller::Search)?;
+    let (mut children, mut trials) = (FuturesUnordered::new(), Trials::default());
+    let mut early: BTreeMap<usize, ChildRun> = BTreeMap::new();
+    let (mut begun, mut counted) = (0, 0);
     loop {
-        let is_over = trials.hits.len() >= until.hits || trials.signalled.is_some();
-        if is_over {
-            children.stop();
+        if trials.hits.len() >= until.hits {
+            runner.stop.request();
         }
-        let may_begin = |begun: usize| {
-            !is_over && begun < until.runs && until.deadline.is_none_or(|deadline| Instant::now() < deadline)
-        };
-        while children.len() < until.jobs && may_begin(children.begun()) {
-            children.start(TestArgs { seed: Some(u64::from(rng.random::<u32>())), ..args.clone() });
+        let may_begin =
+            !runner.stop.is_requested() && until.deadline.is_none_or(|deadline| Instant::now() < deadline);
+        while may_begin && children.len() < until.jobs && begun < until.runs {
+            let child = runner.run(spec.clone().seed(rng.random::<u32>().into()));
+            children.push(async move { (begun, child.await) });
+            begun += 1;
         }
-        tokio::select! {
-            ended = children.next() => match ended {
-                None => return Ok(trials),
-                Some(outcome) => {
-                    let outcome = outcome?;
-                    early.insert(outcome.nth, outcome);
-                }
-            },
-            exit = signals.next(), if trials.signalled.is_none() => trials.signalled = Some(exit),
-        }
-        while let Some(outcome) = early.remove(&counted) {
+        let ended = children.next().await;
+        trials.signalled = runner.stop.signal();
+        let Some((nth, child)) = ended else { return Ok(trials) };
+        early.insert(nth, child?);
+        while let Some(child) = early.remove(&counted) {
             counted += 1;
             if trials.hits.len() < until.hits && trials.signalled.is_none() {
-                trials.add(outcome, judge);
+                trials.add(child, judge);
                 progress(&trials);
             } else {
-                outcome.forget();
+                child.forget();
             }
         }
     }
 }
 
 impl Trials {
-    fn add(&mut self, outcome: Outcome, judge: Option<&str>) {
-        if let Err(why) = &outcome.verdict {
-            self.trouble.push(why.clone());
+    fn add(&mut self, child: ChildRun, judge: Option<&str>) {
+        if let Err(why) = &child.outcome {
+            self.trouble.push(why.to_string());
             return;
         }
-        if let Some(why) = outcome.undecided() {
-            self.trouble.push(format!("unknown: {why}"));
-            return outcome.forget();
+        if let Some(verdict) = child.verdict(Valid::Unknown) {
+            self.trouble.push(format!("unknown: {}", verdict.summary));
+            return child.forget();
         }
         self.runs += 1;
-        match outcome.judge() {
-            Some(found) if judge.is_none_or(|judge| judge == found) => self.hits.push(outcome),
-            _ => outcome.forget(),
+        match child.verdict(Valid::False).and_then(findings::judge) {
+            Some(found) if judge.is_none_or(|judge| judge == found) => self.hits.push(child),
+            _ => child.forget(),
         }
     }
 }
@@ -118,7 +115,7 @@ impl Trials {
         let again = if was_invalid { "again " } else { "" };
         let mut text = String::new();
         let (hits, runs) = (self.hits.len(), count(self.runs, "run", "runs"));
-        match self.hits.iter().min_by_key(|outcome| outcome.totals.duration_ns) {
+        match self.hits.iter().min_by_key(|child| child.totals.duration_ns) {
             Some(shortest) => {
                 let anomaly = shortest.anomaly().expect("an invalid run");
                 let _ = writeln!(text, "INVALID  {again}in {hits} of {runs}: {}", anomaly.kind);
@@ -145,11 +142,11 @@ impl Trials {
 
     /// The same, for a program.
     pub(crate) fn document(&self) -> Value {
-        let hit = |outcome: &Outcome| {
-            let anomaly = outcome.anomaly().expect("an invalid run");
+        let hit = |child: &ChildRun| {
+            let anomaly = child.anomaly().expect("an invalid run");
             json!({
-                "run": outcome.run.as_ref().map(Run::id),
-                "seed": outcome.args.seed.map(seed_hex),
+                "run": child.run.as_ref().map(Run::id),
+                "seed": child.spec.seed.map(seed_hex),
                 "kind": anomaly.kind,
                 "sentence": anomaly.sentence,
             })

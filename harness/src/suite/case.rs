@@ -1,16 +1,23 @@
 //! A test of a suite, what is expected of it, and what came of it.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value};
 use squall_results::{ANY_ANOMALY, TestRecord};
 
-use super::trials::TestOutput;
+use super::Parse;
+use crate::exit::BadArgument;
+use crate::runner::ChildRun;
+use crate::{Exit, TestSpec};
 
-/// A command of `squall test`, and the verdict that it must come to.
+/// A test, and the verdict that it must come to.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Case {
     /// What a person calls it.
     pub(super) name: String,
-    /// The words after `squall test`. Without `--seed` among them each run gets its own.
+    /// The test. Without a seed, each run gets its own.
+    pub(super) spec: TestSpec,
+    /// The flags as the suite spells them: `--dry-run` prints them, and `--resume` recognises the test by them.
     pub(super) words: Vec<String>,
     /// Anomalies one of which must be found in one run at least; `any` stands for all. Without any, every run must be
     /// valid.
@@ -28,6 +35,13 @@ pub(super) struct Case {
 }
 
 impl Case {
+    /// Reads the test from its flags. A default seed does not apply: only the suite can fix one.
+    pub(super) fn parsed(self, parse: Parse) -> Result<Case, BadArgument> {
+        let mut spec = parse(&self.words)?;
+        spec.seed.take_if(|_| !self.words.iter().any(|word| word == "--seed"));
+        Ok(Case { spec, ..self })
+    }
+
     /// What is expected, in words.
     pub(super) fn expected(&self) -> String {
         self.begin().expected()
@@ -54,16 +68,21 @@ impl Case {
     }
 
     /// Adds a run.
-    pub(super) fn add(&self, output: &TestOutput, done: &mut TestRecord) {
+    pub(super) fn add(&self, child: &ChildRun, done: &mut TestRecord) {
+        let outcome = child.outcome.as_ref().ok();
+        let anomalies = outcome.iter().flat_map(|outcome| outcome.verdict.all_anomalies());
+        let kinds = Vec::from_iter(anomalies.map(|anomaly| anomaly.kind.clone()).collect::<BTreeSet<_>>());
+        let (seconds, warnings) =
+            outcome.map_or((0.0, &[][..]), |outcome| (outcome.seconds, &outcome.warnings));
         let is_wanted = |kind: &String| self.finds.iter().any(|find| find == ANY_ANOMALY || find == kind);
-        let found = output.code == Some(1) && output.anomalies.iter().any(is_wanted);
+        let found = child.exit == Some(Exit::Invalid) && kinds.iter().any(is_wanted);
         let is_right = match self.finds.as_slice() {
-            [] => output.code == Some(0) && (!self.strict || output.warnings.is_empty()),
+            [] => child.exit == Some(Exit::Valid) && (!self.strict || warnings.is_empty()),
             _ => found,
         };
         if found {
-            let (first, last) = done.found_after_s.unwrap_or((output.seconds, output.seconds));
-            done.found_after_s = Some((first.min(output.seconds), last.max(output.seconds)));
+            let (first, last) = done.found_after_s.unwrap_or((seconds, seconds));
+            done.found_after_s = Some((first.min(seconds), last.max(seconds)));
         }
         // The first that is wrong, or the last that shows what was to be found.
         let counts = if self.finds.is_empty() {
@@ -72,20 +91,24 @@ impl Case {
             is_right || done.as_expected == 0
         };
         if counts {
-            done.run.clone_from(&output.run);
-            done.again.clone_from(&output.again);
+            done.run = outcome.map(|outcome| outcome.id.clone()).unwrap_or_default();
+            done.again = child.again().to_owned();
         }
         done.runs += 1;
         done.as_expected += usize::from(is_right);
         done.right = if self.finds.is_empty() { done.as_expected == done.runs } else { done.as_expected > 0 };
-        done.unable = output.code == Some(3);
-        for kind in &output.anomalies {
+        done.unable = child.exit == Some(Exit::Environment);
+        for kind in &kinds {
             if !done.anomalies.contains(kind) {
                 done.anomalies.push(kind.clone());
             }
         }
-        done.seconds = output.seconds;
-        let said = output.said();
+        done.seconds = seconds;
+        let said = match (&child.outcome, if kinds.is_empty() { warnings } else { &kinds }) {
+            (Err(error), _) => error.to_string(),
+            (Ok(outcome), []) => outcome.word.clone(),
+            (Ok(outcome), details) => format!("{} ({})", outcome.word, details.join(", ")),
+        };
         if !is_right && !done.unexpected.contains(&said) {
             done.unexpected.push(said.clone());
         }
@@ -101,21 +124,33 @@ impl Case {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use squall_checkers::{Anomaly, Verdict};
+    use squall_results::RunData;
 
-    fn output(code: i32, kind: &str, seconds: f64) -> TestOutput {
-        TestOutput {
-            code: Some(code),
-            word: if code == 0 { "VALID" } else { "INVALID" }.to_owned(),
-            anomalies: Some(kind.to_owned()).filter(|kind| !kind.is_empty()).into_iter().collect(),
-            warnings: Vec::new(),
-            run: format!("run-{seconds}"),
-            again: String::new(),
-            seconds,
-        }
+    use super::*;
+    use crate::{RunError, TestOutcome};
+
+    fn output(code: i32, kind: &str, seconds: f64) -> ChildRun {
+        let anomalies = Vec::from_iter((!kind.is_empty()).then(|| Anomaly::new(kind, "wrong", [])));
+        let verdict = Some(Verdict::of("set", anomalies));
+        let data = RunData { id: format!("run-{seconds}"), verdict, ..RunData::default() };
+        let outcome =
+            Ok(TestOutcome { seconds, warnings: Vec::new(), ..TestOutcome::of(&data, None).unwrap() });
+        let (spec, totals) = Default::default();
+        ChildRun { spec, exit: Exit::from_code(code), run: None, totals, outcome }
     }
 
-    fn tried(finds: &[&str], outputs: &[TestOutput]) -> TestRecord {
+    #[test]
+    fn a_run_without_a_verdict_is_wrong_and_says_why() {
+        let failed = |exit, error| ChildRun { exit, outcome: Err(error), ..output(0, "", 1.0) };
+        let hung = tried(&[], &[failed(None, RunError::TimedOut(std::time::Duration::from_secs(9)))]);
+        assert_eq!((hung.right, hung.unable), (false, false));
+        assert_eq!(hung.verdicts, ["it was still running after 9 s"]);
+        let lacking = RunError::Failed(Exit::Environment, "no namespaces".to_owned());
+        assert!(tried(&[], &[failed(Some(Exit::Environment), lacking)]).unable);
+    }
+
+    fn tried(finds: &[&str], outputs: &[ChildRun]) -> TestRecord {
         let finds = finds.iter().map(|&find| find.to_owned()).collect();
         let case = Case { finds, runs: 9, strict: true, ..Case::default() };
         let mut done = case.begin();
@@ -141,7 +176,8 @@ mod tests {
 
     #[test]
     fn a_warning_fails_a_strict_test_alone() {
-        let warned = TestOutput { warnings: vec!["No fault was injected.".into()], ..output(0, "", 1.0) };
+        let mut warned = output(0, "", 1.0);
+        warned.outcome.as_mut().unwrap().warnings.push("No fault was injected.".into());
         assert!(!tried(&[], std::slice::from_ref(&warned)).right);
         let case = Case { runs: 1, ..Case::default() };
         let mut done = case.begin();

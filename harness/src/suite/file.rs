@@ -7,11 +7,11 @@ use squall_checkers::Unknown;
 use squall_results::ANY_ANOMALY;
 use toml::{Table, Value};
 
-use super::Suite;
 use super::case::Case;
-use crate::cli::args::{Command, TestArgs};
+use super::{Options, Suite};
 use crate::controller::environment::Environment;
-use crate::exit::BadArgument;
+use crate::controller::plan::plan;
+use crate::exit::{BadArgument, Exit};
 
 /// Keys that are no flags of `squall test`.
 const OWN: [&str; 6] = ["name", "expect", "runs", "strict", "test", "options"];
@@ -37,40 +37,31 @@ const FILES: [&str; 3] = ["target", "schedule", "running"];
 /// One choice for each axis of the matrix: what it is called where there are others, and its words.
 type Choice = (Option<String>, Vec<String>);
 
-/// Reads a suite. `check` looks at the arguments of each test as far as that needs no cluster.
-/// Also returns whether a test uses a cluster that exists only once: ssh nodes, or one that runs already.
+/// Reads a suite, checks each test as far as that needs no cluster, and runs the suite.
 ///
 /// # Errors
 /// [`BadArgument`], with the place and what to do.
-pub(super) fn read(path: &Path, check: &dyn Fn(&TestArgs) -> Result<()>) -> Result<(Suite, bool)> {
+pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
     let shown = path.display();
     let wrong = |why: String| BadArgument(format!("{shown}: {why}"));
     let text = std::fs::read_to_string(path)
         .map_err(|error| wrong(format!("{error}; squall explain suites shows how a suite is written")))?;
-    let cases = parse(&text, path.parent().unwrap_or(Path::new(""))).map_err(wrong)?;
-    let mut shares_cluster = false;
-    for case in &cases {
-        let words = ["squall", "test"].into_iter().chain(case.words.iter().map(String::as_str));
-        let told = |error: &dyn std::fmt::Display| {
-            let text = error.to_string();
-            // Usage and the like say nothing of a file.
-            let text =
-                text.split("\n\nUsage:").next().unwrap_or_default().trim_start_matches("error: ").trim_end();
-            wrong(format!("{}: {text}", case.name))
-        };
-        // With the defaults of squall.toml and the environment, as the test will have them.
-        match crate::cli::parse::parse(words.map(Into::into).collect()).map_err(|error| told(&error))?.command
-        {
-            Command::Test(args) => {
-                let place =
-                    check(&args).and_then(|()| args.place()).map_err(|error| told(&format!("{error:#}")))?;
-                shares_cluster |= !matches!(place, Environment::Local(_));
-            }
-            _ => unreachable!("it begins with test"),
-        }
+    let (mut cases, mut shares_cluster) = (Vec::new(), false);
+    for case in parse(&text, path.parent().unwrap_or(Path::new(""))).map_err(wrong)? {
+        let name = case.name.clone();
+        let wrong = |error: anyhow::Error| wrong(format!("{name}: {error:#}"));
+        let case = case.parsed(options.parse).map_err(|error| wrong(error.into()))?;
+        let plan = plan(options.squall, &case.spec, options.store, 0, true).map_err(wrong)?;
+        shares_cluster |= !matches!(plan.environment, Environment::Local(_));
+        cases.push(case);
+    }
+    if shares_cluster && options.jobs > 1 {
+        eprintln!("jobs     one test at a time: on a shared cluster, tests would meet each other's faults");
+        options.jobs = 1;
     }
     let name = path.file_stem().map_or_else(|| "suite".into(), |stem| stem.to_string_lossy().into_owned());
-    Ok((Suite { title: name.clone(), name, columns: vec!["test", "expected"], cases }, shares_cluster))
+    Ok(super::run(&Suite { title: name.clone(), name, columns: vec!["test", "expected"], cases }, &options)?
+        .1)
 }
 
 fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
@@ -102,9 +93,9 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
     if cases.iter().all(|case| case.words.is_empty()) {
         return Err("there is no test in it: target = \"etcd\" is one".to_owned());
     }
-    for at in 1..cases.len() {
-        let same =
-            cases[..at].iter().filter(|other| other.name.split(" #").next() == Some(&cases[at].name)).count();
+    // From the end, so that the names before each test have no number yet.
+    for at in (1..cases.len()).rev() {
+        let same = cases[..at].iter().filter(|other| other.name == cases[at].name).count();
         if same > 0 {
             cases[at].name += &format!(" #{}", same + 1);
         }

@@ -4,26 +4,26 @@
 //! systems ([`track_record`]), and files of the user's ([`file`]). All are run here, and told in the same ways.
 
 mod case;
-mod file;
+pub(crate) mod file;
 mod log;
 mod outputs;
-mod reference_kv;
-mod track_record;
-mod trials;
+pub(crate) mod reference_kv;
+pub(crate) mod track_record;
 
 use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
+use futures_util::stream::{self, StreamExt as _};
 use rand::{RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use squall_results::{Run, Store, SuiteRecord, TestRecord, Timestamp, Trend, seed_hex, shell_quoted};
 
 use self::case::Case;
 use self::log::{Before, Log};
-use self::trials::{Runner, side_by_side};
-use crate::cli::args::{SuiteArgs, SuiteOutputs, SuiteTable, TestArgs};
-use crate::exit::Exit;
+use crate::exit::{BadArgument, Exit};
+use crate::runner::{Caller, Runner};
+use crate::{Squall, TestSpec};
 
 /// Tests that belong together.
 pub(crate) struct Suite {
@@ -36,46 +36,29 @@ pub(crate) struct Suite {
     cases: Vec<Case>,
 }
 
-/// How a suite is run.
-struct How<'a> {
-    jobs: u32,
-    seed: Option<u64>,
-    outputs: &'a SuiteOutputs,
-    results: &'a Path,
-    json: bool,
-    /// Whether the caller prints the results.
-    is_silent: bool,
-}
+/// Reads the flags of a test as `squall test` does, with the defaults of `squall.toml` and the environment.
+pub(crate) type Parse = fn(&[String]) -> Result<TestSpec, BadArgument>;
 
-/// `squall suite`, in all its forms. `check` looks at the arguments of a test before any is run.
-///
-/// # Errors
-/// A suite that is none, and what keeps tests from being started.
-pub(crate) fn suite(
-    args: &SuiteArgs,
-    results: &Path,
-    json: bool,
-    check: &dyn Fn(&TestArgs) -> Result<()>,
-) -> Result<Exit> {
-    if let Some(SuiteTable::TrackRecord(args)) = &args.table {
-        return track_record::run(args, results, json);
-    }
-    let (suite, shares_cluster) = match &args.file {
-        Some(path) => file::read(path, check)?,
-        None => (reference_kv::suite(args), false),
-    };
-    let jobs = if shares_cluster { 1 } else { args.jobs };
-    if jobs < args.jobs {
-        eprintln!("jobs     one test at a time: on a shared cluster, tests would meet each other's faults");
-    }
-    let how = How { jobs, seed: args.seed, outputs: &args.outputs, results, json, is_silent: false };
-    Ok(run(&suite, &how)?.1)
+/// How a suite is run, and where its results go.
+pub(crate) struct Options<'a> {
+    pub(crate) squall: &'a Squall,
+    pub(crate) store: &'a Store,
+    pub(crate) parse: Parse,
+    pub(crate) jobs: usize,
+    pub(crate) seed: Option<u64>,
+    pub(crate) junit: Option<&'a Path>,
+    pub(crate) summary: Option<&'a Path>,
+    pub(crate) resume: bool,
+    pub(crate) dry_run: bool,
+    pub(crate) json: bool,
+    /// Whether the caller prints the results.
+    pub(crate) is_silent: bool,
 }
 
 /// Runs the tests of a suite, some side by side, and tells what came of them.
-fn run(suite: &Suite, how: &How<'_>) -> Result<(Vec<TestRecord>, Exit)> {
-    let How { outputs, results, .. } = how;
-    if outputs.dry_run {
+fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> {
+    let results = options.store.dir();
+    if options.dry_run {
         for case in &suite.cases {
             let words: Vec<String> = case.words.iter().map(|word| shell_quoted(word)).collect();
             println!("{:<9} squall test {}", case.expected(), words.join(" "));
@@ -84,41 +67,47 @@ fn run(suite: &Suite, how: &How<'_>) -> Result<(Vec<TestRecord>, Exit)> {
     }
     // The outputs may lie in this folder.
     std::fs::create_dir_all(results).with_context(|| format!("cannot create {}", results.display()))?;
-    outputs::check_writable(outputs)?;
-    let before = if outputs.resume { Before::load(results, &suite.name) } else { Before::default() };
-    let seed = how.seed.or(before.seed).unwrap_or_else(crate::seed::fresh);
+    outputs::check_writable(options)?;
+    let before = if options.resume { Before::load(results, &suite.name) } else { Before::default() };
+    let seed = options.seed.or(before.seed).unwrap_or_else(crate::seed::fresh);
     let kept: Vec<(&Case, TestRecord)> =
         suite.cases.iter().filter_map(|case| Some((case, before.result(case)?))).collect();
     let mut log = Log::begin(results, &suite.name, seed, &kept)?;
-    let tells = !how.json && !how.is_silent;
+    let tells = !options.json && !options.is_silent;
     if tells {
         println!("# {}, seed {}\n", suite.title, seed_hex(seed));
         print!("{}", outputs::head(suite));
     } else {
         eprintln!("seed     {}", seed_hex(seed));
     }
-    let runner = Runner::listen()?;
-    let try_case = |at: usize, case: &Case| match before.result(case) {
-        Some(done) => Ok(Some(done)),
-        None => try_case(case, &runner, results, derived_seed(seed, at)),
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runner = runtime.block_on(async { Runner::new(options.squall, options.store, Caller::Batch) })?;
+    let try_case = async |(at, case)| match before.result(case) {
+        Some(done) => Ok((at, Some(done))),
+        None => try_case(case, &runner, results, derived_seed(seed, at)).await.map(|done| (at, done)),
     };
+    let mut ended = stream::iter(suite.cases.iter().enumerate()).map(try_case).buffer_unordered(options.jobs);
     let annotates = std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true");
-    let mut all: Vec<TestRecord> = suite.cases.iter().map(Case::not_run).collect();
-    let told = |at: usize, done: &TestRecord| {
-        all[at] = done.clone();
+    let mut records: Vec<Option<TestRecord>> = vec![None; suite.cases.len()];
+    while let Some(next) = runtime.block_on(ended.next()) {
+        let (at, Some(done)) = next? else { continue };
         if tells {
-            print!("{}", outputs::row(suite, done));
+            print!("{}", outputs::row(suite, &done));
         }
         if annotates && done.is_wrong() {
-            eprintln!("{}", outputs::annotation(suite, done));
+            eprintln!("{}", outputs::annotation(suite, &done));
         }
-        let case = &suite.cases[at];
-        if before.result(case).is_none() { log.add(case, done) } else { Ok(()) }
-    };
-    let done = side_by_side(&suite.cases, how.jobs, try_case, told)?;
-    let stopped = runner.signalled();
-    let trend = if stopped.is_none() { keep(suite, seed, &done, results) } else { None };
-    if how.json && !how.is_silent {
+        if before.result(&suite.cases[at]).is_none() {
+            log.add(&suite.cases[at], &done)?;
+        }
+        records[at] = Some(done);
+    }
+    let done: Vec<TestRecord> = records.iter().flatten().cloned().collect();
+    let all =
+        records.into_iter().zip(&suite.cases).map(|(done, case)| done.unwrap_or_else(|| case.not_run()));
+    let (all, stopped) = (Vec::from_iter(all), runner.stop.signal());
+    let trend = if stopped.is_none() { keep(suite, seed, &done, options.store) } else { None };
+    if options.json && !options.is_silent {
         println!("{}", serde_json::to_string_pretty(&all)?);
     } else if tells {
         for change in trend.iter().flat_map(|trend| &trend.changes) {
@@ -127,9 +116,8 @@ fn run(suite: &Suite, how: &How<'_>) -> Result<(Vec<TestRecord>, Exit)> {
         print!("\n{}", outputs::end(&all));
     }
     // An error of one file does not keep the other from being written.
-    let junit = outputs.junit.as_ref().map(|path| outputs::write_junit(path, suite, &all));
-    let summary =
-        outputs.summary.as_ref().map(|path| outputs::write_summary(path, suite, &all, trend.as_ref()));
+    let junit = options.junit.map(|path| outputs::write_junit(path, suite, &all));
+    let summary = options.summary.map(|path| outputs::write_summary(path, suite, &all, trend.as_ref()));
     junit.into_iter().chain(summary).collect::<Result<()>>()?;
     if let Some(exit) = stopped {
         eprintln!("{} of {} tests are done; --resume goes on from here", done.len(), suite.cases.len());
@@ -148,8 +136,7 @@ fn derived_seed(seed: u64, nth: usize) -> u64 {
 }
 
 /// Keeps the results for the next time. Returns the trend, unless this is the first time.
-fn keep(suite: &Suite, seed: u64, done: &[TestRecord], results: &Path) -> Option<Trend> {
-    let store = Store::open(results);
+fn keep(suite: &Suite, seed: u64, done: &[TestRecord], store: &Store) -> Option<Trend> {
     let record = SuiteRecord {
         suite: suite.name.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -167,17 +154,16 @@ fn keep(suite: &Suite, seed: u64, done: &[TestRecord], results: &Path) -> Option
 }
 
 /// Runs a test as often as it takes. `None` if a signal came before it was over.
-fn try_case(case: &Case, runner: &Runner, results: &Path, seed: u64) -> Result<Option<TestRecord>> {
+async fn try_case(case: &Case, runner: &Runner<'_>, results: &Path, seed: u64) -> Result<Option<TestRecord>> {
     let began = Instant::now();
     let mut done = case.begin();
     while case.skipped.is_none() && !case.is_over(&done) {
-        let mut words = case.words.clone();
-        if !words.iter().any(|word| word == "--seed") {
-            words.extend(["--seed".to_owned(), seed_hex(derived_seed(seed, done.runs))]);
+        let seed = case.spec.seed.unwrap_or_else(|| derived_seed(seed, done.runs));
+        let child = runner.run(case.spec.clone().seed(seed)).await?;
+        if runner.stop.is_requested() {
+            return Ok(None);
         }
-        words.extend(["--results".to_owned(), results.display().to_string()]);
-        let Some(output) = runner.test(&words)? else { return Ok(None) };
-        case.add(&output, &mut done);
+        case.add(&child, &mut done);
     }
     done.took_s = began.elapsed().as_secs_f64();
     let run = Run::at(results.join(&done.run));

@@ -8,18 +8,17 @@ use std::path::Path;
 use anyhow::Result;
 use squall_results::{TestRecord, Trend};
 
-use super::Suite;
-use crate::cli::args::SuiteOutputs;
-use crate::cli::check::witness::try_to_write;
+use super::{Options, Suite};
 use crate::exit::BadArgument;
 use crate::output::summary::count;
+use crate::output::try_to_write;
 
 /// Under this name GitHub gives the file that a step adds its summary to.
 const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 
 /// Checks before the first test that the results can be written after the last.
-pub(super) fn check_writable(outputs: &SuiteOutputs) -> Result<(), BadArgument> {
-    for (flag, path) in [("--junit", &outputs.junit), ("--summary", &outputs.summary)] {
+pub(super) fn check_writable(options: &Options<'_>) -> Result<(), BadArgument> {
+    for (flag, path) in [("--junit", options.junit), ("--summary", options.summary)] {
         let Some(path) = path else { continue };
         let tried =
             if path.is_dir() { Err(std::io::ErrorKind::IsADirectory.into()) } else { try_to_write(path) };

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use anyhow::Result;
 use serde_json::{Map, Value, json};
 use squall_workloads::workload;
 
-use super::Suite;
 use super::case::Case;
-use crate::cli::args::{RECIPE, SuiteArgs, SuitePart};
+use super::{Options, Suite};
+use crate::exit::Exit;
+use crate::spec::RECIPE;
 
 /// The workloads and nemeses under which a correct design must stay valid.
 const CORRECT: &[(&str, &str, &str, u8)] = &[
@@ -52,8 +54,18 @@ struct Row<'a> {
     bug: Option<&'static squall_refkv::catalog::Bug>,
 }
 
-/// The matrix, or the part of it that was asked for.
-pub(super) fn suite(args: &SuiteArgs) -> Suite {
+/// The part of the matrix to run, and how thoroughly.
+pub(crate) struct Selection {
+    pub(crate) correct: bool,
+    pub(crate) bugs: bool,
+    pub(crate) quick: bool,
+    /// Attempts to find each bug.
+    pub(crate) tries: u32,
+    pub(crate) time_limit: Duration,
+}
+
+/// Runs the matrix, or the part of it that was asked for.
+pub(crate) fn run(selection: &Selection, options: Options<'_>) -> Result<Exit> {
     let correct = CORRECT.iter().map(|&(design, workload, nemesis, nodes)| Row {
         design,
         workload,
@@ -77,7 +89,7 @@ pub(super) fn suite(args: &SuiteArgs) -> Suite {
             bug: None,
         }));
     }
-    if args.quick {
+    if selection.quick {
         let mut seen = BTreeSet::new();
         correct.retain(|row| seen.insert(row.design));
     }
@@ -89,26 +101,27 @@ pub(super) fn suite(args: &SuiteArgs) -> Suite {
         bug: Some(bug),
     });
     let mut rows = Vec::new();
-    if args.only != Some(SuitePart::Bugs) {
+    if selection.correct {
         rows.extend(correct);
     }
-    if args.only != Some(SuitePart::Correct) {
+    if selection.bugs {
         rows.extend(bugs);
     }
-    Suite {
+    let suite = Suite {
         // Latencies of short runs are compared with those of short runs.
-        name: if args.quick { "reference-kv-quick" } else { "reference-kv" }.to_owned(),
+        name: if selection.quick { "reference-kv-quick" } else { "reference-kv" }.to_owned(),
         title: "squall suite".to_owned(),
         columns: vec!["subject", "design", "workload", "nemesis", "nodes"],
-        cases: rows.iter().map(|row| row.case(args)).collect(),
-    }
+        cases: rows.iter().map(|row| row.case(selection).parsed(options.parse)).collect::<Result<_, _>>()?,
+    };
+    Ok(super::run(&suite, &options)?.1)
 }
 
 impl Row<'_> {
     /// A correct design is run once and must be valid; a bug is tried until it is found or the tries are used up.
-    fn case(&self, args: &SuiteArgs) -> Case {
+    fn case(&self, selection: &Selection) -> Case {
         let time_limit = match self.bug {
-            _ if !args.quick => args.time_limit,
+            _ if !selection.quick => selection.time_limit,
             None => QUICK,
             Some(_) => QUICK_SEARCH,
         };
@@ -119,7 +132,7 @@ impl Row<'_> {
         if let Some(bug) = self.bug {
             words.extend(["--bug", bug.name]);
             words.extend(bug.test_args());
-        } else if args.quick {
+        } else if selection.quick {
             words.extend(["--interval", "1s"]);
         }
         let subject = self.bug.map_or(self.design, |bug| bug.name);
@@ -141,14 +154,15 @@ impl Row<'_> {
                 .iter()
                 .flat_map(|bug| bug.anomalies.iter().map(|&kind| kind.to_owned()))
                 .collect(),
-            runs: if self.bug.is_some() { args.tries } else { 1 },
+            runs: if self.bug.is_some() { selection.tries } else { 1 },
             until_found: true,
             strict: true,
-            skipped: None,
+
             about: about
                 .into_iter()
                 .map(|(name, value): (&str, Value)| (name.to_owned(), value))
                 .collect::<Map<_, _>>(),
+            ..Case::default()
         }
     }
 }

@@ -12,8 +12,7 @@ use squall_results::{TestRecord, shell_quoted};
 use squall_targets::systems::file::missing;
 
 use super::case::Case;
-use super::{How, Suite};
-use crate::cli::args::TrackRecordArgs;
+use super::{Options, Suite};
 use crate::exit::{BadArgument, Exit};
 
 /// The rows.
@@ -100,9 +99,10 @@ impl Row {
 }
 
 /// Runs all rows, or those of some targets, and prints a table, JSON, or the page about systems.
-pub(super) fn run(args: &TrackRecordArgs, results: &Path, json: bool) -> Result<Exit> {
+pub(crate) fn run(only: &[String], runs: u32, markdown: bool, options: Options<'_>) -> Result<Exit> {
+    let results = options.store.dir();
     let record: Record = toml::from_str(RECORD).context("the track record")?;
-    let rows = chosen(&record, &args.only)?;
+    let rows = chosen(&record, only)?;
     std::fs::create_dir_all(results).with_context(|| format!("making {}", results.display()))?;
     for (name, text) in &record.schedules {
         std::fs::write(results.join(format!("{name}.toml")), text).context("writing a schedule")?;
@@ -112,7 +112,7 @@ pub(super) fn run(args: &TrackRecordArgs, results: &Path, json: bool) -> Result<
     for (system, row) in rows {
         let version =
             versions.entry(&system.name).or_insert_with(|| version(&system.version).unwrap_or_default());
-        cases.push(case(system, version, row, args.runs, results)?);
+        cases.push(case(system, version, row, runs, results)?.parsed(options.parse)?);
     }
     let suite = Suite {
         name: "track-record".to_owned(),
@@ -120,16 +120,8 @@ pub(super) fn run(args: &TrackRecordArgs, results: &Path, json: bool) -> Result<
         columns: vec!["command", "expected"],
         cases,
     };
-    let how = How {
-        jobs: args.jobs,
-        seed: args.seed,
-        outputs: &args.outputs,
-        results,
-        json,
-        is_silent: args.markdown,
-    };
-    let (done, exit) = super::run(&suite, &how)?;
-    if args.markdown && !done.is_empty() {
+    let (done, exit) = super::run(&suite, &Options { is_silent: markdown, ..options })?;
+    if markdown && !done.is_empty() {
         print!("{HEAD}{}{NOTES}", table(&done));
     }
     Ok(exit)
@@ -236,13 +228,10 @@ mod tests {
 
     #[test]
     fn every_row_is_a_run_that_squall_knows() {
-        use clap::Parser as _;
-
         let record = record();
         for (_, row) in chosen(&record, &[]).unwrap() {
             let words = row.words(row.schedule.as_ref().map(|name| record.schedules[name].as_str()));
-            let command = ["squall".to_owned(), "test".to_owned()].into_iter().chain(words);
-            crate::cli::args::Cli::try_parse_from(command).unwrap();
+            assert_eq!(crate::TestSpec::from_flags(words).unwrap().target, row.target);
             let options = squall_targets::target::TargetOptions::parse(&row.options).unwrap();
             let target = squall_targets::target::find(&row.target).unwrap().make(&options).unwrap();
             let squall = crate::Squall::new();

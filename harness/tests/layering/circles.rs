@@ -17,11 +17,6 @@ type Modules = BTreeMap<Module, String>;
 /// Circles that a later change removes: the package, why they are there, and the modules.
 const KNOWN: &[(&str, &str, &str)] = &[
     (
-        "squall",
-        "`Squall` is the command line, which looks up in it what it knows by name",
-        "cli cli::check cli::check::choice cli::doctor cli::heal cli::list cli::search cli::test squall",
-    ),
-    (
         "squall-refkv",
         "each is a part of what `Node` does",
         "designs::raft::client designs::raft::lease designs::raft::membership designs::raft::milestone \

@@ -78,6 +78,8 @@ mod hex {
 const CLIENTS_MOVE: &str = "clients_move";
 /// Among [`RunConfig::extra`]: see [`RunConfig::refused`].
 const REFUSED: &str = "refused";
+/// Among [`RunConfig::extra`]: see [`RunConfig::is_cut_off`].
+const CUT_OFF: &str = "cut_off";
 
 impl RunConfig {
     /// The key in [`extra`](RunConfig::extra) of the model that the system promised.
@@ -91,10 +93,18 @@ impl RunConfig {
         Origin { workload: self.workload.clone(), model: model.map(str::to_owned) }
     }
 
-    /// Whether its notes say that the run was interrupted or killed.
+    /// Whether the run was interrupted or killed.
     pub fn is_cut_off(&self) -> bool {
+        // Earlier versions recorded this only as one of these notes. The texts are part of their file format.
         const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
-        self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
+        let is_noted = || self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)));
+        self.extra.get(CUT_OFF).and_then(toml::Value::as_bool).unwrap_or_else(is_noted)
+    }
+
+    /// Records whether the run was interrupted or killed.
+    pub fn set_cut_off(&mut self, is_cut_off: bool) {
+        self.extra.remove(CUT_OFF);
+        self.extra.extend(is_cut_off.then(|| (CUT_OFF.to_owned(), true.into())));
     }
 
     /// Whether a thread's next process talks to the next node. In runs of earlier versions threads kept one node each.
@@ -226,6 +236,19 @@ mod tests {
             concurrency: 5,
             ..RunConfig::default()
         }
+    }
+
+    #[test]
+    fn a_run_is_cut_off_by_its_key_or_by_the_note_of_an_earlier_version() {
+        assert!(
+            RunConfig { notes: vec!["The run was interrupted; the verdict…".into()], ..config() }
+                .is_cut_off()
+        );
+        let mut current = config();
+        current.set_cut_off(true);
+        assert!(current.is_cut_off());
+        current.set_cut_off(false);
+        assert!(!current.is_cut_off() && current == config());
     }
 
     #[test]

@@ -9,8 +9,9 @@ use clap::{Args, Subcommand, ValueEnum};
 use squall_checkers::Value;
 use squall_checkers::history::FileFormat;
 
-use super::values::{parse_duration, parse_format, parse_listen, parse_size, parse_value};
-use crate::controller::environment::EnvironmentArgs;
+use super::environment::EnvironmentArgs;
+use super::values::{parse_format, parse_listen, parse_size, parse_value};
+use crate::spec::values::parse_duration;
 
 /// `squall check`.
 #[derive(Debug, Args)]

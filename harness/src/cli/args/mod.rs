@@ -1,5 +1,6 @@
 //! The command line, defined once: parsing, help and completions come from here.
 
+mod environment;
 mod history;
 mod search;
 mod test;
@@ -9,10 +10,10 @@ use std::path::PathBuf;
 
 use clap::{Arg, CommandFactory as _, Parser, Subcommand};
 
+pub(crate) use self::environment::EnvironmentArgs;
 pub(crate) use self::history::*;
 pub(crate) use self::search::*;
 pub(crate) use self::test::*;
-pub(crate) use self::values::parse_concurrency;
 use super::client::ClientArgs;
 use super::new::NewCommand;
 use crate::exit::Exit;
@@ -25,14 +26,15 @@ pub(crate) struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub(crate) command: Command,
+    // Without `display_order`, the places of these flags in the help depend on the number of sub-commands.
     /// Folder that runs are stored in.
-    #[arg(long, global = true, env = "SQUALL_RESULTS", value_name = "DIR", default_value = RESULTS)]
+    #[arg(long, global = true, env = "SQUALL_RESULTS", value_name = "DIR", default_value = RESULTS, display_order = 23)]
     pub(crate) results: PathBuf,
     /// Print one JSON document instead of text.
-    #[arg(long, global = true, env = "SQUALL_JSON")]
+    #[arg(long, global = true, env = "SQUALL_JSON", display_order = 24)]
     pub(crate) json: bool,
     /// Show no progress.
-    #[arg(long, short, global = true, env = "SQUALL_QUIET")]
+    #[arg(long, short, global = true, env = "SQUALL_QUIET", display_order = 25)]
     pub(crate) quiet: bool,
 }
 
@@ -206,6 +208,12 @@ The exit code is that of the worst verdict. See squall list models, squall list 
         /// Folder to write them to.
         folder: PathBuf,
     },
+    /// A test that the runner starts.
+    #[command(hide = true)]
+    Child {
+        #[arg(last = true)]
+        flags: Vec<String>,
+    },
     /// The agent on a node.
     #[command(hide = true)]
     Agent,
@@ -263,11 +271,28 @@ mod tests {
     }
 
     #[test]
+    fn the_command_line_and_the_spec_read_all_flags_alike() {
+        let mut used = Vec::new();
+        for words in crate::spec::tests::command_lines().into_iter().chain([Vec::new()]) {
+            let all = ["squall", "test"].into_iter().chain(words.iter().map(String::as_str));
+            let Command::Test(args) = Cli::try_parse_from(all).unwrap().command else { unreachable!() };
+            assert_eq!(args.spec(), crate::TestSpec::from_flags(&words).unwrap());
+            used.extend(words);
+        }
+        for arg in Cli::command().find_subcommand("test").unwrap().get_arguments() {
+            let long = format!("--{}", arg.get_long().unwrap());
+            let short = arg.get_short().map(|short| format!("-{short}"));
+            let is_used = used.contains(&long) || short.is_some_and(|short| used.contains(&short));
+            assert!(is_used || long == "--dry-run", "{long} is missing from the round trip");
+        }
+    }
+
+    #[test]
     fn the_command_that_repeats_a_run_says_what_differs_from_the_defaults() {
         let argv = |words: &[&str]| {
             let cli = Cli::try_parse_from(["squall", "test"].iter().chain(words)).unwrap();
             let Command::Test(args) = cli.command else { unreachable!() };
-            args.argv()
+            args.spec().command_line()
         };
         let short = argv(&[]);
         assert_eq!(short.join(" "), "squall test -t refkv -n none");

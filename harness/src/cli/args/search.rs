@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::{Arg, Args, Subcommand, ValueEnum};
 
 use super::test::TestArgs;
-use super::values::{parse_duration, parse_rate, parse_seed};
+use crate::TestSpec;
+use crate::spec::values::{parse_duration, parse_rate, parse_seed};
 
 /// `squall hunt`.
 #[derive(Clone, Debug, Args)]
@@ -158,7 +159,7 @@ pub(crate) struct CompareArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]
     pub(crate) nodes: Option<u8>,
     /// Operations per second over all clients.
-    #[arg(long, short, value_name = "HZ", default_value_t = 300.0, value_parser = parse_rate)]
+    #[arg(long, short, value_name = "HZ", default_value = TestSpec::default_of("rate"), value_parser = parse_rate)]
     pub(crate) rate: f64,
     /// Run time of the clients in each run.
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration)]

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::values::{parse_bug, parse_duration, parse_member, parse_rate, parse_seed};
-use crate::controller::environment::{Environment, EnvironmentArgs, Running};
+use super::environment::EnvironmentArgs;
+use super::values::parse_member;
+use crate::spec::values::{parse_bug, parse_duration, parse_rate, parse_seed};
+use crate::spec::{Faults, TestSpec};
 
 /// Headings in `squall test --help`.
 const FAULTS: &str = "Faults";
@@ -41,14 +43,11 @@ pub(crate) struct DemoArgs {
     pub(crate) seed: Option<u64>,
 }
 
-/// The nemesis that is a schedule made for the bug that is switched on.
-pub(crate) const RECIPE: &str = "recipe";
-
 /// `squall test`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TestArgs {
     /// System to test: a name of `squall list targets`, or a file that describes it (`squall explain etcd` prints one).
-    #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = "refkv")]
+    #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = TestSpec::default_of("target"))]
     pub(crate) target: String,
     /// Test a cluster that runs already: its file, or where its nodes answer clients. Squall starts and stops nothing
     /// there but what --allow lists: see `squall explain running`.
@@ -63,7 +62,8 @@ pub(crate) struct TestArgs {
     pub(crate) workload: Option<String>,
     /// Faults to inject, separated by commas: see `squall list nemeses`. `swarm` lets the seed choose, `recipe` brings
     /// out the bug of --bug.
-    #[arg(long, short, help_heading = FAULTS, env = "SQUALL_NEMESIS", value_name = "NAME[:SPEC],..", default_value = "none")]
+    #[arg(long, short, help_heading = FAULTS, env = "SQUALL_NEMESIS", value_name = "NAME[:SPEC],..")]
+    #[arg(default_value = TestSpec::default_of("nemesis"))]
     pub(crate) nemesis: String,
     /// Read the fault schedule from a TOML file instead of -n: see `squall explain schedules`.
     #[arg(long, help_heading = FAULTS, env = "SQUALL_SCHEDULE", value_name = "FILE")]
@@ -72,25 +72,31 @@ pub(crate) struct TestArgs {
     #[command(flatten)]
     pub(crate) environment: EnvironmentArgs,
     /// Number of clients; `2n` is twice the number of nodes.
-    #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_CONCURRENCY", value_name = "N|Nn", default_value = "2n")]
+    #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_CONCURRENCY", value_name = "N|Nn")]
+    #[arg(default_value = TestSpec::default_of("concurrency"))]
     pub(crate) concurrency: String,
     /// Keep each client at its node. Without it, a client moves on to the next node when its node does not answer.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_STICKY")]
     pub(crate) sticky: bool,
     /// Operations per second over all clients; 0 for as many as they can.
-    #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_RATE", value_name = "HZ", default_value_t = 300.0, value_parser = parse_rate)]
+    #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_RATE", value_name = "HZ")]
+    #[arg(default_value = TestSpec::default_of("rate"), value_parser = parse_rate)]
     pub(crate) rate: f64,
     /// Run time of the clients, without start-up, healing and final reads.
-    #[arg(long, help_heading = CLIENTS, env = "SQUALL_TIME_LIMIT", value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    #[arg(long, help_heading = CLIENTS, env = "SQUALL_TIME_LIMIT", value_name = "TIME")]
+    #[arg(default_value = TestSpec::default_of("time-limit"), value_parser = parse_duration)]
     pub(crate) time_limit: Duration,
     /// Mean time between a nemesis' fault and its healing, and from there to the next fault.
-    #[arg(long, help_heading = FAULTS, env = "SQUALL_INTERVAL", value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
+    #[arg(long, help_heading = FAULTS, env = "SQUALL_INTERVAL", value_name = "TIME")]
+    #[arg(default_value = TestSpec::default_of("interval"), value_parser = parse_duration)]
     pub(crate) interval: Duration,
     /// Time-out of one operation; its outcome is then unknown.
-    #[arg(long, help_heading = CLIENTS, env = "SQUALL_OP_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
+    #[arg(long, help_heading = CLIENTS, env = "SQUALL_OP_TIMEOUT", value_name = "TIME")]
+    #[arg(default_value = TestSpec::default_of("op-timeout"), value_parser = parse_duration)]
     pub(crate) op_timeout: Duration,
     /// Operations per key; then a new key takes its place.
-    #[arg(long, help_heading = CLIENTS, env = "SQUALL_OPS_PER_KEY", value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, help_heading = CLIENTS, env = "SQUALL_OPS_PER_KEY", value_name = "N")]
+    #[arg(default_value = TestSpec::default_of("ops-per-key"), value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) ops_per_key: u32,
     /// Seed of all random choices, in hexadecimal. Each run prints its own.
     #[arg(long, env = "SQUALL_SEED", value_name = "HEX", value_parser = parse_seed)]
@@ -121,61 +127,29 @@ pub(crate) struct TestArgs {
 }
 
 impl TestArgs {
-    /// Where its nodes come from.
-    ///
-    /// # Errors
-    /// [`BadArgument`](crate::exit::BadArgument), if the flags do not fit each other.
-    pub(crate) fn place(&self) -> anyhow::Result<Environment> {
-        let running = Running::new(self.running.as_deref(), &self.target, &self.allow, &self.environment)?;
-        running.map_or_else(
-            || Environment::new(&self.environment),
-            |running| Ok(Environment::Running(Box::new(running))),
-        )
-    }
-
-    /// The options of the target, as they were given.
-    pub(crate) fn options_table(&self) -> toml::Table {
-        let pairs = self.option.iter().filter_map(|option| option.split_once('='));
-        let mut table: toml::Table = pairs.map(|(key, value)| (key.to_owned(), value.into())).collect();
-        if !self.bug.is_empty() {
-            table.insert("bug".to_owned(), self.bug.join(",").into());
+    pub(crate) fn spec(&self) -> TestSpec {
+        let args = self.clone();
+        let schedule = args.replay.map(Faults::Replay).or(args.schedule.map(Faults::File));
+        TestSpec {
+            target: args.target,
+            running: args.running,
+            allow: args.allow,
+            workload: args.workload,
+            faults: schedule.unwrap_or(Faults::List(args.nemesis)),
+            environment: args.environment.spec(),
+            concurrency: args.concurrency,
+            sticky: args.sticky,
+            rate: args.rate,
+            time_limit: args.time_limit,
+            interval: args.interval,
+            op_timeout: args.op_timeout,
+            ops_per_key: args.ops_per_key,
+            seed: args.seed,
+            bugs: args.bug,
+            options: args.option,
+            model: args.model,
+            keep_going: args.keep_going,
+            allow_unrecovered: args.allow_unrecovered,
         }
-        table
-    }
-
-    /// The command line that repeats the run but for its seed: what differs from the built-in defaults, wherever it
-    /// came from (a flag, the environment, `squall.toml`).
-    pub(crate) fn argv(&self) -> Vec<String> {
-        let time = |time: Duration| humantime::format_duration(time).to_string().replace(' ', "");
-        let mut argv: Vec<String> = ["squall", "test", "-t", &self.target].map(Into::into).into();
-        argv.extend(self.workload.iter().flat_map(|workload| ["-w".to_owned(), workload.clone()]));
-        argv.extend(match (&self.replay, &self.schedule) {
-            (Some(run), _) => ["--replay".to_owned(), run.clone()],
-            (None, Some(path)) => ["--schedule".to_owned(), path.display().to_string()],
-            (None, None) => ["-n".to_owned(), self.nemesis.clone()],
-        });
-        self.running.iter().for_each(|running| argv.extend(["--running".to_owned(), running.clone()]));
-        argv.extend(self.environment.argv());
-        let given = [
-            ("--concurrency", self.concurrency.clone(), "2n"),
-            ("--rate", self.rate.to_string(), "300"),
-            ("--time-limit", time(self.time_limit), "30s"),
-            ("--interval", time(self.interval), "5s"),
-            ("--op-timeout", time(self.op_timeout), "5s"),
-            ("--ops-per-key", self.ops_per_key.to_string(), "200"),
-            ("--bug", self.bug.join(","), ""),
-            ("--allow", self.allow.join(","), ""),
-        ];
-        for (flag, value, default) in given {
-            if value != default {
-                argv.extend([flag.to_owned(), value]);
-            }
-        }
-        argv.extend(self.sticky.then(|| "--sticky".to_owned()));
-        self.option.iter().for_each(|option| argv.extend(["-o".to_owned(), option.clone()]));
-        self.model.iter().for_each(|model| argv.extend(["--model".to_owned(), model.clone()]));
-        argv.extend(self.keep_going.then(|| "--keep-going".to_owned()));
-        argv.extend(self.allow_unrecovered.then(|| "--allow-unrecovered".to_owned()));
-        argv
     }
 }

@@ -1,16 +1,9 @@
 //! How values of flags are written.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use squall_checkers::history::FileFormat;
 use squall_checkers::{Unknown, Value};
-
-pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration =
-        humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))?;
-    if duration.is_zero() { Err("must be longer than nothing".to_owned()) } else { Ok(duration) }
-}
 
 pub(super) fn parse_member(text: &str) -> Result<(String, IpAddr), String> {
     let (name, ip) = text.split_once('=').ok_or("a node is written as NAME=IP")?;
@@ -51,11 +44,6 @@ pub(super) fn parse_size(text: &str) -> Result<usize, String> {
     }
 }
 
-pub(super) fn parse_seed(text: &str) -> Result<u64, String> {
-    u64::from_str_radix(text.trim_start_matches("0x"), 16)
-        .map_err(|_| "a seed is 1 to 16 hexadecimal digits, such as 7f3a91c2".to_owned())
-}
-
 /// A port alone is one that only this machine reaches.
 pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     let port =
@@ -66,52 +54,12 @@ pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
         .ok_or_else(|| "give a port, or an address with a port: 127.0.0.1:8089".to_owned())
 }
 
-pub(super) fn parse_rate(text: &str) -> Result<f64, String> {
-    match text.parse::<f64>() {
-        Ok(rate) if rate.is_finite() && rate >= 0.0 => Ok(rate),
-        _ => Err("a rate is a number of operations a second, 0 or more".to_owned()),
-    }
-}
-
-/// The number of client workers: a number, or a multiple of the number of nodes (`2n`).
-pub(crate) fn parse_concurrency(text: &str, nodes: usize) -> Result<usize, String> {
-    let max = squall_workloads::generator::Threads::CLIENTS_MAX;
-    let count = match text.strip_suffix('n') {
-        Some("") => Some(nodes),
-        Some(factor) => factor.parse::<usize>().ok().and_then(|factor| factor.checked_mul(nodes)),
-        None => text.parse().ok(),
-    };
-    count.filter(|count| (1..=max).contains(count)).ok_or_else(|| {
-        format!("--concurrency {text}: a number from 1 to {max}, or a multiple of the nodes such as 2n")
-    })
-}
-
-/// The name of a bug. Stored runs may have a former one.
-pub(super) fn parse_bug(name: &str) -> Result<String, String> {
-    Ok(if name == "hints-forgotten" { "sloppy-forgets-hints" } else { name }.to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn concurrency_is_a_number_or_a_multiple_of_the_nodes() {
-        assert_eq!(parse_concurrency("7", 5), Ok(7));
-        assert_eq!(parse_concurrency("2n", 5), Ok(10));
-        assert_eq!(parse_concurrency("n", 5), Ok(5));
-        for bad in ["", "0", "0n", "-1", "2m", "99999", "18446744073709551615n"] {
-            assert!(parse_concurrency(bad, 5).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn durations_seeds_and_rates_say_how_they_are_written() {
-        assert_eq!(parse_duration("1m 30s"), Ok(Duration::from_secs(90)));
-        assert!(parse_duration("30").unwrap_err().contains("30s"));
-        assert!(parse_duration("0s").is_err());
-        assert_eq!(parse_seed("7f3a91c2"), Ok(0x7f3a_91c2));
-        assert!(parse_seed("xyz").unwrap_err().contains("hexadecimal"));
+    fn sizes_and_formats_say_how_they_are_written() {
         assert_eq!(parse_size("512MiB"), Ok(512 << 20));
         assert_eq!(parse_size("2 gib"), Ok(2 << 30));
         for bad in ["", "5", "0B", "MiB", "-1MiB"] {
@@ -119,6 +67,5 @@ mod tests {
         }
         assert!(parse_size("99999999999999TiB").unwrap_err().contains("more memory"));
         assert!(parse_format("plum-text").unwrap_err().contains("`plume-text`"));
-        assert!(parse_rate("-1").is_err() && parse_rate("NaN").is_err() && parse_rate("0").is_ok());
     }
 }

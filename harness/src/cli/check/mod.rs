@@ -28,12 +28,14 @@ use squall_results::{Figures, Report, Run, RunConfig, RunData, Store};
 
 use self::choice::{Choice, Chosen};
 use self::interrupt::Interrupt;
-use self::witness::{Place, is_history, try_to_write};
+use self::witness::{Place, is_history};
 use super::args::CheckArgs;
 use super::{BadArgument, NothingRan};
 use crate::Squall;
 use crate::exit::Exit;
-use crate::output::summary::{count, document, text};
+use crate::outcome::{CheckDetails, TestOutcome};
+use crate::output::summary::{count, text};
+use crate::output::try_to_write;
 
 /// How often a wait for input looks whether a signal came.
 const LISTEN: Duration = Duration::from_millis(50);
@@ -367,6 +369,7 @@ fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
     if !run.verdict_path().exists() && data.config.notes.is_empty() {
         let note = "The run was cut short before it was judged; the verdict covers the recorded part only."
             .to_owned();
+        data.config.set_cut_off(true);
         data.config.notes.push(note.clone());
         data.notes.push(note);
         run.write_config(&data.config).unwrap_or_else(warn);
@@ -438,10 +441,10 @@ fn document_of(judged: &Judged) -> Result<Value> {
     if let Some(profile) = &judged.profile {
         return Ok(profile::document(judged, profile));
     }
-    let mut document = document(&judged.data, judged.report.clone())?;
-    document["format"] = json!(judged.format.map(FileFormat::name));
-    document["checkers"] = json!(judged.checkers());
-    Ok(document)
+    let format = judged.format.map(|format| format.name().to_owned());
+    let check =
+        Some(CheckDetails { format, checkers: judged.checkers().into_iter().map(String::from).collect() });
+    Ok(serde_json::to_value(TestOutcome { check, ..TestOutcome::of(&judged.data, judged.report.clone())? })?)
 }
 
 /// The results of `work` on every item, in order, by so many threads.

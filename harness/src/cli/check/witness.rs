@@ -1,6 +1,6 @@
 //! Where the witness of the first anomaly goes.
 
-use std::fs::{self, File, Metadata, OpenOptions};
+use std::fs::{self, File, Metadata};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt as _;
@@ -14,6 +14,7 @@ use squall_results::Store;
 use super::Judged;
 use crate::cli::BadArgument;
 use crate::cli::args::CheckArgs;
+use crate::output::try_to_write;
 
 /// A place that a witness can be written to.
 pub(super) enum Place {
@@ -119,18 +120,4 @@ fn of_stream(stream: impl AsFd) -> io::Result<Metadata> {
 fn is_same(one: io::Result<Metadata>, other: io::Result<Metadata>) -> bool {
     let place = |file: Metadata| (file.dev(), file.ino());
     matches!((one.map(place), other.map(place)), (Ok(one), Ok(other)) if one == other)
-}
-
-/// Whether a file can be written, or made. A pipe or a device is not opened: that may wait, or be heard.
-pub(crate) fn try_to_write(path: &Path) -> io::Result<()> {
-    match fs::metadata(path) {
-        Ok(file) if file.is_file() => OpenOptions::new().write(true).open(path).map(drop),
-        Ok(_) => Ok(()),
-        Err(_) => match OpenOptions::new().write(true).create_new(true).open(path) {
-            Ok(_) => fs::remove_file(path),
-            // A link to a file that is not there yet.
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-            Err(error) => Err(error),
-        },
-    }
 }

@@ -1,144 +1,37 @@
 //! Where nodes come from.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Result, bail};
-use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Args, Command, ValueEnum};
-use squall_results::{RunConfig, shell_quoted};
+use squall_results::RunConfig;
 use squall_targets::cluster::local::LocalCluster;
-use squall_targets::cluster::ssh::{self, Access, SshAddress, SshOptions, Via};
+use squall_targets::cluster::ssh::{self, Access, SshAddress, SshOptions};
 use squall_targets::{Cluster, Target};
 
 use crate::exit::BadArgument;
+use crate::spec::{EnvironmentSpec, LOCAL_NODES, TestSpec};
 
 mod running;
 
 pub(crate) use running::{Running, is_here, resolved};
 
-/// How many local nodes there are if nobody says.
-const LOCAL_NODES: usize = 5;
 const LOCAL_NODES_MAX: usize = 9;
 
-/// Heading in `--help`.
-const NODES: &str = "Nodes";
-
-/// Kinds of environments.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Kind {
-    /// Namespaces on this machine, gone with the run.
-    #[default]
-    Local,
-    /// Machines reached through ssh.
-    Ssh,
-}
-
-/// The flags that choose an environment.
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct EnvironmentArgs {
-    /// Environment of the nodes: namespaces on this machine, or machines reached through ssh.
-    #[arg(long, help_heading = NODES, env = "SQUALL_ENV", value_name = "KIND", default_value = "local")]
-    pub(crate) env: Kind,
-    /// Number of local nodes (1 to 9, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip], with the ip
-    /// under which the other nodes reach it if that is not ssh's. They are called n1, n2 …
-    #[arg(long, help_heading = NODES, env = "SQUALL_NODES", value_name = "N|HOST,..")]
-    pub(crate) nodes: Option<String>,
-    /// Command that reaches a node instead of ssh, such as 'docker exec -i {node}' or 'kubectl exec -i {node} --'.
-    #[arg(long, help_heading = NODES, env = "SQUALL_VIA", value_name = "COMMAND")]
-    pub(crate) via: Option<Via>,
-    /// Use sudo on ssh nodes where the user is not root.
-    #[arg(long, help_heading = NODES, env = "SQUALL_SUDO")]
-    pub(crate) sudo: bool,
-    /// Configuration file for ssh, instead of ~/.ssh/config.
-    #[arg(long, help_heading = NODES, env = "SQUALL_SSH_CONFIG", value_name = "FILE")]
-    pub(crate) ssh_config: Option<PathBuf>,
-    /// Option for ssh, as in its configuration file: `IdentityFile=key`.
-    #[arg(long, help_heading = NODES, value_name = "KEY=VALUE")]
-    pub(crate) ssh_option: Vec<String>,
-    /// Folder on ssh nodes in which squall makes its own.
-    #[arg(long, help_heading = NODES, env = "SQUALL_SSH_DIR", value_name = "DIR", default_value = SshOptions::DIR)]
-    pub(crate) ssh_dir: PathBuf,
-    /// Binary of squall to copy to ssh nodes, if this one does not run there.
-    #[arg(long, help_heading = NODES, env = "SQUALL_AGENT", value_name = "FILE")]
-    pub(crate) agent: Option<PathBuf>,
-    /// Leave the data and logs of the run on the ssh nodes.
-    #[arg(long, help_heading = NODES, env = "SQUALL_KEEP")]
-    pub(crate) keep: bool,
-}
-
-impl EnvironmentArgs {
-    /// The words of the command line that say the same.
-    pub(crate) fn argv(&self) -> Vec<String> {
-        let mut argv = Vec::new();
-        let mut add = |words: &[&str]| argv.extend(words.iter().map(ToString::to_string));
-        let path = |path: &PathBuf| path.to_string_lossy().into_owned();
-        if self.env == Kind::Ssh {
-            add(&["--env", "ssh"]);
-        }
-        if let Some(nodes) = self.nodes.as_ref().filter(|nodes| **nodes != LOCAL_NODES.to_string()) {
-            add(&["--nodes", nodes]);
-        }
-        if let Some(via) = &self.via {
-            add(&["--via", &via.to_string()]);
-        }
-        for (flag, on) in [("--sudo", self.sudo), ("--keep", self.keep)] {
-            if on {
-                add(&[flag]);
-            }
-        }
-        self.ssh_option.iter().for_each(|option| add(&["--ssh-option", option]));
-        let dir = Some(&self.ssh_dir).filter(|dir| *dir != Path::new(SshOptions::DIR));
-        let paths = [
-            ("--ssh-config", self.ssh_config.as_ref()),
-            ("--ssh-dir", dir),
-            ("--agent", self.agent.as_ref()),
-        ];
-        for (flag, value) in paths {
-            if let Some(value) = value {
-                add(&[flag, &path(value)]);
-            }
-        }
-        argv
-    }
-
+impl EnvironmentSpec {
     /// With the number of local nodes that the target takes, where nobody asked for another.
     ///
     /// # Errors
     /// [`BadArgument`], if another number was asked for, or the flags do not fit each other.
-    pub(crate) fn suited_to(&self, target: &dyn Target) -> Result<EnvironmentArgs> {
+    pub(crate) fn suited_to(&self, target: &dyn Target) -> Result<EnvironmentSpec> {
         let count = Environment::new(self)?.names().len();
         match target.nodes().filter(|&nodes| nodes != count) {
             None => Ok(self.clone()),
             Some(nodes) if self.nodes.is_none() => {
-                Ok(EnvironmentArgs { nodes: Some(nodes.to_string()), ..self.clone() })
+                Ok(EnvironmentSpec { nodes: Some(nodes.to_string()), ..self.clone() })
             }
             Some(nodes) => bail!(BadArgument(format!("this target takes --nodes {nodes}, not {count}"))),
         }
-    }
-
-    /// The flags of a command line that only ssh nodes know what to do with, where nodes are local. What the
-    /// environment or `squall.toml` say may be meant for other runs.
-    pub(crate) fn ssh_only_flags(given: &ArgMatches) -> Vec<String> {
-        let is_elsewhere = ["via", "running"]
-            .iter()
-            .any(|id| matches!(given.try_contains_id(id), Ok(true)) && given.value_source(id).is_some());
-        if is_elsewhere || !matches!(given.try_get_one("env"), Ok(Some(Kind::Local))) {
-            return Vec::new();
-        }
-        let flags = EnvironmentArgs::augment_args(Command::new(""));
-        let of_ssh = |arg: &&Arg| !["env", "nodes"].contains(&arg.get_id().as_str());
-        let typed = |arg: &&Arg| given.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
-        let typed = flags.get_arguments().filter(of_ssh).filter(typed).filter_map(Arg::get_long);
-        typed.map(|flag| format!("--{flag}")).collect()
-    }
-
-    /// A command of squall, such as `heal`, for these of the nodes, as it is typed in a shell.
-    pub(crate) fn command(&self, words: &[String], nodes: Option<&str>) -> String {
-        let nodes = nodes.map(str::to_owned).or_else(|| self.nodes.clone());
-        let environment = EnvironmentArgs { nodes, keep: false, ..self.clone() };
-        let words = ["squall".to_owned()].into_iter().chain(words.iter().cloned()).chain(environment.argv());
-        words.map(|word| shell_quoted(&word)).collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -158,23 +51,32 @@ impl Environment {
     ///
     /// # Errors
     /// [`BadArgument`], if they do not fit each other.
-    pub(crate) fn new(args: &EnvironmentArgs) -> Result<Environment> {
+    pub(crate) fn new(args: &EnvironmentSpec) -> Result<Environment> {
         let given = args.nodes.as_deref();
-        match args.env {
-            Kind::Local if args.via.is_none() => match given.map(str::parse::<usize>) {
-                None => Ok(Environment::Local(LOCAL_NODES)),
-                Some(Ok(nodes @ 1..=LOCAL_NODES_MAX)) => Ok(Environment::Local(nodes)),
-                Some(Ok(nodes)) => {
-                    bail!(BadArgument(format!(
-                        "--nodes {nodes}: there are 1 to {LOCAL_NODES_MAX} local nodes"
-                    )))
-                }
-                Some(Err(_)) => bail!(BadArgument(format!(
-                    "--nodes {}: local nodes are counted (--nodes 3); machines need --env ssh",
-                    given.unwrap_or_default()
-                ))),
-            },
-            Kind::Local | Kind::Ssh => Ok(Environment::Ssh(Box::new(access(args, given)?))),
+        if args.ssh || args.via.is_some() {
+            return Ok(Environment::Ssh(Box::new(access(args, given)?)));
+        }
+        match given.map(str::parse::<usize>) {
+            None => Ok(Environment::Local(LOCAL_NODES)),
+            Some(Ok(nodes @ 1..=LOCAL_NODES_MAX)) => Ok(Environment::Local(nodes)),
+            Some(Ok(nodes)) => {
+                bail!(BadArgument(format!("--nodes {nodes}: there are 1 to {LOCAL_NODES_MAX} local nodes")))
+            }
+            Some(Err(_)) => bail!(BadArgument(format!(
+                "--nodes {}: local nodes are counted (--nodes 3); machines need --env ssh",
+                given.unwrap_or_default()
+            ))),
+        }
+    }
+
+    /// The environment of a test, which may be a cluster that is already running.
+    ///
+    /// # Errors
+    /// [`BadArgument`], if the flags do not fit each other.
+    pub(crate) fn of(spec: &TestSpec) -> Result<Environment> {
+        match Running::new(spec.running.as_deref(), &spec.target, &spec.allow, &spec.environment)? {
+            Some(running) => Ok(Environment::Running(Box::new(running))),
+            None => Environment::new(&spec.environment),
         }
     }
 
@@ -233,11 +135,11 @@ pub(crate) fn ssh_nodes(config: &RunConfig) -> Vec<String> {
     config.nodes.iter().filter_map(address).collect()
 }
 
-fn access(args: &EnvironmentArgs, nodes: Option<&str>) -> Result<Access> {
+fn access(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<Access> {
     Ok(Access { via: args.via.clone(), ..ssh_options(args, nodes)?.into() })
 }
 
-fn ssh_options(args: &EnvironmentArgs, nodes: Option<&str>) -> Result<SshOptions> {
+fn ssh_options(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<SshOptions> {
     let Some(nodes) = nodes else {
         bail!(BadArgument("--env ssh needs its nodes: --nodes db1,db2,root@db3:2222".to_owned()));
     };
@@ -265,7 +167,7 @@ fn ssh_options(args: &EnvironmentArgs, nodes: Option<&str>) -> Result<SshOptions
         bail!(BadArgument(format!("{flag} {}: {why}", path.display())));
     }
     let is_setting = |option: &str| option.split_once(['=', ' ']).is_some_and(|(key, _)| !key.is_empty());
-    if let Some(option) = args.ssh_option.iter().find(|option| !is_setting(option)) {
+    if let Some(option) = args.ssh_options.iter().find(|option| !is_setting(option)) {
         bail!(BadArgument(format!("--ssh-option {option}: it is written as KEY=VALUE, such as Port=2222")));
     }
     if !args.ssh_dir.is_absolute() {
@@ -280,7 +182,7 @@ fn ssh_options(args: &EnvironmentArgs, nodes: Option<&str>) -> Result<SshOptions
     }
     Ok(SshOptions {
         config: args.ssh_config.clone(),
-        options: args.ssh_option.clone(),
+        options: args.ssh_options.clone(),
         sudo: args.sudo,
         dir: args.ssh_dir.clone(),
         agent: args.agent.clone(),
@@ -293,17 +195,22 @@ fn ssh_options(args: &EnvironmentArgs, nodes: Option<&str>) -> Result<SshOptions
 mod tests {
     use super::*;
 
-    fn environment(env: Kind, nodes: Option<&str>) -> Result<Environment> {
-        let nodes = nodes.map(str::to_owned);
-        let ssh_dir = SshOptions::DIR.into();
-        Environment::new(&EnvironmentArgs { env, nodes, ssh_dir, ..EnvironmentArgs::default() })
+    const LOCAL: bool = false;
+    const SSH: bool = true;
+
+    fn environment(ssh: bool, nodes: Option<&str>) -> Result<Environment> {
+        Environment::new(&EnvironmentSpec {
+            ssh,
+            nodes: nodes.map(str::to_owned),
+            ..EnvironmentSpec::default()
+        })
     }
 
     #[test]
     fn local_nodes_are_counted_and_ssh_nodes_are_named() {
-        assert_eq!(environment(Kind::Local, None).unwrap().names().len(), 5);
-        assert_eq!(environment(Kind::Local, Some("2")).unwrap().names(), ["n1", "n2"]);
-        let ssh = environment(Kind::Ssh, Some("db1, root@db2:2222/10.0.0.2")).unwrap();
+        assert_eq!(environment(LOCAL, None).unwrap().names().len(), 5);
+        assert_eq!(environment(LOCAL, Some("2")).unwrap().names(), ["n1", "n2"]);
+        let ssh = environment(SSH, Some("db1, root@db2:2222/10.0.0.2")).unwrap();
         assert_eq!(ssh.names(), ["n1", "n2"]);
         assert_eq!(ssh.table()["ssh"]["n2"].as_str(), Some("root@db2:2222/10.0.0.2"));
     }
@@ -311,17 +218,17 @@ mod tests {
     #[test]
     fn what_ssh_would_stumble_over_is_told_before() {
         let nodes = Some("db1".to_owned());
-        let fine = EnvironmentArgs { env: Kind::Ssh, nodes, ssh_dir: "/srv".into(), ..Default::default() };
+        let fine = EnvironmentSpec { ssh: true, nodes, ssh_dir: "/srv".into(), ..Default::default() };
         assert!(Environment::new(&fine).is_ok());
         for (args, why) in [
             (
-                EnvironmentArgs { ssh_config: Some("/no/config".into()), ..fine.clone() },
+                EnvironmentSpec { ssh_config: Some("/no/config".into()), ..fine.clone() },
                 "--ssh-config /no/config: No such",
             ),
-            (EnvironmentArgs { agent: Some("/".into()), ..fine.clone() }, "--agent /: it is no file"),
-            (EnvironmentArgs { ssh_option: vec!["Port".into()], ..fine.clone() }, "KEY=VALUE"),
-            (EnvironmentArgs { ssh_option: vec!["=1".into()], ..fine.clone() }, "KEY=VALUE"),
-            (EnvironmentArgs { ssh_dir: "here".into(), ..fine.clone() }, "a path from the root"),
+            (EnvironmentSpec { agent: Some("/".into()), ..fine.clone() }, "--agent /: it is no file"),
+            (EnvironmentSpec { ssh_options: vec!["Port".into()], ..fine.clone() }, "KEY=VALUE"),
+            (EnvironmentSpec { ssh_options: vec!["=1".into()], ..fine.clone() }, "KEY=VALUE"),
+            (EnvironmentSpec { ssh_dir: "here".into(), ..fine.clone() }, "a path from the root"),
         ] {
             let error = Environment::new(&args).unwrap_err();
             assert!(error.is::<BadArgument>() && error.to_string().contains(why), "{error}");
@@ -329,33 +236,16 @@ mod tests {
     }
 
     #[test]
-    fn a_command_reaches_the_nodes_as_they_are_reached() {
-        let args = EnvironmentArgs {
-            env: Kind::Ssh,
-            nodes: Some("db1,db2:2222".into()),
-            sudo: true,
-            ssh_config: Some("my config".into()),
-            ssh_dir: SshOptions::DIR.into(),
-            keep: true,
-            ..Default::default()
-        };
-        assert_eq!(
-            args.command(&["heal".to_owned()], Some("db2:2222")),
-            "squall heal --env ssh --nodes db2:2222 --sudo --ssh-config 'my config'"
-        );
-    }
-
-    #[test]
     fn a_mix_up_is_explained() {
         for (env, nodes, why) in [
-            (Kind::Local, Some("db1,db2"), "need --env ssh"),
-            (Kind::Local, Some("12"), "1 to 9"),
-            (Kind::Ssh, Some("3"), "not a number"),
-            (Kind::Ssh, None, "needs its nodes"),
-            (Kind::Ssh, Some("db1,,db2"), "names no host"),
-            (Kind::Ssh, Some("db1,db2,db1"), "db1 is there twice"),
-            (Kind::Ssh, Some("root@db1:9,db1:9"), "db1:9 is there twice"),
-            (Kind::Ssh, Some("db1:0"), "is no port"),
+            (LOCAL, Some("db1,db2"), "need --env ssh"),
+            (LOCAL, Some("12"), "1 to 9"),
+            (SSH, Some("3"), "not a number"),
+            (SSH, None, "needs its nodes"),
+            (SSH, Some("db1,,db2"), "names no host"),
+            (SSH, Some("db1,db2,db1"), "db1 is there twice"),
+            (SSH, Some("root@db1:9,db1:9"), "db1:9 is there twice"),
+            (SSH, Some("db1:0"), "is no port"),
         ] {
             let error = environment(env, nodes).unwrap_err();
             assert!(error.is::<BadArgument>() && error.to_string().contains(why), "{error}");

@@ -4,6 +4,7 @@ mod check;
 pub(crate) mod cli;
 mod export;
 mod files;
+mod runner;
 mod search;
 mod store;
 mod suite;

@@ -57,10 +57,13 @@ impl AtomClient {
 
     /// Performs an operation, outside of any runtime.
     pub fn apply(&self, op: &Op) -> Completion {
-        let mut store = self.store.lock().unwrap_or_else(PoisonError::into_inner);
-        store
-            .apply(op)
+        self.try_apply(op)
             .unwrap_or_else(|| Completion::fail(format!("the store does not know {} {}", op.f, op.value)))
+    }
+
+    /// Like [`apply`](AtomClient::apply), but returns `None` for an operation that the store does not support.
+    pub fn try_apply(&self, op: &Op) -> Option<Completion> {
+        self.store.lock().unwrap_or_else(PoisonError::into_inner).apply(op)
     }
 }
 

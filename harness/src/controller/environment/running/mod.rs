@@ -16,8 +16,8 @@ use squall_workloads::Node;
 
 use self::acts::{Act, Acts};
 use self::chaos_mesh::ChaosMesh;
-use super::EnvironmentArgs;
 use crate::exit::BadArgument;
+use crate::spec::EnvironmentSpec;
 
 /// Reaches containers and processes on this machine: a command that does nothing but run another.
 const HERE: &str = "env NODE={node}";
@@ -53,7 +53,7 @@ impl Running {
         given: Option<&str>,
         target: &str,
         allow: &[String],
-        args: &EnvironmentArgs,
+        args: &EnvironmentSpec,
     ) -> Result<Option<Running>> {
         let is_file = |text: &str| text.ends_with(".toml") || Path::new(text).is_file();
         let (spec, file, needs_target) = match given {
@@ -279,7 +279,7 @@ pub(crate) fn resolved(client: &str) -> Result<SocketAddr> {
 }
 
 /// Whether clients reach all nodes on loopback, and nobody says another way to them: then they are processes here.
-fn are_processes_here(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentArgs) -> bool {
+fn are_processes_here(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> bool {
     let via = args.via.as_ref().map(ToString::to_string).or(spec.via.clone());
     let is_here = |host: &str| host == "localhost" || host.starts_with("127.");
     let ways = args.nodes.as_ref().map(|nodes| nodes.split(',').map(str::to_owned).collect());
@@ -294,10 +294,10 @@ fn are_processes_here(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentA
 }
 
 /// The way to nodes that are processes of this machine.
-fn access_here(count: usize, args: &EnvironmentArgs) -> Result<Access> {
+fn access_here(count: usize, args: &EnvironmentSpec) -> Result<Access> {
     let names: Vec<String> = (1..=count).map(|id| format!("n{id}")).collect();
     let via = Some(HERE.parse().map_err(BadArgument)?);
-    let mut access = super::access(&EnvironmentArgs { via, ..args.clone() }, Some(&names.join(",")))?;
+    let mut access = super::access(&EnvironmentSpec { via, ..args.clone() }, Some(&names.join(",")))?;
     let [a, b, c] = SHARED;
     for (node, id) in access.ssh.nodes.iter_mut().zip(1..) {
         node.ips = vec![[a, b, c, id].into()];
@@ -307,7 +307,7 @@ fn access_here(count: usize, args: &EnvironmentArgs) -> Result<Access> {
 
 /// How the nodes are reached: as flags say, or else as the file does. `--via` alone goes to the hosts that clients talk
 /// to.
-fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentArgs) -> Result<Option<Access>> {
+fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> Result<Option<Access>> {
     let via = spec.via.as_ref().map(|via| via.parse()).transpose();
     let via = args.via.clone().or(via.map_err(|error| BadArgument(format!("running.via: {error}")))?);
     let hosts = || {
@@ -332,7 +332,7 @@ fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentArgs) -> Resu
         (None, Some(_)) => hosts(),
         (None, None) => return Ok(None),
     };
-    let mut access = super::access(&EnvironmentArgs { via, ..args.clone() }, Some(&nodes))?;
+    let mut access = super::access(&EnvironmentSpec { via, ..args.clone() }, Some(&nodes))?;
     if access.nodes.len() != addresses.len() {
         bail!(BadArgument(format!(
             "{} ways to nodes (--nodes) and {} addresses for clients: give one of each for each node, in \

@@ -1,8 +1,8 @@
 use super::*;
 
-fn running(given: &str, allow: &[&str], args: EnvironmentArgs) -> Result<Running> {
+fn running(given: &str, allow: &[&str], args: EnvironmentSpec) -> Result<Running> {
     let allow: Vec<String> = allow.iter().map(ToString::to_string).collect();
-    let args = EnvironmentArgs { ssh_dir: "/var/tmp".into(), ..args };
+    let args = EnvironmentSpec { ssh_dir: "/var/tmp".into(), ..args };
     Ok(Running::new(Some(given), "etcd", &allow, &args)?.expect("a cluster that runs"))
 }
 
@@ -11,7 +11,7 @@ fn in_file(text: &str, allow: &[&str], kinds: &[&str]) -> Result<Running> {
     let file = folder.path().join("my.toml");
     std::fs::write(&file, format!("[running]\nclients = [\"10.0.0.1:1\", \"10.0.0.2:1\"]\n{text}")).unwrap();
     let kinds: Vec<String> = kinds.iter().map(ToString::to_string).collect();
-    running(file.to_str().unwrap(), allow, EnvironmentArgs::default())?.for_faults(&kinds)
+    running(file.to_str().unwrap(), allow, EnvironmentSpec::default())?.for_faults(&kinds)
 }
 
 #[test]
@@ -60,14 +60,14 @@ fn it_says_what_it_will_do_to_which_nodes() {
 
 #[test]
 fn addresses_are_enough_and_a_way_may_be_beside_them() {
-    let plain = running("127.0.0.1:2379,127.0.0.1:2380", &[], EnvironmentArgs::default()).unwrap();
+    let plain = running("127.0.0.1:2379,127.0.0.1:2380", &[], EnvironmentSpec::default()).unwrap();
     assert_eq!(plain.addresses()[1], ([127, 0, 0, 1], 2380).into());
     assert_eq!(plain.target_of("etcd").unwrap(), "etcd");
     assert!(plain.target_of("").unwrap_err().to_string().contains("-t etcd"));
-    let error = running("127.0.0.1", &[], EnvironmentArgs::default()).unwrap_err().to_string();
+    let error = running("127.0.0.1", &[], EnvironmentSpec::default()).unwrap_err().to_string();
     assert!(error.contains("the port is missing"), "{error}");
     let via = Some("docker exec -i {node}".parse().unwrap());
-    let args = EnvironmentArgs { via, nodes: Some("c1,c2".to_owned()), ..EnvironmentArgs::default() };
+    let args = EnvironmentSpec { via, nodes: Some("c1,c2".to_owned()), ..EnvironmentSpec::default() };
     let reached = running("10.0.0.1:1,127.0.0.1:1", &["partition"], args).unwrap();
     let reached = reached.for_faults(&["partition".to_owned()]).unwrap();
     let ips = |at: usize| reached.access().unwrap().nodes[at].ips.len();
@@ -94,7 +94,7 @@ fn nodes_that_share_a_network_have_faults_of_their_processes() {
         let clients = "clients = [\"127.0.0.1:1\", \"127.0.0.1:2\"]";
         std::fs::write(&file, format!("[running]\n{clients}\nallow = [\"kill\", \"partition\"]\n{text}"))
             .unwrap();
-        running(file.to_str().unwrap(), &[], EnvironmentArgs::default())?.for_faults(&[kind.to_owned()])
+        running(file.to_str().unwrap(), &[], EnvironmentSpec::default())?.for_faults(&[kind.to_owned()])
     };
     let error = |text: &str, kind: &str| here(text, kind).unwrap_err().to_string();
     let commands = "pids = \"cat {id}.pid\"\nstart = \"db {id}\"";

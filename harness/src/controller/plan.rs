@@ -1,0 +1,289 @@
+//! From a [`TestSpec`] to the plan of a run. Every mistake that shows without a cluster is found here.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use squall_checkers::{Judge, Unknown};
+use squall_nemeses::{Schedule, Setting, journal};
+use squall_refkv::catalog::BUGS;
+use squall_results::{RunConfig, Store, Timestamp};
+use squall_targets::target::TargetOptions;
+use squall_targets::{Target, systems};
+use squall_workloads::workload::Options;
+
+use super::environment::Environment;
+use super::key_cleanup::OwnKeys;
+use super::run::Plan;
+use crate::Squall;
+use crate::exit::BadArgument;
+use crate::spec::values::parse_concurrency;
+use crate::spec::{Faults, RECIPE, SWARM, TestSpec};
+
+/// How long the history of a run is judged, as `squall check` does: it may take longer.
+pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
+
+/// Time for the steps of a run that neither the spec nor the target limits: copying the agent to ssh nodes, starting
+/// clients, the final reads, removing keys and writing the report.
+const OVERHEAD_MAX: Duration = Duration::from_secs(300);
+
+/// The clients of the target cannot perform the operations of the workload. Exit code 254.
+#[derive(Debug)]
+pub(crate) struct UnsupportedWorkload(String);
+
+impl fmt::Display for UnsupportedWorkload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for UnsupportedWorkload {}
+
+impl Plan {
+    /// The time after which a run counts as hung. It exceeds the sum of all waits that the run is allowed.
+    pub(crate) fn duration_max(&self) -> Duration {
+        // Twice the time of the clients, because storing and reporting a history takes longer the longer it is.
+        let clients = 2.0 * self.config.time_limit_s + 10.0 * self.op_timeout.as_secs_f64();
+        // Nodes are awaited one by one at the start, and all together while they unite, heal and recover.
+        let nodes = (self.config.nodes.len() + 4) as f64 * self.target.ready_within().as_secs_f64();
+        let seconds = clients + nodes + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
+        Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
+    }
+}
+
+/// The schedule that was asked for, and the text of its file if it has one.
+fn schedule(
+    squall: &Squall,
+    spec: &TestSpec,
+    target: &dyn Target,
+    setting: &Setting,
+    store: &Store,
+    seed: u64,
+) -> Result<(Schedule, String)> {
+    let bad = |error: anyhow::Error| BadArgument(format!("{error:#}"));
+    let of_list = |list| Ok((squall.schedule_of_list(list, setting).map_err(bad)?, String::new()));
+    let of_file =
+        |name: &str, text: String| Ok((squall.schedule_of_file(name, &text, setting).map_err(bad)?, text));
+    match &spec.faults {
+        Faults::Replay(run) => {
+            let journal = journal::read(&store.find(run)?.faults_path())?;
+            let schedule = squall.schedule_of_journal(&journal, setting);
+            Ok((schedule.map_err(|error| bad(error.context(format!("--replay {run}"))))?, String::new()))
+        }
+        Faults::List(list) if list == SWARM => {
+            of_file(SWARM, Schedule::drawn(seed, setting, &squall.nemeses, target.log_events()))
+        }
+        Faults::List(list) if list == RECIPE => {
+            let [name] = spec.bugs.as_slice() else {
+                return Err(BadArgument(format!("-n {RECIPE} brings out one bug: give it with --bug")).into());
+            };
+            let bug = find_bug(name)?;
+            bug.schedule().map_or_else(|| of_list(bug.nemesis), |text| of_file(RECIPE, text.to_owned()))
+        }
+        Faults::List(list) => of_list(list),
+        Faults::File(path) => {
+            let name = path.display().to_string();
+            let text = std::fs::read_to_string(path)
+                .map_err(|error| BadArgument(format!("cannot read the schedule {name}: {error}")))?;
+            of_file(&name, text)
+        }
+    }
+}
+
+/// Everything that a run of this test is made of.
+///
+/// # Errors
+/// Mistakes in the spec, as far as they can be known before a cluster is there.
+pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, quiet: bool) -> Result<Plan> {
+    let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
+    // Mistakes in it are told first.
+    let running = match Environment::of(spec)? {
+        Environment::Running(running) => Some(running),
+        Environment::Local(_) | Environment::Ssh(_) => None,
+    };
+    let spec = &match &running {
+        Some(running) => TestSpec { target: running.target_of(&spec.target)?, ..spec.clone() },
+        None => spec.clone(),
+    };
+    if let Some(workload) = &spec.workload {
+        squall.find_workload(workload).map_err(|error| bad(&error))?;
+    }
+    let mut target_options = TargetOptions::parse(&spec.options).map_err(|error| bad(&error))?;
+    for name in &spec.bugs {
+        let bug = find_bug(name)?;
+        target_options.push("bug", bug.name);
+        if target_options.last("design").is_none() {
+            target_options.push("design", bug.design);
+        }
+        bug.args.iter().for_each(|arg| target_options.push("flag", *arg));
+    }
+    if spec.target == "refkv" {
+        check_design(&target_options, &spec.bugs).map_err(|error| bad(&error))?;
+    }
+    let made = squall.make_target(&spec.target, &target_options);
+    let (target_name, target) = made.map_err(|error| bad(&format!("{error:#}")))?;
+    let (target, spec, environment): (Arc<dyn Target>, _, _) = match running {
+        Some(running) => {
+            let target = systems::running::Running::new(target, running.addresses().to_vec());
+            let target = target.named(&running.hosts());
+            (Arc::new(target), spec.clone(), Environment::Running(running))
+        }
+        None => {
+            let environment = spec.environment.suited_to(target.as_ref())?;
+            let spec = TestSpec { environment, ..spec.clone() };
+            let environment = Environment::new(&spec.environment)?;
+            (Arc::from(target), spec, environment)
+        }
+    };
+    let wanted =
+        spec.workload.clone().unwrap_or_else(|| usual_workload(squall, &spec.bugs, target.op_sets()));
+    let spec = &TestSpec { workload: Some(wanted.clone()), ..spec };
+    let nodes = environment.names();
+    let concurrency = parse_concurrency(&spec.concurrency, nodes.len()).map_err(|error| bad(&error))?;
+    let promised =
+        |op_set: &str| spec.model.as_deref().or_else(|| target.promises(op_set)).map(str::to_owned);
+    let mut entry = squall.find_workload_for(&wanted, target.op_sets()).map_err(|error| bad(&error))?;
+    if promised(entry.op_set).as_deref().is_some_and(Judge::is_weaker) {
+        // Checkers of weaker models tell writes apart by their values, and a delete has none.
+        entry = squall.find_workload(&wanted).map_err(|error| bad(&error))?;
+    }
+    let options = Options { concurrency, nodes: nodes.clone(), ops_per_key: spec.ops_per_key as usize };
+    let mut workload = (entry.build)(&options);
+    let promise = promised(&workload.op_set);
+    let judge = Judge::new(std::mem::take(&mut workload.checkers));
+    let judge = Arc::new(judge.promised(promise.as_deref()).map_err(|error| bad(&error))?);
+    if !target.op_sets().contains(&workload.op_set.as_str()) {
+        let served = squall.workloads.iter().filter(|entry| target.op_sets().contains(&entry.op_set));
+        let served: Vec<&str> = served.map(|entry| entry.name).collect();
+        let knows = match target.op_sets() {
+            [] => "none, since it has no client".to_owned(),
+            known => format!("{} (workloads: {})", known.join(", "), served.join(", ")),
+        };
+        let design =
+            target_options.last("design").map(|design| format!(" with design {design}")).unwrap_or_default();
+        return Err(UnsupportedWorkload(format!(
+            "target {}{design} does not know the operations of workload {} ({}); it knows {knows}",
+            spec.target, workload.name, workload.op_set,
+        ))
+        .into());
+    }
+    let setting = Setting::of(Some(target.as_ref()), nodes.len(), spec.interval);
+    let (schedule, schedule_text) = schedule(squall, spec, target.as_ref(), &setting, store, seed)?;
+    let environment = match environment {
+        Environment::Running(_) if spec.faults.list() == Some(SWARM) => {
+            return Err(bad(&"name the faults for a cluster that runs already: -n partition,kill").into());
+        }
+        Environment::Running(running) => {
+            Environment::Running(Box::new(running.for_faults(&schedule.kinds(seed))?))
+        }
+        other => other,
+    };
+    let config = RunConfig {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        argv: spec.command_line(),
+        seed,
+        started: Timestamp::now(),
+        target: target_name,
+        workload: wanted,
+        nemeses: schedule.kinds(seed),
+        target_options: options_table(spec),
+        nodes,
+        concurrency: concurrency as u32,
+        schedule: schedule_text,
+        rate_hz: (spec.rate > 0.0).then_some(spec.rate),
+        time_limit_s: spec.time_limit.as_secs_f64(),
+        extra: recorded(&environment, promise),
+        ..RunConfig::default()
+    }
+    .with_moving_clients();
+    let own_keys = match &environment {
+        Environment::Running(running) => Some(OwnKeys::new(
+            &spec.target,
+            &spec.options,
+            &workload.op_set,
+            (running.addresses(), running.hosts()),
+        )),
+        Environment::Local(_) | Environment::Ssh(_) => None,
+    };
+    Ok(Plan {
+        config,
+        own_keys,
+        environment,
+        target,
+        workload,
+        judge,
+        schedule,
+        op_timeout: spec.op_timeout,
+        sticky: spec.sticky,
+        keep_going: spec.keep_going,
+        allow_unrecovered: spec.allow_unrecovered,
+        quiet,
+    })
+}
+
+/// The workload of runs that do not name one.
+const USUAL: &str = "register";
+
+/// The workload that shows the bug, or the usual one, or the first that clients with these op sets know.
+pub(crate) fn usual_workload(squall: &Squall, bugs: &[String], op_sets: &[&str]) -> String {
+    let bug = BUGS.iter().find(|bug| bugs.iter().any(|name| name == bug.name)).map(|bug| bug.workload);
+    let usual = || squall.find_workload_for(USUAL, op_sets).ok();
+    let all = || usual().into_iter().chain(&squall.workloads).chain(&squall.maelstrom);
+    let served = || all().find(|entry| op_sets.contains(&entry.op_set)).map(|entry| entry.name);
+    bug.or_else(served).unwrap_or(USUAL).to_owned()
+}
+
+/// Looks whether there is such a design of the reference KV, and whether the bugs are its own.
+fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> {
+    let Some(design) = options.last("design") else { return Ok(()) };
+    let names = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
+    if !names().any(|name| name == design) {
+        return Err(Unknown::new("design", design, names()).to_string());
+    }
+    let other = BUGS.iter().find(|bug| bugs.iter().any(|name| name == bug.name) && bug.design != design);
+    match other {
+        Some(bug) => Err(format!("bug {} is one of design {}, not of {design}", bug.name, bug.design)),
+        None => Ok(()),
+    }
+}
+
+/// What `run.toml` holds besides: the environment, and what the run is judged by.
+fn recorded(environment: &Environment, promise: Option<String>) -> toml::Table {
+    let mut table = environment.table();
+    table.extend(promise.map(|promise| (RunConfig::MODEL.to_owned(), promise.into())));
+    table
+}
+
+/// The options of the target, as they were given.
+fn options_table(spec: &TestSpec) -> toml::Table {
+    let pairs = spec.options.iter().filter_map(|option| option.split_once('='));
+    let mut table: toml::Table = pairs.map(|(key, value)| (key.to_owned(), value.into())).collect();
+    if !spec.bugs.is_empty() {
+        table.insert("bug".to_owned(), spec.bugs.join(",").into());
+    }
+    table
+}
+
+pub(crate) fn find_bug(name: &str) -> Result<&'static squall_refkv::catalog::Bug> {
+    let unknown = || BadArgument(Unknown::new("bug", name, BUGS.iter().map(|bug| bug.name)).to_string());
+    Ok(BUGS.iter().find(|bug| bug.name == name).ok_or_else(unknown)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_without_a_workload_gets_one_that_its_target_can_serve() {
+        let squall = Squall::new();
+        let usual = |bugs: &[&str], op_sets: &[&str]| {
+            usual_workload(&squall, &bugs.iter().map(ToString::to_string).collect::<Vec<_>>(), op_sets)
+        };
+        assert_eq!(usual(&[], &["set", "register"]), "register");
+        assert_eq!(usual(&[], &["register-delete"]), "register");
+        assert_eq!(usual(&[], &["lock"]), "lock");
+        assert_eq!(usual(&["delivered-is-gone"], &["queue"]), "queue", "the one that shows the bug");
+        assert_eq!(usual(&[], &[]), "register", "a client that knows nothing is told so");
+    }
+}

@@ -1,0 +1,124 @@
+//! The document that `--json` prints for a judged history, as a typed value.
+
+use anyhow::{Context as _, Result};
+use serde::{Deserialize, Serialize};
+use squall_checkers::Verdict;
+use squall_checkers::history::FinalRecovery;
+use squall_results::{Report, RunData, seed_hex};
+
+/// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TestOutcome {
+    /// The verdict in one word: `VALID`, `INVALID` or `UNKNOWN`.
+    pub word: String,
+    /// The id of the run, or the name of the history file.
+    pub id: String,
+    /// The seed, in hexadecimal. `None` for a history that squall did not record.
+    pub seed: Option<String>,
+    /// The shell command that repeats the run. `None` for a history that squall did not record.
+    pub again: Option<String>,
+    /// The path of the HTML report, if one was written.
+    pub report: Option<String>,
+    /// The numbers of operations and faults, in one line.
+    pub coverage: String,
+    /// The length of the history in seconds.
+    pub seconds: f64,
+    /// The faults that were active during the worst anomaly.
+    pub during: Vec<String>,
+    /// The fault nearest in time to the worst anomaly, if none was active.
+    pub near: Option<String>,
+    /// How the cluster recovered after the last fault.
+    pub recovery: Option<FinalRecovery>,
+    /// Observations that do not change the verdict, such as a fault that had no effect.
+    pub warnings: Vec<String>,
+    /// The verdict, with the anomalies and the verdict of each checker.
+    pub verdict: Verdict,
+    /// The keys that only `squall check` prints.
+    #[serde(flatten)]
+    pub check: Option<CheckDetails>,
+}
+
+/// How `squall check` read and judged a history.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CheckDetails {
+    /// The format of the history file. `None` for a stored run.
+    pub format: Option<String>,
+    /// The names of the checkers.
+    pub checkers: Vec<String>,
+}
+
+impl TestOutcome {
+    /// The outcome of a judged run whose report is at this path.
+    pub(crate) fn of(data: &RunData, report: Option<String>) -> Result<TestOutcome> {
+        let verdict = data.verdict_with_nodes().context("the run was not judged")?;
+        let (outline, near) = Report::new(data).outline_and_nearest_fault();
+        let is_ours = !data.config.argv.is_empty();
+        Ok(TestOutcome {
+            word: verdict.valid.word().to_owned(),
+            id: data.id.clone(),
+            seed: is_ours.then(|| seed_hex(data.config.seed)),
+            again: is_ours.then(|| data.config.again()),
+            report,
+            coverage: outline.coverage,
+            seconds: data.history.end_ns() as f64 / 1e9,
+            during: outline.during,
+            near,
+            recovery: FinalRecovery::last(&data.history),
+            warnings: outline.warnings,
+            verdict,
+            check: None,
+        })
+    }
+}
+
+/// Every document that a run can print to standard output.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Document {
+    Judged(Box<TestOutcome>),
+    /// A signal came before the clients started.
+    Stopped {
+        id: String,
+        stopped: String,
+    },
+    /// The run ended with an error. Only a child of the runner prints this.
+    Failed {
+        error: String,
+    },
+}
+
+impl Document {
+    /// Prints the document. Keys are sorted, as in all other documents.
+    pub(crate) fn print(&self) -> Result<()> {
+        println!("{:#}", serde_json::to_value(self)?);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_documents_of_test_and_check_are_read_and_written_unchanged() {
+        let test = json!({
+            "word": "VALID", "id": "run", "seed": "7f3a91c2", "again": "squall test", "report": null,
+            "coverage": "9 ops", "seconds": 1.5, "during": ["kill n1"], "near": null, "warnings": [],
+            "recovery": {"took_s": 0.5, "nodes": {"n1": 0.5}},
+            "verdict": {"checker": "set", "valid": Verdict::valid("", "").valid, "summary": "fine"},
+        });
+        let mut check = test.clone();
+        (check["format"], check["checkers"]) = (json!(null), json!(["set"]));
+        for (document, is_of_check) in [(test, false), (check, true)] {
+            let Document::Judged(outcome) = serde_json::from_value(document.clone()).unwrap() else {
+                panic!("{document}")
+            };
+            assert_eq!(outcome.check.is_some(), is_of_check);
+            assert_eq!(serde_json::to_value(&outcome).unwrap(), document);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The result of a test that ran in a child process.
+
+use std::fmt;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::Output;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use squall_checkers::{Anomaly, Valid, Verdict};
+use squall_results::{Run, Store, Totals};
+
+use super::Ended;
+use crate::outcome::Document;
+use crate::{Exit, TestOutcome, TestSpec};
+
+/// The reason why a test has no verdict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RunError {
+    /// The run ended with this exit code and this error message: for example, the spec names an unknown target
+    /// ([`Exit::BadArguments`]), or the machine forbids namespaces ([`Exit::Environment`]).
+    Failed(Exit, String),
+    /// The signal of this number killed the run.
+    Killed(i32),
+    /// The run was ended because it exceeded this time limit.
+    TimedOut(Duration),
+    /// The run was told to stop.
+    Stopped,
+}
+
+impl fmt::Display for RunError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RunError::Failed(_, message) => f.write_str(message),
+            RunError::Killed(signal) => {
+                write!(f, "killed by {}", Signal::try_from(*signal).map_or("a signal", Signal::as_str))
+            }
+            RunError::TimedOut(limit) => write!(f, "it was still running after {} s", limit.as_secs()),
+            RunError::Stopped => f.write_str("it was stopped"),
+        }
+    }
+}
+
+impl std::error::Error for RunError {}
+
+/// A test that has ended.
+#[derive(Debug)]
+pub(crate) struct ChildRun {
+    pub(crate) spec: TestSpec,
+    /// `None` if the process did not end by itself with one of squall's codes.
+    pub(crate) exit: Option<Exit>,
+    /// The folder of the run, if the child named it.
+    pub(crate) run: Option<Run>,
+    pub(crate) totals: Totals,
+    pub(crate) outcome: Result<TestOutcome, RunError>,
+}
+
+impl ChildRun {
+    pub(super) fn new(spec: TestSpec, store: &Store, Ended { output, cut_short }: Ended) -> ChildRun {
+        let output =
+            output.unwrap_or(Output { status: Default::default(), stdout: Vec::new(), stderr: Vec::new() });
+        // A run that breaks off prints its outcome, and then its error.
+        let document =
+            serde_json::Deserializer::from_slice(&output.stdout).into_iter().next().and_then(Result::ok);
+        let mut exit = output.status.code().and_then(Exit::from_code);
+        let failed = |message| RunError::Failed(exit.unwrap_or(Exit::Internal), message);
+        let (id, mut outcome) = match document {
+            Some(Document::Judged(outcome)) => (Some(outcome.id.clone()), Ok(*outcome)),
+            Some(Document::Stopped { id, stopped }) => (Some(id), Err(failed(stopped))),
+            Some(Document::Failed { error }) => (None, Err(failed(error))),
+            None => (
+                None,
+                Err(signal(&output).map_or_else(|| failed(last_line(&output.stderr)), RunError::Killed)),
+            ),
+        };
+        if let Some(why) = cut_short {
+            // A violation that was proven until then stays proven.
+            outcome = outcome.ok().filter(|outcome| outcome.verdict.valid == Valid::False).ok_or(why);
+            exit = outcome.is_ok().then_some(Exit::Invalid);
+        }
+        let run = id.map(|id| Run::at(store.dir().join(id)));
+        ChildRun { spec, exit, totals: run.as_ref().and_then(Run::totals).unwrap_or_default(), run, outcome }
+    }
+
+    /// The verdict, if it is this one.
+    pub(crate) fn verdict(&self, valid: Valid) -> Option<&Verdict> {
+        Some(&self.outcome.as_ref().ok()?.verdict).filter(|verdict| verdict.valid == valid)
+    }
+
+    /// The worst anomaly of an invalid run.
+    pub(crate) fn anomaly(&self) -> Option<&Anomaly> {
+        self.verdict(Valid::False)?.all_anomalies().first().copied()
+    }
+
+    /// The shell command that repeats the run, if it has a verdict.
+    pub(crate) fn again(&self) -> &str {
+        self.outcome.iter().find_map(|outcome| outcome.again.as_deref()).unwrap_or_default()
+    }
+
+    /// Removes the folder of the run.
+    pub(crate) fn forget(&self) {
+        // A folder that stays does no harm.
+        let _ = self.run.as_ref().map(|run| std::fs::remove_dir_all(run.dir()));
+    }
+}
+
+/// The signal that killed a run. The outer process of a local run reports the death of the inner one as a shell does.
+fn signal(output: &Output) -> Option<i32> {
+    let reported =
+        output.status.code().map(|code| code - 128).filter(|&number| Signal::try_from(number).is_ok());
+    output.status.signal().or(reported)
+}
+
+/// The message to show for a child that printed no document, as after a panic.
+fn last_line(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it ended without a result").to_owned()
+}

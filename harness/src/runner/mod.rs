@@ -1,0 +1,121 @@
+//! Runs tests in child processes, so that a crash or a hang of one cannot hurt the others. This is the only place
+//! where the harness starts its own program.
+//!
+//! A child is the hidden command `squall child`, with the flags of a [`TestSpec`]. It ignores `squall.toml` and the
+//! `SQUALL_` variables of flags, and prints a [`Document`]. It heals and ends when its parent dies.
+
+mod child_run;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use squall_results::Store;
+use tokio::time::{sleep, timeout};
+
+pub(crate) use self::child_run::ChildRun;
+pub use self::child_run::RunError;
+use crate::controller::plan::plan;
+use crate::exit::BadArgument;
+use crate::signals::{SecondSignal, Stop};
+use crate::spec::values::parse_duration;
+use crate::{Squall, TestSpec};
+
+/// The variable that replaces the time limit of every child.
+const TIMEOUT: &str = "SQUALL_RUN_TIMEOUT";
+
+/// The time limit of a child whose spec has a mistake: it only has to report that.
+const REFUSAL_MAX: Duration = Duration::from_secs(3600);
+
+/// The caller of a runner, which decides how signals are handled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caller {
+    /// `hunt`, `rerun` and `shrink`. They discard runs that are stopped, so they do not wait long for them.
+    Search,
+    /// `suite` and `compare`. They keep runs that are stopped.
+    Batch,
+    /// A test written in Rust. The process keeps its own signal handlers, and shares standard error with the child.
+    Library,
+}
+
+/// Runs any number of tests side by side.
+pub(crate) struct Runner<'a> {
+    squall: &'a Squall,
+    store: &'a Store,
+    caller: Caller,
+    /// When requested, all children heal and end.
+    pub(crate) stop: Stop,
+}
+
+impl<'a> Runner<'a> {
+    /// A runner that stores its runs in `store`. Call it inside a tokio runtime.
+    pub(crate) fn new(squall: &'a Squall, store: &'a Store, caller: Caller) -> io::Result<Runner<'a>> {
+        let stop = match caller {
+            Caller::Search => Stop::on_signal("the runs under way heal and end", SecondSignal::Ignore)?,
+            Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
+            Caller::Library => Stop::default(),
+        };
+        Ok(Runner { squall, store, caller, stop })
+    }
+
+    /// Runs a test until it ends, exceeds its time limit, or is stopped.
+    ///
+    /// # Errors
+    /// The process could not be started. A test without a verdict is a [`ChildRun`] with a [`RunError`].
+    pub(crate) async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["child", "--results"]).arg(self.store.dir()).arg("--").args(spec.flags());
+        if self.caller != Caller::Library {
+            // A Ctrl-C reaches only this process, which passes it on once.
+            command.process_group(0).stderr(Stdio::piped());
+        }
+        let grace = Duration::from_secs(if self.caller == Caller::Search { 20 } else { 120 });
+        let ended = supervise(command, self.time_limit(&spec)?, grace, &self.stop).await;
+        Ok(ChildRun::new(spec, self.store, ended.context("cannot run squall test")?))
+    }
+
+    fn time_limit(&self, spec: &TestSpec) -> Result<Duration, BadArgument> {
+        match std::env::var(TIMEOUT) {
+            Ok(text) => parse_duration(&text).map_err(|why| BadArgument(format!("{TIMEOUT}={text}: {why}"))),
+            Err(_) => {
+                Ok(plan(self.squall, spec, self.store, 0, true)
+                    .map_or(REFUSAL_MAX, |plan| plan.duration_max()))
+            }
+        }
+    }
+}
+
+/// How a process ended.
+struct Ended {
+    /// `None` if the process had to be killed.
+    output: Option<Output>,
+    /// The reason for which it was told to end.
+    cut_short: Option<RunError>,
+}
+
+/// Runs a command. After `limit`, or on `stop`, the process gets SIGTERM, and SIGKILL if it outlasts `grace` as well.
+async fn supervise(mut command: Command, limit: Duration, grace: Duration, stop: &Stop) -> io::Result<Ended> {
+    if stop.is_requested() {
+        return Ok(Ended { output: None, cut_short: Some(RunError::Stopped) });
+    }
+    crate::sys::kill_with_parent(&mut command);
+    let mut command = tokio::process::Command::from(command);
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let pid = child.id().map(|pid| Pid::from_raw(pid.cast_signed()));
+    let mut output = std::pin::pin!(child.wait_with_output());
+    let mut stopped = stop.subscribe();
+    let why = tokio::select! {
+        output = &mut output => return Ok(Ended { output: Some(output?), cut_short: None }),
+        () = sleep(limit) => RunError::TimedOut(limit),
+        _ = stopped.wait_for(|&stop| stop) => RunError::Stopped,
+    };
+    // This fails only if the process has just ended.
+    let _ = pid.map(|pid| kill(pid, Signal::SIGTERM));
+    Ok(Ended { output: timeout(grace, output).await.ok().transpose()?, cut_short: Some(why) })
+}

@@ -1,0 +1,64 @@
+//! Parsers for the values of a test's flags.
+
+use std::time::Duration;
+
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let duration =
+        humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))?;
+    if duration.is_zero() { Err("must be longer than nothing".to_owned()) } else { Ok(duration) }
+}
+
+pub(crate) fn parse_seed(text: &str) -> Result<u64, String> {
+    u64::from_str_radix(text.trim_start_matches("0x"), 16)
+        .map_err(|_| "a seed is 1 to 16 hexadecimal digits, such as 7f3a91c2".to_owned())
+}
+
+pub(crate) fn parse_rate(text: &str) -> Result<f64, String> {
+    match text.parse::<f64>() {
+        Ok(rate) if rate.is_finite() && rate >= 0.0 => Ok(rate),
+        _ => Err("a rate is a number of operations a second, 0 or more".to_owned()),
+    }
+}
+
+/// The number of client workers: a number, or a multiple of the number of nodes (`2n`).
+pub(crate) fn parse_concurrency(text: &str, nodes: usize) -> Result<usize, String> {
+    let max = squall_workloads::generator::Threads::CLIENTS_MAX;
+    let count = match text.strip_suffix('n') {
+        Some("") => Some(nodes),
+        Some(factor) => factor.parse::<usize>().ok().and_then(|factor| factor.checked_mul(nodes)),
+        None => text.parse().ok(),
+    };
+    count.filter(|count| (1..=max).contains(count)).ok_or_else(|| {
+        format!("--concurrency {text}: a number from 1 to {max}, or a multiple of the nodes such as 2n")
+    })
+}
+
+/// The name of a bug. Stored runs may have a former one.
+pub(crate) fn parse_bug(name: &str) -> Result<String, String> {
+    Ok(if name == "hints-forgotten" { "sloppy-forgets-hints" } else { name }.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrency_is_a_number_or_a_multiple_of_the_nodes() {
+        assert_eq!(parse_concurrency("7", 5), Ok(7));
+        assert_eq!(parse_concurrency("2n", 5), Ok(10));
+        assert_eq!(parse_concurrency("n", 5), Ok(5));
+        for bad in ["", "0", "0n", "-1", "2m", "99999", "18446744073709551615n"] {
+            assert!(parse_concurrency(bad, 5).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn durations_seeds_and_rates_say_how_they_are_written() {
+        assert_eq!(parse_duration("1m 30s"), Ok(Duration::from_secs(90)));
+        assert!(parse_duration("30").unwrap_err().contains("30s"));
+        assert!(parse_duration("0s").is_err());
+        assert_eq!(parse_seed("7f3a91c2"), Ok(0x7f3a_91c2));
+        assert!(parse_seed("xyz").unwrap_err().contains("hexadecimal"));
+        assert!(parse_rate("-1").is_err() && parse_rate("NaN").is_err() && parse_rate("0").is_ok());
+    }
+}
