@@ -179,7 +179,7 @@ pub(super) fn explained(squall: &Squall, name: &str) -> Option<String> {
 }
 
 fn names(squall: &Squall) -> Vec<&str> {
-    let mut names: Vec<&str> = topics().map(|topic| topic.name).collect();
+    let mut names: Vec<&str> = topics().map(|topic| topic.name.as_str()).collect();
     names.extend(DESIGNS.iter().map(|design| design.name));
     names.extend(BUGS.iter().map(|bug| bug.name));
     names.extend(PARTS.iter().map(|part| part.name));

@@ -1,38 +1,54 @@
 //! Explanations of terms, models and anomalies for `squall explain`. The manual takes its tables from here.
 
-mod anomalies;
 pub(crate) mod examples;
-mod guides;
-mod models;
 #[cfg(test)]
 mod pages;
 #[cfg(test)]
 mod picture;
 pub(crate) mod text;
-mod transactions;
-mod uses;
-mod words;
 
-/// A thing worth explaining.
-#[derive(Clone, Copy, Debug)]
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+/// One entry of the files in `texts/`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Topic {
     /// Its name in the field.
-    pub(crate) name: &'static str,
+    pub(crate) name: String,
     /// `model`, `anomaly`, `guide` or `word`.
-    pub(crate) kind: &'static str,
-    /// What it is, in one sentence.
-    pub(crate) about: &'static str,
+    pub(crate) kind: String,
+    /// Its meaning, in one sentence.
+    pub(crate) about: String,
     /// How it comes about, an example, and what to do.
-    pub(crate) text: &'static str,
+    pub(crate) text: String,
     /// Where it is defined.
-    pub(crate) source: &'static str,
+    pub(crate) source: String,
 }
 
 /// All topics: guides, words, models, then anomalies.
 pub(crate) fn topics() -> impl Iterator<Item = &'static Topic> {
-    [guides::TOPICS, words::TOPICS, models::TOPICS, anomalies::TOPICS, transactions::TOPICS, uses::TOPICS]
-        .into_iter()
-        .flatten()
+    const FILES: [&str; 6] = [
+        include_str!("texts/guides.toml"),
+        include_str!("texts/words.toml"),
+        include_str!("texts/models.toml"),
+        include_str!("texts/anomalies.toml"),
+        include_str!("texts/transactions.toml"),
+        include_str!("texts/uses.toml"),
+    ];
+    static TOPICS: LazyLock<Vec<Topic>> = LazyLock::new(|| FILES.into_iter().flat_map(entries).collect());
+    TOPICS.iter()
+}
+
+/// The `[[entry]]` tables of a file in `texts/`.
+fn entries<T: DeserializeOwned>(text: &str) -> Vec<T> {
+    #[derive(Deserialize)]
+    struct File<T> {
+        entry: Vec<T>,
+    }
+    toml::from_str::<File<T>>(text).expect("the tests parse every built-in text").entry
 }
 
 /// The topic of that name. Names that checkers put together have that of their kind: `G-single-realtime` is `G-single` in a cycle
@@ -54,7 +70,7 @@ pub(crate) fn topic(name: &str) -> Option<&'static Topic> {
 
 /// The names of all anomalies.
 pub(crate) fn anomalies() -> impl Iterator<Item = &'static str> {
-    topics().filter(|topic| topic.kind == "anomaly").map(|topic| topic.name)
+    topics().filter(|topic| topic.kind == "anomaly").map(|topic| topic.name.as_str())
 }
 
 #[cfg(test)]
@@ -87,7 +103,7 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_cycles_are_explained_however_they_close() {
-        let mut names: Vec<&str> = topics().map(|topic| topic.name).collect();
+        let mut names: Vec<&str> = topics().map(|topic| topic.name.as_str()).collect();
         names.sort_unstable();
         assert!(names.windows(2).all(|pair| pair[0] != pair[1]));
         assert_eq!(topic("G-single-realtime").unwrap().name, "G-single");

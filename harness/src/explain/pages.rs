@@ -33,7 +33,7 @@ fn hold(file: &str, made: &str) {
 
 /// What a model means, in one phrase.
 fn about(name: &str) -> &'static str {
-    let topic = topic(name).filter(|topic| topic.kind == "model").map(|topic| topic.about);
+    let topic = topic(name).filter(|topic| topic.kind == "model").map(|topic| topic.about.as_str());
     let checker = || registry::all().find(|entry| entry.name == name).map(|entry| entry.about);
     topic.or_else(|| find_model(name).ok().map(|model| model.about)).or_else(checker).expect("a known model")
 }

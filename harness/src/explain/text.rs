@@ -15,8 +15,8 @@ pub(crate) fn topic(topic: &Topic) -> String {
         "{} ({})\n  {}\n\n  {}\n\n  source: {}\n",
         topic.name,
         topic.kind,
-        wrap(topic.about),
-        wrap(topic.text),
+        wrap(&topic.about),
+        wrap(&topic.text),
         topic.source
     )
 }
@@ -39,7 +39,7 @@ pub(crate) fn place(name: &str) -> Option<String> {
             }
         }
     }
-    text += &format!("  broken by  {}\n", fold(example.about, COLUMNS - 13).join("\n             "));
+    text += &format!("  broken by  {}\n", fold(&example.about, COLUMNS - 13).join("\n             "));
     text += &format!("  see it     squall explain {name} --example | squall check - --profile\n");
     text += &example.live(name).map(|command| format!("             {command}\n")).unwrap_or_default();
     Some(text)
