@@ -34,6 +34,8 @@ mod op;
 mod read;
 mod store;
 mod syntax;
+#[doc(hidden)]
+pub mod text;
 pub mod unknown;
 pub mod verdict;
 mod write;

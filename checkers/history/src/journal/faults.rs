@@ -181,10 +181,9 @@ impl FaultSummary {
             "regions" => "region map",
             fault => fault,
         };
-        let plural = if count == 1 { "" } else { "s" };
         match noun.split_once(" with ") {
-            Some((noun, rest)) => format!("{count} {noun}{plural} with {rest}"),
-            None => format!("{count} {noun}{plural}"),
+            Some((noun, rest)) => format!("{} with {rest}", crate::text::count(count, noun)),
+            None => crate::text::count(count, noun),
         }
     }
 

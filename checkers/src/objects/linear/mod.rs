@@ -47,6 +47,7 @@ use serde_json::Value;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Facts, Object, Order};
+use crate::history::text::count;
 use crate::model::{self, Counter, Kv, Model, MultiRegister, Register, Semaphore, Values};
 use crate::operations::excuse_phantoms;
 use crate::{Anomaly, Budget, History, Spent, Verdict};
@@ -314,10 +315,6 @@ fn with_stats(verdict: Verdict, keys: usize, ops: usize, reports: &[Report]) -> 
         .stat("keys_unknown", number(|found| matches!(found, Found::Exhausted(_))))
         .stat("configurations", reports.iter().map(|report| report.steps).sum::<u64>())
         .stat("search_bytes_max", reports.iter().map(|report| report.memory_bytes).max().unwrap_or(0))
-}
-
-fn count(n: usize, what: &str) -> String {
-    format!("{n} {what}{}", if n == 1 { "" } else { "s" })
 }
 
 /// How many of so many items are worked on at once.

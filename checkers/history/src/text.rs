@@ -1,0 +1,47 @@
+//! Numbers and nouns as squall prints them.
+
+use std::fmt::Display;
+
+/// `1204` as `1,204`.
+pub fn thousands(n: impl Display) -> String {
+    let digits = n.to_string();
+    let mut out = String::with_capacity(digits.len() * 4 / 3);
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            out.push(',');
+        }
+        out.push(digit);
+    }
+    out
+}
+
+/// `1 key`, `1,204 keys`, `2 anomalies`, `2 processes`. The number is an integer without a sign.
+pub fn count(n: impl Display, noun: &str) -> String {
+    let n = thousands(n);
+    match noun.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o', 'u'])) {
+        _ if n == "1" => format!("1 {noun}"),
+        Some(stem) => format!("{n} {stem}ies"),
+        None if noun.ends_with('s') => format!("{n} {noun}es"),
+        None => format!("{n} {noun}s"),
+    }
+}
+
+/// `pid 7`, `pids 7, 9`.
+pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
+    let list: Vec<String> = pids.into_iter().map(i32::to_string).collect();
+    format!("{} {}", if list.len() == 1 { "pid" } else { "pids" }, list.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_grouped_and_nouns_agree_with_them() {
+        assert_eq!([0, 999, 1000, 1_234_567].map(thousands), ["0", "999", "1,000", "1,234,567"]);
+        let counted = [(1, "anomaly"), (0, "key"), (2, "more anomaly"), (2, "process"), (1001, "op")];
+        let expected = ["1 anomaly", "0 keys", "2 more anomalies", "2 processes", "1,001 ops"];
+        assert_eq!(counted.map(|(n, noun)| count(n, noun)), expected);
+        assert_eq!([pids(&[7]), pids(&[7, 9])], ["pid 7", "pids 7, 9"]);
+    }
+}
