@@ -10,10 +10,23 @@ mod views;
 
 pub(crate) use levels::{checker_name, levels};
 use table::LINEARIZABLE;
-pub use views::{MODELS, ModelEntry, REGISTERS, Rung, TRANSACTIONS, find_model};
+pub use views::{MODELS, REGISTERS, Rung, TRANSACTIONS, find_model};
 
 use crate::entry::Facts;
 use crate::{Checker, Properties};
+
+/// A sequential specification, whose linearizability is checked, or a consistency model.
+#[derive(Clone, Copy, Debug)]
+pub struct ModelEntry {
+    /// Its name, as `squall check --model` takes it.
+    pub name: &'static str,
+    /// Other names of it.
+    pub aliases: &'static [&'static str],
+    /// Its meaning, in one line.
+    pub about: &'static str,
+    /// The checkers that decide it: the first that fits the history does.
+    pub checkers: &'static [&'static str],
+}
 
 /// One model.
 #[derive(Clone, Copy, Debug)]

@@ -1,22 +1,9 @@
 //! The public lists of models, computed from the table at compile time.
 
 use super::table::TABLE;
-use super::{Hierarchy, Row, Source};
+use super::{Hierarchy, ModelEntry, Row, Source};
 use crate::Unknown;
 use crate::entry::Facts;
-
-/// A sequential specification, whose linearizability is checked, or a consistency model.
-#[derive(Clone, Copy, Debug)]
-pub struct ModelEntry {
-    /// Its name, as `squall check --model` takes it.
-    pub name: &'static str,
-    /// Other names of it.
-    pub aliases: &'static [&'static str],
-    /// Its meaning, in one line.
-    pub about: &'static str,
-    /// The checkers that decide it: the first that fits the history does.
-    pub checkers: &'static [&'static str],
-}
 
 /// A model in the hierarchy of one kind of object.
 #[derive(Clone, Copy, Debug)]

@@ -1,110 +1,34 @@
-//! Modules that use each other in a circle cannot be read, tested or moved one by one.
+//! Modules and folders that import each other in a circle cannot be read, tested or moved one by one.
 //!
-//! The paths in the code tell who uses whom: those that begin with `crate`, `super`, `self` or the name of a child.
-//! What a module imports from another is that one's. Test code does not count, and a module may use what its own
-//! parents define.
+//! Imports are the paths that begin with `crate`, `super`, `self` or the name of a child; a re-export counts for the
+//! module that defines the item. A folder imports whatever its modules import. Test code does not count, and a module
+//! may use what its own parents define.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
 
-/// A module's path in its crate. That of the root is empty.
-type Module = Vec<String>;
-
-/// The modules of a crate, each with its code.
-type Modules = BTreeMap<Module, String>;
-
-/// Circles that a later change removes: the package, why they are there, and the modules.
-const KNOWN: &[(&str, &str, &str)] = &[
-    (
-        "squall-refkv",
-        "each is a part of what `Node` does",
-        "designs::raft::client designs::raft::lease designs::raft::membership designs::raft::milestone \
-         designs::raft::node designs::raft::read_index designs::raft::replication designs::raft::transfer",
-    ),
-    (
-        "squall-targets",
-        "an error of ssh is explained by asking the machine",
-        "cluster::ssh::remote cluster::ssh::trouble",
-    ),
-];
+use crate::sources::{Module, Modules, assert_none, code, crates};
 
 #[test]
-fn no_modules_use_each_other_in_a_circle() {
-    let mut known: Vec<(&str, BTreeSet<String>)> = KNOWN
-        .iter()
-        .map(|(package, _, modules)| (*package, modules.split(' ').map(str::to_owned).collect()))
-        .collect();
-    let mut wrong = Vec::new();
-    for package in super::packages() {
-        let name = package["name"].as_str().expect("a name");
-        if !name.starts_with("squall") {
-            continue;
-        }
-        let folder = PathBuf::from(package["manifest_path"].as_str().expect("a path")).with_file_name("src");
-        let root = ["lib.rs", "main.rs"].map(|root| folder.join(root)).into_iter().find(|root| root.exists());
-        let mut modules = Modules::new();
-        read(Module::new(), &folder, &root.expect("a root"), &mut modules);
+fn no_modules_or_folders_import_each_other_in_a_circle() {
+    let mut found = Vec::new();
+    for (folder, modules) in crates() {
+        let imports = imports(&modules);
         for circle in circles(&modules) {
-            let is_it =
-                |(package, known): &(&str, BTreeSet<String>)| *package == name && !known.is_disjoint(&circle);
-            let before = known.iter().position(is_it).map(|at| known.remove(at).1).unwrap_or_default();
-            let (new, gone) = (&circle - &before, &before - &circle);
-            if !new.is_empty() {
-                wrong.push(format!(
-                    "{name}: {new:?} are in a circle of modules that use each other: {circle:?}"
-                ));
-            }
-            if !gone.is_empty() {
-                wrong.push(format!("{name}: {gone:?} are in no circle any more: remove them from KNOWN"));
-            }
+            let inside =
+                imports.iter().filter(|((from, to), _)| circle.contains(from) && circle.contains(to));
+            let examples: String = inside.map(|(_, example)| format!("\n    {example}")).collect();
+            found.push(format!("{folder}: {circle:?}{examples}"));
         }
     }
-    wrong.extend(
-        known.iter().map(|(name, circle)| format!("{name}: {circle:?} is gone: remove it from KNOWN")),
-    );
-    assert!(
-        wrong.is_empty(),
-        "{}\nMove what modules share into one that uses none of them.",
-        wrong.join("\n")
-    );
+    assert_none("Move the shared items into a module that imports none of these", found);
 }
 
-/// Reads a module and its children.
-fn read(module: Module, folder: &Path, file: &Path, modules: &mut Modules) {
-    let text = fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-    let code = code(&text);
-    for name in code.lines().filter_map(declared) {
-        let own = folder.join(name);
-        let file = Some(own.join("mod.rs")).filter(|file| file.exists());
-        let file = file.unwrap_or_else(|| own.with_extension("rs"));
-        read([&module[..], &[name.to_owned()]].concat(), &own, &file, modules);
-    }
-    modules.insert(module, code);
-}
-
-/// The code without comments and test code, as rustfmt lays it out.
-fn code(text: &str) -> String {
-    let (mut code, mut lines) = (String::new(), text.lines());
-    while let Some(line) = lines.next() {
-        if line.trim() != "#[cfg(test)]" {
-            code += line.split("//").next().unwrap_or_default();
-            code.push('\n');
-            continue;
-        }
-        let item = lines.find(|line| !line.trim().starts_with("#[")).unwrap_or_default();
-        if !item.ends_with([';', '}']) {
-            let end = line.replace("#[cfg(test)]", "}");
-            lines.find(|line| line.starts_with(&end));
-        }
-    }
-    code
-}
-
-/// The name in `pub mod name;`.
-fn declared(line: &str) -> Option<&str> {
-    let (visibility, name) = line.trim().strip_suffix(';')?.split_once("mod ")?;
-    (visibility.is_empty() || visibility.starts_with("pub")).then_some(name)
+#[test]
+fn only_the_command_line_imports_the_command_line() {
+    let harness = &crates()["harness"];
+    assert!(harness.contains_key(&vec!["cli".to_owned()]));
+    let into_cli = imports(harness).into_iter().filter(|((_, to), _)| to == "cli");
+    assert_none("Move the imported item out of cli/", into_cli.map(|(_, example)| example));
 }
 
 /// The paths of a tree such as `a::{b, c::d}`, and what follows it.
@@ -189,7 +113,8 @@ impl<'a> Uses<'a> {
 
     /// The modules that one uses, but for its parents.
     fn of(&self, module: &Module) -> BTreeSet<&'a Module> {
-        let code = &self.modules[module];
+        // An old name must stay at its released path, wherever its successor lives.
+        let code = &self.modules[module].replace("pub use crate::compat::", "");
         let children = self
             .modules
             .keys()
@@ -208,27 +133,36 @@ impl<'a> Uses<'a> {
     }
 }
 
-/// The circles of some modules.
+/// The pairs of sibling modules of which the first imports the second, descendants included, each with an example.
+fn imports(modules: &Modules) -> BTreeMap<(String, String), String> {
+    let (uses, mut pairs) = (Uses::new(modules), BTreeMap::new());
+    for from in modules.keys() {
+        for to in uses.of(from) {
+            let Some(depth) = from.iter().zip(to).position(|(from, to)| from != to) else { continue };
+            let example = format!("{} imports {}", from.join("::"), to.join("::"));
+            pairs.entry((from[..=depth].join("::"), to[..=depth].join("::"))).or_insert(example);
+        }
+    }
+    pairs
+}
+
+/// The sets of sibling modules in which each reaches every other by imports.
 fn circles(modules: &Modules) -> BTreeSet<BTreeSet<String>> {
-    let uses = Uses::new(modules);
-    let direct: BTreeMap<&Module, BTreeSet<&Module>> =
-        modules.keys().map(|module| (module, uses.of(module))).collect();
-    let all = |module: &Module| {
-        let (mut seen, mut next) = (BTreeSet::new(), direct[module].clone());
-        while let Some(module) = next.pop_first() {
-            if seen.insert(module) {
-                next.extend(&direct[module]);
-            }
+    let imports = imports(modules);
+    let reached = |start: &String| {
+        let (mut seen, mut next) = (BTreeSet::new(), vec![start.clone()]);
+        while let Some(module) = next.pop() {
+            let imported = imports.keys().filter(|(from, _)| *from == module).map(|(_, to)| to);
+            next.extend(imported.filter(|to| seen.insert(*to)).cloned());
         }
         seen
     };
-    let all: BTreeMap<&Module, BTreeSet<&Module>> =
-        modules.keys().map(|module| (module, all(module))).collect();
-    let circle = |module: &Module| -> BTreeSet<String> {
-        let back = all[module].iter().filter(|other| all[*other].contains(module));
-        back.map(|other| other.join("::")).collect()
+    let reached: BTreeMap<_, _> = imports.keys().map(|(from, _)| (from, reached(from))).collect();
+    let circle = |module: &&String| -> BTreeSet<String> {
+        let leads_back = |other: &&&String| reached.get(*other).is_some_and(|all| all.contains(module));
+        reached[module].iter().filter(leads_back).map(ToString::to_string).collect()
     };
-    modules.keys().map(circle).filter(|circle| !circle.is_empty()).collect()
+    reached.keys().map(circle).filter(|circle| !circle.is_empty()).collect()
 }
 
 #[test]
@@ -246,6 +180,9 @@ fn a_circle_is_found_whatever_way_it_takes() {
     let siblings =
         [("", ""), ("a", "use self::b::B;"), ("a::b", "use super::c::C;"), ("a::c", "use super::{b::B};")];
     assert_eq!(found(&siblings), ["a::b a::c"]);
+    let folders =
+        [("", ""), ("a", ""), ("a::x", "use crate::b::B;"), ("a::y", ""), ("b", "use crate::a::y::Y;")];
+    assert_eq!(found(&folders), ["a b"]);
     let of_a_parent = [("", ""), ("a", "use self::b::B;\nstruct A;"), ("a::b", "use super::A;")];
     assert!(found(&of_a_parent).is_empty());
     let in_tests = "fn f() {}\n#[cfg(test)]\nmod tests {\n    use crate::a::A;\n}\n";

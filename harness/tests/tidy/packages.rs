@@ -1,7 +1,4 @@
-//! The house rules that a build cannot see: which room may use which, and under which licences we build.
-
-#[path = "layering/circles.rs"]
-mod circles;
+//! The dependencies between our packages, and the licences of all others.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -10,7 +7,7 @@ use serde_json::Value;
 
 /// Each package and the packages of ours that it may depend on. `squall-refkv` is a black box: nobody but the binary
 /// mounts it, and it uses nothing of ours.
-const ROOMS: &[(&str, &[&str])] = &[
+const ALLOWED: &[(&str, &[&str])] = &[
     ("squall-history", &[]),
     ("squall-checkers", &["squall-history"]),
     ("squall-testkit", &["squall-history"]),
@@ -58,8 +55,8 @@ fn packages() -> Vec<Value> {
 }
 
 #[test]
-fn arrows_only_run_downward() {
-    let rooms: BTreeMap<&str, &[&str]> = ROOMS.iter().copied().collect();
+fn packages_depend_on_each_other_in_one_direction() {
+    let packages_allowed: BTreeMap<&str, &[&str]> = ALLOWED.iter().copied().collect();
     let mut seen = 0;
     for package in packages() {
         let name = package["name"].as_str().expect("a name");
@@ -67,8 +64,9 @@ fn arrows_only_run_downward() {
             continue;
         }
         seen += 1;
-        let allowed =
-            rooms.get(name).unwrap_or_else(|| panic!("{name} is a new room: say here what it may use"));
+        let allowed = packages_allowed
+            .get(name)
+            .unwrap_or_else(|| panic!("{name} is a new package: say here what it may use"));
         // Tests may look further than what they test, and cargo sees to it that even they make no circle.
         let built_with = |dependency: &&Value| dependency["kind"] != "dev";
         for dependency in package["dependencies"].as_array().expect("dependencies").iter().filter(built_with)
@@ -80,7 +78,7 @@ fn arrows_only_run_downward() {
             );
         }
     }
-    assert_eq!(seen, ROOMS.len(), "a room is gone");
+    assert_eq!(seen, ALLOWED.len(), "a package is gone");
 }
 
 #[test]

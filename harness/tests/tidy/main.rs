@@ -1,0 +1,7 @@
+//! The rules of the source tree that the compiler does not check. CONTRIBUTING.md gives the reasons.
+
+mod circles;
+mod files;
+mod packages;
+mod product;
+mod sources;

@@ -1,0 +1,46 @@
+//! Rules for product code: the libraries without their tests, comments and blank lines.
+
+use crate::sources::{assert_none, crates};
+
+/// The budget of product code. A feature may raise it; a clean-up lowers it.
+const LINES_MAX: usize = 85_716;
+
+#[test]
+fn the_product_stays_within_its_budget_of_lines() {
+    let mut all = 0;
+    for (folder, modules) in crates() {
+        let lines =
+            modules.values().flat_map(|code| code.lines()).filter(|line| !line.trim().is_empty()).count();
+        println!("{lines:>6} {folder}");
+        all += lines;
+    }
+    println!("{all:>6} lines of product code");
+    assert!(all <= LINES_MAX, "{all} lines: remove code, or raise the budget and say why in the commit");
+}
+
+#[test]
+fn the_harness_starts_itself_in_one_place() {
+    let starts_itself = |code: &str| ["current_exe", "/proc/self/exe"].iter().any(|way| code.contains(way));
+    let harness = &crates()["harness"];
+    let places = harness.iter().filter(|(_, code)| starts_itself(code)).map(|(module, _)| module.join("::"));
+    assert_eq!(places.collect::<Vec<_>>(), ["runner"], "child runs go through the runner");
+}
+
+#[test]
+fn no_code_compares_the_name_of_a_checker_with_a_literal() {
+    let comparisons = [" == \"", " != \"", ".starts_with(\"", ".ends_with(\"", ".contains(\"", ".as_str() {"];
+    let compares = |line: &&str| {
+        let is_compared = |name| comparisons.iter().any(|how| line.contains(&format!("{name}{how}")));
+        [".checker", "checker.name()", "checker.name"].into_iter().any(is_compared)
+            || line.contains("\"linearizable-\"")
+    };
+    let mut found = Vec::new();
+    for (folder, modules) in crates() {
+        for (module, code) in modules {
+            found.extend(
+                code.lines().filter(compares).map(|line| format!("{folder} {}: {line}", module.join("::"))),
+            );
+        }
+    }
+    assert_none("Ask the table of models, or the checker's properties", found);
+}
