@@ -118,7 +118,8 @@ fn is_judged(folder: &Folder, said: &Said) {
     assert!(run.open_faults().is_empty(), "healed");
     assert_ne!(run.verdict()["valid"], false);
     assert!(run.path("report.html").is_file());
-    assert!(!run.history().is_empty());
+    assert!(run.history().is_cut_off() && run.history().len() > 1);
+    crate::agreement::assert_all_agree(&run.path(""));
     is_readable(folder, &run);
 }
 

@@ -2,6 +2,7 @@
 //!
 //! One test binary, so that it is linked once. Each test works in a folder of its own.
 
+mod agreement;
 mod clients;
 mod commands;
 mod disks;

@@ -50,6 +50,7 @@ fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed()
     assert!(said.stdout.contains("cannot read my data"), "{said:#?}");
     let again = folder.squall("check latest").code(1);
     assert!(again.stdout.contains("not recovered"), "a verdict depends on the history alone: {again:#?}");
+    crate::agreement::assert_all_agree(&folder.run().path(""));
 
     let folder = Folder::new();
     system(&folder, ONCE, ALWAYS);

@@ -1,0 +1,97 @@
+//! A run, `squall check RUN`, `squall check FILE` and the library give the same verdict.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use squall_checkers::{Budget, Judge, Valid, Verdict};
+
+use crate::squall::{Folder, SQUALL, ended};
+
+/// The answers of a verdict's parts, by checker.
+fn answers(verdict: &Verdict) -> Vec<(&str, Valid)> {
+    verdict.parts.iter().map(|part| (part.checker.as_str(), part.valid)).collect()
+}
+
+/// Asserts that every way to judge a finished run gives its stored verdict, and returns that.
+pub(crate) fn assert_all_agree(run: &Path) -> Valid {
+    let verdict_in = |document: Value| serde_json::from_value::<Verdict>(document).unwrap();
+    let stored = verdict_in(serde_json::from_slice(&fs::read(run.join("verdict.json")).unwrap()).unwrap());
+    // A copy, so that the run's folder cannot help.
+    let folder = Folder::new();
+    let file = folder.path().join("copy.jsonl.zst");
+    fs::copy(run.join("history.jsonl.zst"), &file).unwrap();
+    let history = squall_checkers::read_file(&file).unwrap().history;
+    let checked = |path: &Path| {
+        let mut document = ended(folder.command(SQUALL).args(["check", "--json"]).arg(path)).json();
+        verdict_in(document["verdict"].take())
+    };
+    let judged = Judge::of(&history).unwrap().judge(&history, &Budget::default());
+    for (way, verdict) in [("check RUN", checked(run)), ("check FILE", checked(&file)), ("Judge", judged)] {
+        assert_eq!((verdict.valid, answers(&verdict)), (stored.valid, answers(&stored)), "{way} of {run:?}");
+    }
+    assert_eq!(squall_checkers::check(&history).valid, stored.valid, "the library's check of {run:?}");
+    stored.valid
+}
+
+/// `.ci/run` keeps the runs of its `squall suite --quick` and names their folder in `SQUALL_SUITE_RUNS`. Without that
+/// variable, a small suite stands in for it.
+#[test]
+fn every_run_of_a_suite_gets_the_same_verdict_in_every_way() {
+    const SUITE: &str = r#"
+        target = "refkv"
+        time-limit = "2s"
+        nodes = 3
+
+        [[test]]
+        name = "promises less than linearizability"
+        options = { design = "causal" }
+
+        [[test]]
+        name = "has a bug"
+        bug = "stale-read"
+        faults = "recipe"
+        time-limit = "20s"
+        expect = "invalid"
+    "#;
+    let folder = Folder::new();
+    let store = std::env::var_os("SQUALL_SUITE_RUNS").map(PathBuf::from).unwrap_or_else(|| {
+        folder.write("suite.toml", SUITE);
+        folder.squall("suite suite.toml").code(0);
+        folder.results()
+    });
+    let runs = fs::read_dir(store).unwrap().map(|entry| entry.unwrap().path());
+    let judged =
+        runs.filter(|run| ["verdict.json", "history.jsonl.zst"].iter().all(|file| run.join(file).is_file()));
+    let verdicts: Vec<Valid> = judged.map(|run| assert_all_agree(&run)).collect();
+    println!("{} runs", verdicts.len());
+    assert!(verdicts.contains(&Valid::True) && verdicts.contains(&Valid::False), "{verdicts:?}");
+}
+
+/// A killed controller cannot record that its run was cut off, and format 1 has no header: only the folder says either.
+#[test]
+fn the_history_file_in_a_folder_is_judged_as_its_run() {
+    let folder = Folder::new();
+    fs::create_dir_all(folder.path().join("run")).unwrap();
+    let config = include_str!("../runs/format-1/run.toml").parse::<toml::Table>();
+    let mut config = config.unwrap();
+    config.insert("workload".to_owned(), "convergence".into());
+    folder.write("run/run.toml", config.to_string());
+    let adds = (0..10).map(|n| (0, "add", json!(n), json!(n)));
+    let reads = [(0, json!(Vec::from_iter(0..10))), (1, json!([0]))];
+    let ops = adds.chain(reads.map(|(process, seen)| (process, "read", json!(null), seen)));
+    let lines = ops.flat_map(|(process, f, asked, told)| {
+        [("invoke", asked), ("ok", told)].map(|(kind, value)| {
+            format!("{}\n", json!({"process": process, "type": kind, "f": f, "value": value}))
+        })
+    });
+    let history: String = lines.collect();
+    folder.write("run/history.jsonl.zst", &history);
+    folder.write("alone.jsonl", &history);
+    folder.squall("check alone.jsonl -w convergence").code(1);
+    folder.squall("export ./run --to jsonl -o exported.jsonl").code(0);
+    for name in ["run/history.jsonl.zst", "exported.jsonl", "run"] {
+        let said = folder.squall(&format!("check {name}")).code(2);
+        assert!(said.stdout.contains("cut off before its final reads"), "{said:#?}");
+    }
+}
