@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn damaged_nodes_are_excused_and_the_cluster_if_they_leave_no_majority() {
         let silent = json!({"n3": "it has ended"});
-        let expected = |excused: Value, error: Value| json!({"within_s": 30.0, "excused": excused, "write_error": error});
+        let expected = |excused, error| json!({"within_s": 30.0, "excused": excused, "write_error": error});
         let one = json!({"n3": "damaged"});
         let two = json!({"n2": "damaged", "n3": "damaged"});
         for (excused, error, valid) in [

@@ -59,7 +59,8 @@ pub const OP_SETS: &[OpSet] = &[
         keyed: true,
         ..op_set(
             "register-delete",
-            r#"as `register`, and `delete [k, null]`; then, as before the first write, `k` reads as `null` and `cas` finds `null`"#,
+            "as `register`, and `delete [k, null]`; then, as before the first write, `k` reads as `null` and `cas` \
+             finds `null`",
             &["read"],
             READ_KEY,
         )
@@ -69,7 +70,8 @@ pub const OP_SETS: &[OpSet] = &[
         clients: Clients::Move,
         ..op_set(
             "register-session",
-            r#"`read [k, null]`, `write [k, v]`; and `move ip`, a line that is in no history: the client talks to that node from then on and goes on with its session"#,
+            "`read [k, null]`, `write [k, v]`; and `move ip`, a line that is in no history: the client talks to that \
+             node from then on and goes on with its session",
             &["read"],
             READ_KEY,
         )
@@ -84,7 +86,8 @@ pub const OP_SETS: &[OpSet] = &[
     ),
     op_set(
         "txn-register",
-        r#"`txn [["w", k, v], ["r", k, null], …]`, which returns the same with the reads filled in: each key holds one value"#,
+        "`txn [[\"w\", k, v], [\"r\", k, null], …]`, which returns the same with the reads filled in: each key \
+         holds one value",
         &["txn"],
         READ_TXN,
     ),
@@ -97,14 +100,16 @@ pub const OP_SETS: &[OpSet] = &[
     op_set("counter-negative", r#"as `counter`, and `n` may be below 0"#, &["read"], READ),
     op_set(
         "queue",
-        r#"`enqueue v`, `dequeue null`, which returns the element that it removed, or `null` if the queue was empty; any order"#,
+        "`enqueue v`, `dequeue null`, which returns the element that it removed, or `null` if the queue was \
+         empty; any order",
         &["dequeue"],
         None,
     ),
     op_set("queue-fifo", r#"as `queue`, but first in, first out"#, &["dequeue"], None),
     op_set(
         "bank",
-        r#"`transfer {"from": 0, "to": 1, "amount": 5}`, which fails if `from` has less than that; `read null`, which returns all balances, `{"0": 10, "1": 10, …}`; accounts 0 to 7 hold 10 each at first"#,
+        "`transfer {\"from\": 0, \"to\": 1, \"amount\": 5}`, which fails if `from` has less than that; `read null`, \
+         which returns all balances, `{\"0\": 10, \"1\": 10, …}`; accounts 0 to 7 hold 10 each at first",
         &["read"],
         READ,
     ),
@@ -122,19 +127,24 @@ pub const OP_SETS: &[OpSet] = &[
     ),
     op_set(
         "lock",
-        r#"`acquire null`, which returns a fencing token, an integer above all earlier ones, and fails while another holds the lock; `release token`; `write token` to the store that the lock guards, which fails if a higher token has written. The lock must expire after some seconds, for its holder may be gone"#,
+        "`acquire null`, which returns a fencing token, an integer above all earlier ones, and fails while another \
+         holds the lock; `release token`; `write token` to the store that the lock guards, which fails if a higher \
+         token has written. The lock must expire after some seconds, for its holder may be gone",
         &["acquire"],
         None,
     ),
     op_set(
         "mutex",
-        r#"`acquire null`, which fails while another holds the lock; `release null`. The lock is free again some time after its holder has gone"#,
+        "`acquire null`, which fails while another holds the lock; `release null`. The lock is free again some time \
+         after its holder has gone",
         &[],
         None,
     ),
     op_set(
         "log",
-        r#"`send [["send", k, v]]`, which returns `[["send", k, [offset, v]]]`; `assign [k, …]`, the keys that this client polls from then on, each from its first offset or, if it polled the key before, from where it was; `poll [["poll"]]`, which returns what follows, `[["poll", {"k": [[offset, v], …]}]]`"#,
+        "`send [[\"send\", k, v]]`, which returns `[[\"send\", k, [offset, v]]]`; `assign [k, …]`, the keys that this \
+         client polls from then on, each from its first offset or, if it polled the key before, from where it was; \
+         `poll [[\"poll\"]]`, which returns what follows, `[[\"poll\", {\"k\": [[offset, v], …]}]]`",
         &["send", "poll"],
         Some(("assign", "[]")),
     ),
@@ -142,7 +152,8 @@ pub const OP_SETS: &[OpSet] = &[
         clients: Clients::Stay,
         ..op_set(
             "watch",
-            r#"`write v`; `watch null`, which returns the changes since this client's last `watch`, the first time all: `[[revision, v], …]`, perhaps none"#,
+            "`write v`; `watch null`, which returns the changes since this client's last `watch`, the first time all: \
+             `[[revision, v], …]`, perhaps none",
             &["watch"],
             Some(("watch", "null")),
         )
@@ -156,19 +167,22 @@ pub const OP_SETS: &[OpSet] = &[
     op_set("echo", r#"`echo v`, which returns `v`"#, &["echo"], Some(("echo", "0"))),
     op_set(
         "jobs",
-        r#"`submit id`, which hands in work and may be repeated with the same id; `read null`, which returns the ids of all work that was done, as often as it was done"#,
+        "`submit id`, which hands in work and may be repeated with the same id; `read null`, which returns the ids of \
+         all work that was done, as often as it was done",
         &["read"],
         READ,
     ),
     op_set(
         "leader",
-        r#"`read null`, which returns the leader that this node knows and its term, `{"term": 5, "leader": "n2"}`, and fails if it knows none"#,
+        "`read null`, which returns the leader that this node knows and its term, `{\"term\": 5, \"leader\": \
+         \"n2\"}`, and fails if it knows none",
         &["read"],
         READ,
     ),
     op_set(
         "cached",
-        r#"`read null`, which reads a value through a cache and returns how often it has been computed so far; copies are good for at least a quarter of a second"#,
+        "`read null`, which reads a value through a cache and returns how often it has been computed so far; copies \
+         are good for at least a quarter of a second",
         &["read"],
         READ,
     ),

@@ -30,7 +30,8 @@ const NAME: &str = "herd";
 /// let verdict = Herd::new().check(&history::read(text.as_bytes(), "herd.jsonl")?.history);
 /// assert_eq!(
 ///     verdict.anomalies[0].sentence,
-///     "the value was computed 2 times within 0.060 s, though a copy is good for 0.250 s: read by process 0 at 1.050 s returned \
+///     "the value was computed 2 times within 0.060 s, though a copy is good for 0.250 s: read by process 0 \
+///      at 1.050 s returned \
 ///      7, and read by process 1 at 1.060 s returned 9"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())

@@ -45,7 +45,8 @@ const KINDS: [&str; 4] = ["lost-element", "phantom-dequeue", "aborted-dequeue", 
 /// assert_eq!(Queue::new().check(&history).valid, Valid::Unknown);
 /// assert_eq!(
 ///     Queue::total().check(&history).anomalies[0].sentence,
-///     "\"a\" was enqueued by process 0 at 1.000 s and never dequeued, though drain by process 1 at 3.000 s left nothing"
+///     "\"a\" was enqueued by process 0 at 1.000 s and never dequeued, \
+///      though drain by process 1 at 3.000 s left nothing"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

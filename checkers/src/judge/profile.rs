@@ -1,9 +1,9 @@
 //! Profiles: all models that a history satisfies, and what refutes the others.
 //!
-//! The models of an object form a hierarchy, from the strongest to the weakest: registers from linearizable to eventually
-//! consistent, transactions from strict serializable to read uncommitted, queues, sets and counters from linearizable
-//! to what their use asks for. They are checked from the top. What follows from a model that holds is not checked, and
-//! where a model cannot be decided but a weaker one is refuted, it is refuted, too.
+//! The models of an object form a hierarchy, from the strongest to the weakest: registers from linearizable to
+//! eventually consistent, transactions from strict serializable to read uncommitted, queues, sets and counters from
+//! linearizable to what their use asks for. They are checked from the top. What follows from a model that holds is not
+//! checked, and where a model cannot be decided but a weaker one is refuted, it is refuted, too.
 
 use crate::history::Kind;
 use crate::models::{self, Hierarchy};

@@ -18,135 +18,186 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "register",
         &["cas-register", "atomic-register", "rw"],
-        "a register with read, write and cas, linearizable; one for each key where values are [key, value]",
+        "a register with read, write and cas, linearizable; one for each key where values are [key, \
+         value]",
         &["linearizable-registers", "linearizable-register"],
-    ).also(&["lin-kv"]).linearizable().places(&[top(Registers, &["sequential", "regular-register", "eventual-consistency"])]),
+    )
+    .also(&["lin-kv"])
+    .linearizable()
+    .places(&[top(Registers, &["sequential", "regular-register", "eventual-consistency"])]),
     model(
         "multi-register",
         &["registers"],
         "several registers, written and read by transactions, linearizable as one object",
         &["linearizable-multi-register", "linearizable-registers"],
-    ).linearizable().alone(),
+    )
+    .linearizable()
+    .alone(),
     model(
         "kv",
         &["kv-append", "map", "key-value"],
-        "a map with get, put, append and delete, linearizable; the empty string is a missing key, as in Porcupine",
+        "a map with get, put, append and delete, linearizable; the empty string is a missing key, as in \
+         Porcupine",
         &["linearizable-kv"],
-    ).linearizable(),
-    model("mutex", &["lock"], "a lock with acquire and release, linearizable", &["linearizable-mutex"]).linearizable().places(&[top(Locks, &[]).when(|facts| !facts.has("write"))]),
+    )
+    .linearizable(),
+    model("mutex", &["lock"], "a lock with acquire and release, linearizable", &["linearizable-mutex"])
+        .linearizable()
+        .places(&[top(Locks, &[]).when(|facts| !facts.has("write"))]),
     model(
         "semaphore",
         &[],
         "a semaphore with acquire and release, linearizable",
         &["linearizable-semaphore"],
-    ).linearizable(),
+    )
+    .linearizable(),
     model(
         "queue",
         &["fifo-queue", "fifo"],
         "a first-in-first-out queue with enqueue and dequeue, linearizable",
         &["linearizable-queue"],
-    ).linearizable().elements().places(&[top(Queues, &["total-queue", "unordered-queue"])]),
-    model("stack", &["lifo"], "a stack with push and pop, linearizable", &["linearizable-stack"]).linearizable().elements(),
+    )
+    .linearizable()
+    .elements()
+    .places(&[top(Queues, &["total-queue", "unordered-queue"])]),
+    model("stack", &["lifo"], "a stack with push and pop, linearizable", &["linearizable-stack"])
+        .linearizable()
+        .elements(),
     model(
         "priority-queue",
         &["heap"],
-        "a priority queue with insert and poll of the smallest, linearizable; of the largest: max-priority-queue",
+        "a priority queue with insert and poll of the smallest, linearizable; of the largest: \
+         max-priority-queue",
         &["linearizable-priority-queue"],
-    ).linearizable().elements(),
+    )
+    .linearizable()
+    .elements(),
     model(
         "max-priority-queue",
         &["max-heap", "priorityqueue"],
         "a priority queue with insert and poll of the largest, as fastlin's priorityqueue, linearizable",
         &["linearizable-max-priority-queue"],
-    ).linearizable().elements(),
+    )
+    .linearizable()
+    .elements(),
     model(
         "set",
         &["set-full"],
-        "a set: with contains or remove linearizable, else no added element is lost, and reads may be stale (else: \
-         linearizable)",
+        "a set: with contains or remove linearizable, else no added element is lost, and reads may be \
+         stale (else: linearizable)",
         &["linearizable-set", "set-full"],
-    ).also(&["broadcast", "g-set"]).real_time().elements(),
-    checker(&["linearizable-set"]).linearizable().elements().places(&[top(Sets, &["set-full", "convergence"]).when(shrinks)]),
-    checker(&["set"]).fallback("set-full").linearizable().elements().places(&[top(Sets, &["set-full", "convergence"]).when(|facts| !shrinks(facts))]),
-    model("counter", &[], "a counter with add and read, linearizable", &["linearizable-counter"]).linearizable().places(&[top(Counters, &["counter", "convergence"])]),
-    model("list-append", &["append"], "lists with append and r, strict serializable", &["append"]).also(&["txn-list-append"]).real_time(),
-    model("rw-register", &["wr"], "registers with w and r, strict serializable", &["rw-register"]).also(&["txn-rw-register"]).real_time(),
+    )
+    .also(&["broadcast", "g-set"])
+    .real_time()
+    .elements(),
+    checker(&["linearizable-set"]).linearizable().elements().places(&[top(
+        Sets,
+        &["set-full", "convergence"],
+    )
+    .when(shrinks)]),
+    checker(&["set"]).fallback("set-full").linearizable().elements().places(&[top(
+        Sets,
+        &["set-full", "convergence"],
+    )
+    .when(|facts| !shrinks(facts))]),
+    model("counter", &[], "a counter with add and read, linearizable", &["linearizable-counter"])
+        .linearizable()
+        .places(&[top(Counters, &["counter", "convergence"])]),
+    model("list-append", &["append"], "lists with append and r, strict serializable", &["append"])
+        .also(&["txn-list-append"])
+        .real_time(),
+    model("rw-register", &["wr"], "registers with w and r, strict serializable", &["rw-register"])
+        .also(&["txn-rw-register"])
+        .real_time(),
     // Consistency models, from strong to weak.
     model(
         "strict-serializable",
         &["strict-1sr", "strong-serializable", "strict"],
         "transactions seem to run one after the other, in an order that respects real time",
         &["append", "rw-register"],
-    ).real_time().places(&[place(Transactions, &["strong-session-serializable"])]),
+    )
+    .real_time()
+    .places(&[place(Transactions, &["strong-session-serializable"])]),
     model(
         "strong-session-serializable",
         &["strong-session-1sr"],
         "transactions seem to run one after the other, in an order that respects sessions",
         &["append-strong-session-serializable", "rw-register-strong-session-serializable"],
-    ).places(&[place(Transactions, &["serializable", "strong-session-snapshot-isolation"])]),
+    )
+    .places(&[place(Transactions, &["serializable", "strong-session-snapshot-isolation"])]),
     model(
         "serializable",
         &["serializability", "ser", "1sr", "pl-3"],
         "transactions seem to run one after the other, those of a session in any order (else: \
          strong-session-serializable)",
         &["append-serializable", "rw-register-serializable"],
-    ).places(&[place(Transactions, &["repeatable-read", "snapshot-isolation"])]),
+    )
+    .places(&[place(Transactions, &["repeatable-read", "snapshot-isolation"])]),
     model(
         "repeatable-read",
         &["rr", "pl-2.99"],
         "serializable but for predicates: no cycle of item dependencies",
         &["append-repeatable-read", "rw-register-repeatable-read"],
-    ).places(&[place(Transactions, &["read-uncommitted"])]),
+    )
+    .places(&[place(Transactions, &["read-uncommitted"])]),
     model(
         "strong-session-snapshot-isolation",
         &["strong-session-si"],
         "snapshot isolation in which a snapshot holds what its session did before",
         &["append-strong-session-snapshot-isolation", "rw-register-strong-session-snapshot-isolation"],
-    ).places(&[place(Transactions, &["snapshot-isolation", "causal"])]),
+    )
+    .places(&[place(Transactions, &["snapshot-isolation", "causal"])]),
     model(
         "snapshot-isolation",
         &["si", "pl-si"],
         "transactions read a snapshot, perhaps older than their session's last write (else: \
          strong-session-snapshot-isolation), and no two that overlap write the same key",
         &["append-snapshot-isolation", "rw-register-snapshot-isolation"],
-    ).places(&[place(Transactions, &["parallel-snapshot-isolation", "prefix"])]),
+    )
+    .places(&[place(Transactions, &["parallel-snapshot-isolation", "prefix"])]),
     model(
         "parallel-snapshot-isolation",
         &["psi"],
         "snapshot isolation in which snapshots may see transactions in different orders",
         &["append-parallel-snapshot-isolation", "rw-register-parallel-snapshot-isolation"],
-    ).places(&[place(Transactions, &["read-uncommitted"])]),
+    )
+    .places(&[place(Transactions, &["read-uncommitted"])]),
     model(
         "prefix",
         &["prefix-consistency"],
         "transactions read a prefix of one order of all, those of a session any prefix",
         &["append-prefix", "rw-register-prefix"],
-    ).places(&[place(Transactions, &["read-uncommitted"])]),
+    )
+    .places(&[place(Transactions, &["read-uncommitted"])]),
     model(
         "sequential",
         &["sequential-consistency", "sc"],
         "one order of all operations that respects each process's own",
         &["sequential"],
-    ).places(&[place(Registers, &["causal-convergence", "causal-memory"])]),
+    )
+    .places(&[place(Registers, &["causal-convergence", "causal-memory"])]),
     model(
         "causal-convergence",
         &["ccv", "causal+"],
         "causal, and all agree on concurrent writes, as in COPS",
         &["causal-convergence", "append-causal", "txn-causal"],
-    ).places(&[place(Registers, &["causal"])]),
+    )
+    .places(&[place(Registers, &["causal"])]),
     model(
         "causal-memory",
         &["cm"],
         "causal, and one order explains all reads of a session",
         &["causal-memory"],
-    ).places(&[place(Registers, &["causal", "pram"])]),
+    )
+    .places(&[place(Registers, &["causal", "pram"])]),
     model(
         "causal",
         &["cc", "tcc", "causal-consistency"],
-        "what is causally related is seen in that order, by reads and by sessions; transactions also converge, \
-         as in causal+",
+        "what is causally related is seen in that order, by reads and by sessions; transactions also \
+         converge, as in causal+",
         &["causal", "append-causal", "txn-causal"],
-    ).places(&[place(Registers, SESSION), place(Transactions, &["read-atomic"])]),
+    )
+    .places(&[place(Registers, SESSION), place(Transactions, &["read-atomic"])]),
     model(
         "causal-cerone",
         &[],
@@ -164,19 +215,21 @@ pub(super) const TABLE: &[Row] = &[
         &["ra", "atomic-read"],
         "all of a transaction's writes are seen, or none; of registers, those of its session too",
         &["append-read-atomic", "txn-read-atomic"],
-    ).places(&[place(Transactions, &["read-committed"])]),
+    )
+    .places(&[place(Transactions, &["read-committed"])]),
     model(
         "read-committed",
         &["rc"],
-        "only committed values are read, and none that its transaction overwrote; of registers, own writes too, and \
-         no older after newer ones",
+        "only committed values are read, and none that its transaction overwrote; of registers, own \
+         writes too, and no older after newer ones",
         &["append-read-committed", "txn-read-committed"],
-    ).places(&[place(Transactions, &["read-uncommitted"])]),
+    )
+    .places(&[place(Transactions, &["read-uncommitted"])]),
     model(
         "pl-2",
         &[],
-        "Adya's read committed: as read-committed, but a transaction may read older values after newer ones, and miss \
-         its own writes",
+        "Adya's read committed: as read-committed, but a transaction may read older values after newer \
+         ones, and miss its own writes",
         &["append-read-committed", "rw-register-read-committed"],
     ),
     model(
@@ -184,45 +237,76 @@ pub(super) const TABLE: &[Row] = &[
         &["ru", "pl-1"],
         "writes of transactions do not interleave",
         &["append-read-uncommitted", "rw-register-read-uncommitted"],
-    ).places(&[place(Transactions, &[])]),
+    )
+    .places(&[place(Transactions, &[])]),
     // PRAM does not imply the session guarantees: they ask whether a cas by others found what it expected.
-    model("pram", &["fifo-consistency"], "each session's writes are seen in its order", &["pram"]).places(&[place(Registers, &[])]),
-    model("session-guarantees", &["session"], "what one session may rely on", &["session"]).implied_by("causal"),
-    model("read-your-writes", &["ryw"], "a session sees its own writes", &["read-your-writes"]).places(&[place(Registers, &[])]),
+    model("pram", &["fifo-consistency"], "each session's writes are seen in its order", &["pram"])
+        .places(&[place(Registers, &[])]),
+    model("session-guarantees", &["session"], "what one session may rely on", &["session"])
+        .implied_by("causal"),
+    model("read-your-writes", &["ryw"], "a session sees its own writes", &["read-your-writes"])
+        .places(&[place(Registers, &[])]),
     model(
         "monotonic-reads",
         &["mr"],
         "a session never sees something older than before",
         &["monotonic-reads"],
-    ).places(&[place(Registers, &[])]),
-    model("monotonic-writes", &["mw"], "a session's writes are seen in its order", &["monotonic-writes"]).places(&[place(Registers, &[])]),
+    )
+    .places(&[place(Registers, &[])]),
+    model("monotonic-writes", &["mw"], "a session's writes are seen in its order", &["monotonic-writes"])
+        .places(&[place(Registers, &[])]),
     model(
         "writes-follow-reads",
         &["wfr"],
         "a write is seen after what its writer had read",
         &["writes-follow-reads"],
-    ).places(&[place(Registers, &[])]),
+    )
+    .places(&[place(Registers, &[])]),
     model(
         "regular-register",
         &["regular"],
         "a read returns the last value written before it, or one written meanwhile (Lamport)",
         &["regular-register"],
-    ).real_time().places(&[place(Registers, &[])]),
+    )
+    .real_time()
+    .places(&[place(Registers, &[])]),
     // Properties of objects with a use.
-    model("bank", &[], "transfers keep the total", &["bank"]).implied_by("parallel-snapshot-isolation").alone(),
-    model("long-fork", &[], "no two readers see two writes in opposite orders", &["long-fork"]).implied_by("prefix"),
+    model("bank", &[], "transfers keep the total", &["bank"])
+        .implied_by("parallel-snapshot-isolation")
+        .alone(),
+    model("long-fork", &[], "no two readers see two writes in opposite orders", &["long-fork"])
+        .implied_by("prefix"),
     model("unique-ids", &[], "no id is given twice", &["unique-ids"]).applies(Always).alone(),
     model(
         "kafka",
         &["log", "partitioned-log"],
         "logs keep what is sent to them, at one offset each, and are polled in order",
         &["kafka"],
-    ).applies(Always).final_reads().alone(),
-    model("watch", &[], "all who watch a value see the same changes in the same order", &["watch"]).applies(Always).final_reads().alone(),
-    model("total-queue", &[], "what was enqueued is dequeued, at least once", &["total-queue"]).applies(Always).real_time().final_reads().elements().places(&[place(Queues, &[])]),
+    )
+    .applies(Always)
+    .final_reads()
+    .alone(),
+    model("watch", &[], "all who watch a value see the same changes in the same order", &["watch"])
+        .applies(Always)
+        .final_reads()
+        .alone(),
+    model("total-queue", &[], "what was enqueued is dequeued, at least once", &["total-queue"])
+        .applies(Always)
+        .real_time()
+        .final_reads()
+        .elements()
+        .places(&[place(Queues, &[])]),
     checker(&["unordered-queue"]).real_time().elements().places(&[place(Queues, &[])]),
-    checker(&["eventual-consistency"]).also(&["eventual"]).real_time().final_reads().places(&[place(Registers, &[])]),
-    checker(&["set-full"]).real_time().final_reads().elements().places(&[place(Sets, &[]).when(|facts| !shrinks(facts))]),
+    checker(&["eventual-consistency"])
+        .also(&["eventual"])
+        .real_time()
+        .final_reads()
+        .places(&[place(Registers, &[])]),
+    checker(&["set-full"])
+        .real_time()
+        .final_reads()
+        .elements()
+        .places(&[place(Sets, &[]).when(|facts| !shrinks(facts))]),
     checker(&["counter"]).applies(IfReadsAreFresh).real_time().places(&[place(Counters, &[])]),
     checker(&["pn-counter"]).also(&["g-counter"]).real_time().final_reads(),
     checker(&["convergence"]).real_time().final_reads().places(&[place(Sets, &[]), place(Counters, &[])]),

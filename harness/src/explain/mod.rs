@@ -51,8 +51,9 @@ fn entries<T: DeserializeOwned>(text: &str) -> Vec<T> {
     toml::from_str::<File<T>>(text).expect("the tests parse every built-in text").entry
 }
 
-/// The topic of that name. Names that checkers put together have that of their kind: `G-single-realtime` is `G-single` in a cycle
-/// that real time closes, `int-poll-skip` a `poll-skip` within one operation, `duplicate-pop` is `duplicate-dequeue` of a stack.
+/// The topic of that name. Names that checkers put together have that of their kind: `G-single-realtime` is `G-single`
+/// in a cycle that real time closes, `int-poll-skip` a `poll-skip` within one operation, `duplicate-pop` is
+/// `duplicate-dequeue` of a stack.
 pub(crate) fn topic(name: &str) -> Option<&'static Topic> {
     let find = |name: &str| topics().find(|topic| topic.name == name);
     let base = name.trim_start_matches("int-").trim_end_matches("-realtime").trim_end_matches("-process");

@@ -11,7 +11,8 @@ use squall_checkers::registry::{self, MODELS, find_model};
 
 use super::{examples, picture, topic, topics};
 
-/// Holds a file in `harness/docs` against what it should be: a picture as a whole, in a page the table with the same head.
+/// Holds a file in `harness/docs` against what it should be: a picture as a whole, in a page the table with the same
+/// head.
 fn hold(file: &str, made: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(file);
     let text = fs::read_to_string(&path).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The models of a ladder as an SVG picture: an arrow leads from a model to the next weaker ones.
 //!
-//! A layered drawing after Sugiyama: models stand in rows, arrows over several rows pass them through empty places, and each row is
-//! sorted by the mean position of its neighbours until no order with fewer crossings is found.
+//! A layered drawing after Sugiyama: models stand in rows, arrows over several rows pass them through empty places, and
+//! each row is sorted by the mean position of its neighbours until no order with fewer crossings is found.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -139,9 +139,11 @@ pub(super) fn svg(title: &str, ladder: &[Rung]) -> String {
         }
     }
     let mut svg = format!(
-        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" role="img" aria-label="{title}">
+        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}"
+role="img" aria-label="{title}">
 <title>{title}</title>
-<defs><marker id="head" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto"><path d="M0 0 8 4 0 8z" fill="#7d8590"/></marker></defs>
+<defs><marker id="head" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">
+<path d="M0 0 8 4 0 8z" fill="#7d8590"/></marker></defs>
 <g fill="none" stroke="#7d8590" stroke-width="1.5">
 "##
     );

@@ -61,8 +61,8 @@ pub(crate) fn bug(bug: &Bug) -> String {
     let Bug { name, design, breaks, anomalies, recipe, section, .. } = bug;
     let anomalies = anomalies.join(" or ");
     format!(
-        "{name} (bug of refkv {design})\n  {}\n\n  shows as   {anomalies}\n  how        {recipe}\n  violates   {section}\n  \
-         see it     squall demo --bug {name}\n",
+        "{name} (bug of refkv {design})\n  {}\n\n  shows as   {anomalies}\n  how        {recipe}\n  violates   \
+         {section}\n  see it     squall demo --bug {name}\n",
         wrap(breaks)
     )
 }

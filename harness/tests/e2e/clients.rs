@@ -89,7 +89,8 @@ while (my $op = <STDIN>) {
     my $socket = IO::Socket::INET->new(PeerAddr => "$ENV{SQUALL_IP}:8080");
     if ($socket) {
         my $length = length $body;
-        print $socket "$method /v1/kv/$path HTTP/1.1\r\nHost: kv\r\nConnection: close\r\nContent-Length: $length\r\n\r\n$body";
+        print $socket "$method /v1/kv/$path HTTP/1.1\r\nHost: kv\r\nConnection: close\r\n",
+            "Content-Length: $length\r\n\r\n$body";
         $answer = join "", <$socket>;
     }
     my $outcome = "\"info\",\"error\":\"no answer\"";

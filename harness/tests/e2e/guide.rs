@@ -2,15 +2,14 @@
 //!
 //! Every command in it is parsed by a test of the command line (`harness/src/cli/documented.rs`). Here they are run:
 //!
-//! | command | when |
-//! |---|---|
-//! | in a transcript of `START.md` or `MODELS.md`: a block `console` that shows answers | always, in order, and the answers are compared |
-//! | `list`, `explain` and the like | always |
-//! | `runs`, `export`, `serve`, `suite FILE`, on a small store and suite | always |
-//! | `rerun` | always, but with one run unless `SQUALL_LONG` is set |
-//! | the first one that breaks a model, of each table in `MODELS.md` | always |
-//! | all others that do so, and each `test` and `demo` of the reference KV | if `SQUALL_LONG` is set, as at night |
-//! | what needs a reader's files or machines, or hours | never |
+//! - in a transcript of `START.md` or `MODELS.md`: a block `console` that shows answers: always, in order, and the
+//!   answers are compared
+//! - `list`, `explain` and the like: always
+//! - `runs`, `export`, `serve`, `suite FILE`, on a small store and suite: always
+//! - `rerun`: always, but with one run unless `SQUALL_LONG` is set
+//! - the first one that breaks a model, of each table in `MODELS.md`: always
+//! - all others that do so, and each `test` and `demo` of the reference KV: if `SQUALL_LONG` is set, as at night
+//! - what needs a reader's files or machines, or hours: never
 
 use std::env;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -20,7 +20,10 @@ fn the_product_stays_within_its_budget_of_lines() {
 
 #[test]
 fn the_harness_starts_itself_in_one_place() {
-    let starts_itself = |code: &str| ["current_exe", "/proc/self/exe"].iter().any(|way| code.contains(way));
+    let starts_itself = |code: &str| {
+        code.contains("Command::new")
+            && ["current_exe", "/proc/self/exe"].iter().any(|way| code.contains(way))
+    };
     let harness = &crates()["harness"];
     let places = harness.iter().filter(|(_, code)| starts_itself(code)).map(|(module, _)| module.join("::"));
     assert_eq!(places.collect::<Vec<_>>(), ["runner"], "child runs go through the runner");

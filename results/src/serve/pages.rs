@@ -76,7 +76,8 @@ impl Page {
                             a.brand href="/" { "squall" }
                             nav aria-label="Pages" {
                                 @for (path, page) in [("/", &LIST), ("/trend", &TREND)] {
-                                    a href=(path) aria-current=[(page.title == self.title).then_some("page")] { (page.title) }
+                                    a href=(path) aria-current=[(page.title == self.title).then_some("page")]
+                                        { (page.title) }
                                 }
                             }
                         }

@@ -30,17 +30,20 @@
 //! assert_eq!(schedule.invocations().last().unwrap().f, "read");
 //! ```
 //!
-//! | family | what is in it |
-//! |---|---|
-//! | leaves | [`once`], [`forever`], [`ops`], [`from_fn`], [`log`], [`nothing`] |
-//! | how many | [`limit`](GeneratorExt::limit), [`once`](GeneratorExt::once), [`until_ok`](GeneratorExt::until_ok), [`process_limit`](GeneratorExt::process_limit) |
-//! | when | [`stagger`](GeneratorExt::stagger), [`rate`](GeneratorExt::rate), [`delay`](GeneratorExt::delay), [`time_limit`](GeneratorExt::time_limit), [`sleep`] |
-//! | one after the other | [`seq`], [`then`](GeneratorExt::then), [`phases`], [`synchronize`](GeneratorExt::synchronize), [`cycle`](GeneratorExt::cycle), [`repeat`](GeneratorExt::repeat), [`flip_flop`] |
-//! | one of several | [`any`], [`mix`], [`mix_weighted`] |
-//! | who | [`clients`], [`nemesis`], [`clients_and_nemesis`], [`on_threads`], [`reserve`], [`each_thread`] |
-//! | on which key | [`concurrent_keys`], [`sequential_keys`] |
-//! | changed | [`map`](GeneratorExt::map), [`f_map`](GeneratorExt::f_map), [`filter`](GeneratorExt::filter), [`on_update`](GeneratorExt::on_update) |
-//! | checked | [`Validated`], [`Simulation`] |
+//! - leaves: [`once`], [`forever`], [`ops`], [`from_fn`], [`log`], [`nothing`]
+//! - how many: [`limit`](GeneratorExt::limit), [`once`](GeneratorExt::once), [`until_ok`](GeneratorExt::until_ok),
+//!   [`process_limit`](GeneratorExt::process_limit)
+//! - when: [`stagger`](GeneratorExt::stagger), [`rate`](GeneratorExt::rate), [`delay`](GeneratorExt::delay),
+//!   [`time_limit`](GeneratorExt::time_limit), [`sleep`]
+//! - one after the other: [`seq`], [`then`](GeneratorExt::then), [`phases`],
+//!   [`synchronize`](GeneratorExt::synchronize), [`cycle`](GeneratorExt::cycle), [`repeat`](GeneratorExt::repeat),
+//!   [`flip_flop`]
+//! - one of several: [`any`], [`mix`], [`mix_weighted`]
+//! - who: [`clients`], [`nemesis`], [`clients_and_nemesis`], [`on_threads`], [`reserve`], [`each_thread`]
+//! - on which key: [`concurrent_keys`], [`sequential_keys`]
+//! - changed: [`map`](GeneratorExt::map), [`f_map`](GeneratorExt::f_map), [`filter`](GeneratorExt::filter),
+//!   [`on_update`](GeneratorExt::on_update)
+//! - checked: [`Validated`], [`Simulation`]
 //!
 //! # Rules that every generator keeps
 //!

@@ -1,12 +1,19 @@
 //! `causal`, `sequential`, `session` and `staleness`: reads and writes of a few registers, for stores that promise less
 //! than linearizability.
 //!
-//! | workload | promise | judged by |
-//! |---|---|---|
-//! | `causal` | Who sees an effect sees its cause: if a client read x and then wrote y, nobody who reads that y misses that x | `causal` |
-//! | `sequential` | All clients see all operations in one order, which keeps each client's own | `sequential` |
-//! | `session` | A client reads its own writes and nothing older than before, also after it moved to another node | `session` |
-//! | `staleness` | No read is older than five seconds, whatever happens | `staleness` |
+//! - `causal`
+//!   - promise: Who sees an effect sees its cause: if a client read x and then wrote y, nobody who reads that y misses
+//!     that x
+//!   - judged by: `causal`
+//! - `sequential`
+//!   - promise: All clients see all operations in one order, which keeps each client's own
+//!   - judged by: `sequential`
+//! - `session`
+//!   - promise: A client reads its own writes and nothing older than before, also after it moved to another node
+//!   - judged by: `session`
+//! - `staleness`
+//!   - promise: No read is older than five seconds, whatever happens
+//!   - judged by: `staleness`
 //!
 //! **How.** Four registers are used at a time, so that each client soon reads one key after it wrote or read another:
 //! that makes chains of causes across keys. After its share of operations each makes way for a fresh one. Every value

@@ -2,25 +2,25 @@
 //!
 //! A workload is made for the [`Options`] of a run. The ready-made ones are in [`ALL`], one file each:
 //!
-//! | workload | promise that it probes |
-//! |---|---|
-//! | [`register()`] | single-key linearizability and causal consistency: no stale reads, no lost or reordered writes |
-//! | [`set()`] | durability: acknowledged elements stay |
-//! | [`append()`], [`rw_register()`] | strict serializability of transactions, on lists and on registers |
-//! | [`multi_register()`] | atomic reads and writes of several keys |
-//! | [`write_skew()`], [`long_fork()`] | serializability; one order of writes for all |
-//! | [`bank()`] | transfers as a whole or not at all |
-//! | [`counter()`], [`monotonic()`], [`unique_ids()`] | every addition counts once; no value goes back; no id comes twice |
-//! | [`queue()`], [`queue_fifo()`], [`log()`] | nothing that was acknowledged is lost; the order in which it went in |
-//! | [`exactly_once()`], [`idempotent_retry()`] | work is done once, though clients retry |
-//! | [`election()`] | no term has two leaders |
-//! | [`herd()`] | a cached value is computed once for all who wait for it |
-//! | [`overload()`] | when too much load is gone, the system serves as before |
-//! | [`lock()`], [`mutex()`] | nothing is written under a lock that somebody else has got since; a lock has one holder |
-//! | [`watch()`] | all watchers see all changes in one order |
-//! | [`sequential()`] | one order of all operations, across keys |
-//! | [`causal()`], [`session()`], [`staleness()`] | causes before effects; what a client relies on; a bound on the age of reads |
-//! | [`convergence()`], [`convergence_counter()`], [`convergence_register()`] | replicas agree after healing |
+//! - [`register()`]: single-key linearizability and causal consistency: no stale reads, no lost or reordered writes
+//! - [`set()`]: durability: acknowledged elements stay
+//! - [`append()`], [`rw_register()`]: strict serializability of transactions, on lists and on registers
+//! - [`multi_register()`]: atomic reads and writes of several keys
+//! - [`write_skew()`], [`long_fork()`]: serializability; one order of writes for all
+//! - [`bank()`]: transfers as a whole or not at all
+//! - [`counter()`], [`monotonic()`], [`unique_ids()`]: every addition counts once; no value goes back; no id comes
+//!   twice
+//! - [`queue()`], [`queue_fifo()`], [`log()`]: nothing that was acknowledged is lost; the order in which it went in
+//! - [`exactly_once()`], [`idempotent_retry()`]: work is done once, though clients retry
+//! - [`election()`]: no term has two leaders
+//! - [`herd()`]: a cached value is computed once for all who wait for it
+//! - [`overload()`]: when too much load is gone, the system serves as before
+//! - [`lock()`], [`mutex()`]: nothing is written under a lock that somebody else has got since; a lock has one holder
+//! - [`watch()`]: all watchers see all changes in one order
+//! - [`sequential()`]: one order of all operations, across keys
+//! - [`causal()`], [`session()`], [`staleness()`]: causes before effects; what a client relies on; a bound on the age
+//!   of reads
+//! - [`convergence()`], [`convergence_counter()`], [`convergence_register()`]: replicas agree after healing
 //!
 //! Those of [`MAELSTROM`] are what its users know by other names, for nodes that speak its protocol.
 

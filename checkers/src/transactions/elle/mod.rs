@@ -20,14 +20,24 @@
 //! `false` always comes with a proof. `true` is exact, so that some execution of the model explains the history, as
 //! follows.
 //!
-//! | model | list-append | rw-register |
-//! |---|---|---|
-//! | serializable, strong-session-, strict-; repeatable-read as Adya defines it on items | exact | exact |
-//! | snapshot-isolation, strong-session-, strong-; parallel-snapshot-isolation, prefix | exact if each key has at most one transaction with unread appends | exact |
-//! | causal, causal-cerone, read-atomic | the same | exact |
-//! | consistent-view, cursor-stability, read-committed, read-uncommitted, strong-session-, strong- | the same | sound |
-//! | monotonic-atomic-view, monotonic-view | sound: read-committed, and no read misses a write of a transaction seen before | exact |
-//! | the others | sound: as the strongest weaker model above | the same |
+//! - serializable, strong-session-, strict-; repeatable-read as Adya defines it on items
+//!   - list-append: exact
+//!   - rw-register: exact
+//! - snapshot-isolation, strong-session-, strong-; parallel-snapshot-isolation, prefix
+//!   - list-append: exact if each key has at most one transaction with unread appends
+//!   - rw-register: exact
+//! - causal, causal-cerone, read-atomic
+//!   - list-append: the same
+//!   - rw-register: exact
+//! - consistent-view, cursor-stability, read-committed, read-uncommitted, strong-session-, strong-
+//!   - list-append: the same
+//!   - rw-register: sound
+//! - monotonic-atomic-view, monotonic-view
+//!   - list-append: sound: read-committed, and no read misses a write of a transaction seen before
+//!   - rw-register: exact
+//! - the others
+//!   - list-append: sound: as the strongest weaker model above
+//!   - rw-register: the same
 //!
 //! *Sound* means that `true` only says that nothing was found. Where that is for want of reads of lists, the verdict's
 //! number `not complete` says so, and of which key. Registers forget: their version order is known in part. Where

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::sys::signal::{Signal, kill};
 
-use super::ssh::{Seen, end, processes};
+use super::processes::{Seen, end, processes};
 use crate::squall::{Folder, SQUALL, ended, said, until};
 use crate::sshd::Machines;
 use squall_testkit::again;

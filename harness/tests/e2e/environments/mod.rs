@@ -5,5 +5,6 @@ mod forbidden;
 mod guest;
 mod login;
 mod own_keys;
+mod processes;
 mod running;
-pub(crate) mod ssh;
+mod ssh;

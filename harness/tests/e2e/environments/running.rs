@@ -7,7 +7,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use squall_checkers::Phase;
 
-use super::ssh::{Seen, processes};
+use super::processes::{Seen, processes};
 use crate::servers::Server;
 use crate::squall::{Folder, SQUALL, ended, until};
 use crate::systems::is_there;
@@ -93,7 +93,8 @@ impl Nodes {
                 "ip netns add db{i}; ip link add v{i} type veth peer name eth0 netns db{i}
                  ip link set v{i} master br0 up; ip -n db{i} link set lo up; ip -n db{i} link set eth0 up
                  ip -n db{i} addr add 10.94.0.{i}/24 dev eth0
-                 echo 'exec nsenter --net=/run/netns/db{i} {SQUALL} refkv --id db{i} --data /run/services/data{i} {bug} \
+                 echo 'exec nsenter --net=/run/netns/db{i} {SQUALL} refkv --id db{i} \
+                 --data /run/services/data{i} {bug} \
                  --cluster db1=10.94.0.1,db2=10.94.0.2,db3=10.94.0.3' > /run/services/db{i}.service
                  /run/bin/systemctl start db{i}.service\n"
             );

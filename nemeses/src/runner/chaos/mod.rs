@@ -203,9 +203,9 @@ impl State {
         let ids: Vec<u64> = intents.iter().map(|intent| intent.id).collect();
         let what: Vec<&str> = intents.iter().map(|intent| intent.what.as_str()).collect();
         let receipt = self.heal(at).await?;
-        Ok(
-            json!({"healed": ids, "what": what.join("; "), "receipt": receipt.evidence, "confirmed": receipt.confirmed}),
-        )
+        Ok(json!({
+            "healed": ids, "what": what.join("; "), "receipt": receipt.evidence, "confirmed": receipt.confirmed
+        }))
     }
 
     /// The nodes that a fault pauses.

@@ -4,11 +4,16 @@
 //! other node is a cache: it answers reads from the copy that it took from the home before, if that is not too old. The
 //! three designs differ in what becomes of the copies when the value changes:
 //!
-//! | design | a write | promises |
-//! |---|---|---|
-//! | `cache` (write-through) | goes to the home, which lends copies for a time, and first has all borrowers drop theirs or waits until they must | reads, writes and compare-and-set of a key are linearizable |
-//! | `cache-aside` | goes to the home; copies stay until they are too old | all agree in the end; a read may be as old as a copy may be |
-//! | `cache-behind` (write-behind) | changes the copy, and goes to the home a little later | the same, and a write that was acknowledged is lost if the node dies first |
+//! - `cache` (write-through)
+//!   - a write: goes to the home, which lends copies for a time, and first has all borrowers drop theirs or waits until
+//!     they must
+//!   - promises: reads, writes and compare-and-set of a key are linearizable
+//! - `cache-aside`
+//!   - a write: goes to the home; copies stay until they are too old
+//!   - promises: all agree in the end; a read may be as old as a copy may be
+//! - `cache-behind` (write-behind)
+//!   - a write: changes the copy, and goes to the home a little later
+//!   - promises: the same, and a write that was acknowledged is lost if the node dies first
 //!
 //! A home that is dead takes its keys with it until it is back: caches only shorten the way.
 //!

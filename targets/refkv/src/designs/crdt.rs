@@ -5,11 +5,15 @@
 //! data are made of cells with a *join*: it takes the same two cells to the same result whatever their order, and a
 //! cell that comes twice changes nothing. That is all it takes to agree.
 //!
-//! | data | cell | join |
-//! |---|---|---|
-//! | counter (PN-counter) | for each node, the sums that it added and subtracted | the larger of each |
-//! | set (OR-set) | for each element, the tags of its additions, and those that a removal saw | both unions; the element is there if a tag is left |
-//! | register (LWW-register) | a value with its [stamp](crate::parts::clocks::Stamp) | the value with the later stamp |
+//! - counter (PN-counter)
+//!   - cell: for each node, the sums that it added and subtracted
+//!   - join: the larger of each
+//! - set (OR-set)
+//!   - cell: for each element, the tags of its additions, and those that a removal saw
+//!   - join: both unions; the element is there if a tag is left
+//! - register (LWW-register)
+//!   - cell: a value with its [stamp](crate::parts::clocks::Stamp)
+//!   - join: the value with the later stamp
 //!
 //! **What it promises.** Strong eventual consistency: nodes that know of the same changes say the same, and every
 //! acknowledged change reaches every node. A removal takes away the additions that it saw, so an addition at the same

@@ -6,10 +6,13 @@
 //!
 //! **What it promises.** Two designs differ in who says which version is the newest:
 //!
-//! | design | versions | promises |
-//! |---|---|---|
-//! | `quorum` | a write first asks R replicas for the newest version and takes the next number; a read first brings what it found to W replicas | reads and writes of a key are linearizable |
-//! | `quorum-lww` | a write takes the wall clock of the node that serves it; a read repairs old replicas later | replicas agree in the end; a write can lose to an earlier one of a node whose clock is ahead |
+//! - `quorum`
+//!   - versions: a write first asks R replicas for the newest version and takes the next number; a read first brings
+//!     what it found to W replicas
+//!   - promises: reads and writes of a key are linearizable
+//! - `quorum-lww`
+//!   - versions: a write takes the wall clock of the node that serves it; a read repairs old replicas later
+//!   - promises: replicas agree in the end; a write can lose to an earlier one of a node whose clock is ahead
 //!
 //! Questions are *hedged*: at first as many replicas are asked as must answer, by turns, and all others when that takes
 //! long. So one slow replica delays few requests, and three do not work for what two can say.

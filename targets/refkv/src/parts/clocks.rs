@@ -1,10 +1,14 @@
 //! Logical clocks: time as the order of causes and effects.
 //!
-//! | clock | source | says of two events |
-//! |---|---|---|
-//! | [`Stamp`] | Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, CACM 1978 | one total order that keeps causes before effects |
-//! | [`Vector`] | Fidge 1988; Mattern, *Virtual Time and Global States*, 1989 | whether one is a cause of the other, or neither |
-//! | [`Hybrid`] | Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014 | as Lamport's, and close to wall time |
+//! - [`Stamp`]
+//!   - source: Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, CACM 1978
+//!   - says of two events: one total order that keeps causes before effects
+//! - [`Vector`]
+//!   - source: Fidge 1988; Mattern, *Virtual Time and Global States*, 1989
+//!   - says of two events: whether one is a cause of the other, or neither
+//! - [`Hybrid`]
+//!   - source: Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014
+//!   - says of two events: as Lamport's, and close to wall time
 
 use crate::protocol::NodeId;
 use serde::{Deserialize, Serialize};

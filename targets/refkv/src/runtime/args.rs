@@ -43,7 +43,8 @@ pub struct Args {
     #[arg(long, value_name = "ENTRIES", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_every: u64,
     /// What leases rely on: no clock is faster or slower by more than this
-    #[arg(long, value_name = "PPM", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(..1_000_000))]
+    #[arg(long, value_name = "PPM", default_value_t = 100_000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..1_000_000))]
     pub lease_drift_ppm: u64,
     /// Give a client's request up after so long
     #[arg(long, value_name = "MS", default_value_t = 3000, value_parser = clap::value_parser!(u64).range(1..))]

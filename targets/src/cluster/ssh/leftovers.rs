@@ -87,14 +87,17 @@ for r in "$d"/runs/*/*; do
 done
 "#,
         kill = act(r#"kill -KILL "${p#/proc/}""#),
-        chain = act(
-            r#"$t -w 5 -S | grep -- "-j $c\$" | sed 's/^-A/-D/' | while read -r rule; do $t -w 5 $rule; done; $t -w 5 -F $c; $t -w 5 -X $c"#
-        ),
+        chain = act(concat!(
+            r#"$t -w 5 -S | grep -- "-j $c\$" | sed 's/^-A/-D/' | while read -r rule; do $t -w 5 $rule; done; "#,
+            "$t -w 5 -F $c; $t -w 5 -X $c"
+        )),
         table = act("nft delete table inet squall"),
         // Hundredths of seconds since boot, of which `1` before them makes a decimal number, and not an octal one.
-        clock = act(
-            r#"u=$(cut -d' ' -f1 /proc/uptime); n=$((t + ${u%.*} * 1000000000 + (1${u#*.} - 100) * 10000000)); date -s "@$((n / 1000000000)).$(printf %09d $((n % 1000000000)))" > /dev/null && rm -f /run/squall-clock"#
-        ),
+        clock = act(concat!(
+            r#"u=$(cut -d' ' -f1 /proc/uptime); n=$((t + ${u%.*} * 1000000000 + (1${u#*.} - 100) * 10000000)); "#,
+            r#"date -s "@$((n / 1000000000)).$(printf %09d $((n % 1000000000)))" > /dev/null "#,
+            "&& rm -f /run/squall-clock"
+        )),
         device = act(r#"ip link del "$l""#),
         service = act(r#"setsid sh "$r/service-is-down" > /dev/null 2>&1 < /dev/null"#),
         files = act(r#"umount -R "$r/data" 2> /dev/null; rm -rf "$r"; rmdir "${r%/*}" 2> /dev/null"#),

@@ -207,8 +207,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_program_answers_line_by_line() {
-        let script = r#"n=0; while read -r line; do n=$((n+1)); case "$line" in '{"id":'$n',"f":"read","value":[1,null]}')
-            echo "{\"id\":$n,\"type\":\"ok\",\"value\":[1,\"$SQUALL_NODE $SQUALL_IP $SQUALL_OP_SET $SQUALL_RUN\"]}";; esac; done"#;
+        let script = r#"n=0; while read -r line; do n=$((n+1));
+            case "$line" in '{"id":'$n',"f":"read","value":[1,null]}')
+            echo "{\"id\":$n,\"type\":\"ok\",\"value\":[1,\"$SQUALL_NODE $SQUALL_IP $SQUALL_OP_SET $SQUALL_RUN\"]}";;
+            esac; done"#;
         let answer = Ok(Completion::value(json!([1, "n1 127.0.0.1 register run 7"])));
         assert_eq!(ask(script, 2).await, [answer.clone(), answer]);
         let script = r#"read -r a; echo '{"id":1,"type":"fail","error":"no match"}'; read -r a"#;
@@ -218,7 +220,8 @@ mod tests {
     /// The second question is answered before the first, and each client gets its own answer.
     #[tokio::test]
     async fn clients_share_a_program_and_do_not_wait_for_each_other() {
-        let script = r#"read -r a; read -r b; echo '{"id":2,"type":"ok","value":'"${b##*:}"; echo '{"id":1,"type":"ok","value":'"${a##*:}"
+        let script = r#"read -r a; read -r b; echo '{"id":2,"type":"ok","value":'"${b##*:}";
+            echo '{"id":1,"type":"ok","value":'"${a##*:}"
             read -r c; case "$c" in *close*) echo gone >&2; exit 3;; esac"#;
         let argv = ["sh", "-c", script].map(str::to_owned).to_vec();
         let prototype = Adapter::new(argv, "set", std::env::temp_dir()).sharing(true);
@@ -240,7 +243,8 @@ mod tests {
     /// An empty queue was taken for a mistake in the client.
     #[tokio::test]
     async fn a_null_says_that_a_queue_is_empty_and_nothing_else() {
-        let script = r#"read -r a; echo '{"id":1,"type":"ok","value":null}'; read -r a; echo '{"id":2,"type":"ok","value":null}'"#;
+        let script = r#"read -r a; echo '{"id":1,"type":"ok","value":null}';
+            read -r a; echo '{"id":2,"type":"ok","value":null}'"#;
         let argv = ["sh", "-c", script].map(str::to_owned).to_vec();
         let mut client = Adapter::new(argv, "queue", std::env::temp_dir())
             .open(&Node::new("n1", [127, 0, 0, 1]))
@@ -282,7 +286,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_late_answer_to_an_older_question_is_passed_over() {
-        let script = r#"read -r a; echo '{"id":1,"type":"info"}'; read -r a; echo '{"id":1,"type":"ok"}'; echo '{"id":2,"type":"ok"}'"#;
+        let script = r#"read -r a; echo '{"id":1,"type":"info"}';
+            read -r a; echo '{"id":1,"type":"ok"}'; echo '{"id":2,"type":"ok"}'"#;
         assert_eq!(ask(script, 2).await[1], Ok(Completion::ok()));
     }
 
@@ -306,7 +311,8 @@ mod tests {
     #[tokio::test]
     async fn what_a_program_complains_about_is_kept_however_long_it_is() {
         let logs = tempfile::tempdir().unwrap();
-        let script = r#"read -r a; yes | head -c 300000 >&2; echo "and an end" >&2; echo '{"id":1,"type":"ok"}'; read -r a"#;
+        let script = r#"read -r a; yes | head -c 300000 >&2; echo "and an end" >&2;
+            echo '{"id":1,"type":"ok"}'; read -r a"#;
         let argv = ["sh", "-c", script].map(str::to_owned).to_vec();
         let adapter = Adapter::new(argv, "set", std::env::temp_dir()).logging(logs.path());
         let mut client = adapter.open(&Node::new("n1", [127, 0, 0, 1])).await.unwrap();

@@ -165,13 +165,15 @@ mod tests {
 
     #[test]
     fn all_ways_to_write_an_event() {
-        let tagged = r#"[[{"events":[{"Write":{"variable":7,"version":1}},{"Read":{"variable":8,"version":null}}],"committed":true},
+        let tagged = r#"[[{"events":[{"Write":{"variable":7,"version":1}},
+            {"Read":{"variable":8,"version":null}}],"committed":true},
             {"committed":false,"events":[{"Write":{"variable":7,"version":2}}]}],
             [{"events":[{"Read":{"variable":7,"version":1}}],"committed":true}]]"#;
         let short = r#"{"params":{"id":0},"info":"x","data":[[{"events":[["w",7,1],["r",8,null]],"committed":true},
             {"events":[["w",7,2]],"committed":false}],[{"events":[["r",7,1]]}]],"end":"2025"}"#;
         let old = r#"{"data":[[{"events":[{"write":true,"variable":7,"value":1,"success":true},
-            {"write":false,"variable":8,"value":0,"success":true},{"write":false,"variable":9,"value":0,"success":false}],"success":true},
+            {"write":false,"variable":8,"value":0,"success":true},
+            {"write":false,"variable":9,"value":0,"success":false}],"success":true},
             {"events":[{"write":true,"variable":7,"value":2,"success":true}],"success":false}],
             [{"events":[{"write":false,"variable":7,"value":1,"success":true}],"success":true}]]}"#;
         for text in [tagged, short, old] {

@@ -162,7 +162,8 @@ fn is_tagged(text: &[u8]) -> bool {
 /// Whether a line is a title in brackets, such as `[run 3]`.
 fn is_title(line: &[u8]) -> bool {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b" -_.".contains(byte);
-    matches!(line.trim_ascii(), [b'[', first, rest @ .., b']'] if first.is_ascii_alphabetic() && rest.iter().all(is_plain))
+    let [b'[', first, rest @ .., b']'] = line.trim_ascii() else { return false };
+    first.is_ascii_alphabetic() && rest.iter().all(is_plain)
 }
 
 /// Whether a line is a JSON object without any field of an operation or of the header, such as

@@ -281,16 +281,22 @@ mod tests {
     fn requests_become_transactions_on_registers() {
         let put = |client, call, key: &str, value: &str, error: &str| {
             format!(
-                r#"{{"ClientId":{client},"Input":{{"Type":"txn","Txn":{{"Conditions":[{{"Key":"{key}","ExpectedRevision":2}}],
-                "OperationsOnSuccess":[{{"Type":"put-operation","Put":{{"Key":"{key}","Value":{{"Value":"{value}"}},"LeaseID":0}}}}]}}}},
-                "Call":{call},"Output":{{"Txn":{{"Failure":false,"Results":[{{"KVs":null}}]}},"Revision":3,"Error":"{error}"}},"Return":{}}}"#,
+                r#"{{"ClientId":{client},"Input":{{"Type":"txn","Txn":
+                {{"Conditions":[{{"Key":"{key}","ExpectedRevision":2}}],
+                "OperationsOnSuccess":[{{"Type":"put-operation",
+                "Put":{{"Key":"{key}","Value":{{"Value":"{value}"}},"LeaseID":0}}}}]}}}},
+                "Call":{call},"Output":{{"Txn":{{"Failure":false,"Results":[{{"KVs":null}}]}},
+                "Revision":3,"Error":"{error}"}},"Return":{}}}"#,
                 call + 5
             )
         };
         let range = r#"
-            {"ClientId":0,"Input":{"Type":"range","Range":{"Start":"a","End":"c","Limit":0,"Revision":0}},"Call":1,"Output":
-             {"Range":{"KVs":[{"Key":"a","Value":{"Value":"1"},"ModRevision":2}],"Count":1},"Revision":2,"Error":""},"Return":2}
-            {"ClientId":0,"Input":{"Type":"compact","Compact":{"Revision":2}},"Call":3,"Output":{"Revision":2,"Error":""},"Return":4}"#;
+            {"ClientId":0,"Input":{"Type":"range","Range":{"Start":"a","End":"c","Limit":0,"Revision":0}},
+            "Call":1,"Output":
+             {"Range":{"KVs":[{"Key":"a","Value":{"Value":"1"},"ModRevision":2}],"Count":1},
+            "Revision":2,"Error":""},"Return":2}
+            {"ClientId":0,"Input":{"Type":"compact","Compact":{"Revision":2}},
+            "Call":3,"Output":{"Revision":2,"Error":""},"Return":4}"#;
         let text = [put(1, 20, "b", "9", "timeout"), put(1, 10, "a", "2", ""), range.into()].concat();
         let history = read(text.as_bytes(), "operations.json").unwrap().history;
         let ops: Vec<String> = history.iter().map(|op| op.to_op().to_string()).collect();
@@ -305,8 +311,10 @@ mod tests {
                 r#"1	info	txn	[["w","b","9"]]	timeout"#,
             ]
         );
-        let other = r#"{"ClientId":3,"Input":{"Type":"txn","Txn":{"Conditions":null,"OperationsOnSuccess":[],"OperationsOnFailure":[
-            {"Type":"put-operation","Put":{"Key":"a","Value":{"Value":"F"}}}]}},"Call":1,"Output":{"Error":"timeout"},"Return":2}"#;
+        let other = r#"{"ClientId":3,"Input":{"Type":"txn","Txn":{"Conditions":null,
+            "OperationsOnSuccess":[],"OperationsOnFailure":[
+            {"Type":"put-operation","Put":{"Key":"a","Value":{"Value":"F"}}}]}},
+            "Call":1,"Output":{"Error":"timeout"},"Return":2}"#;
         let history = read(other.as_bytes(), "operations.json").unwrap().history;
         assert_eq!(history.get(1).to_op().to_string(), "4\tinfo\ttxn\t[[\"w\",\"a\",\"F\"]]\ttimeout");
         let error = read(br#"{"ClientId":0,"Input":{"Type":"txn"},"Call":1}"#, "h").unwrap_err().to_string();

@@ -99,7 +99,10 @@ fn share_processes(rng: &mut Random, txns: &mut [TinyTxn]) {
 /// Whether a transaction reads a key that it has appended to: what it then sees of others is not told apart by weak
 /// models.
 pub(super) fn reads_its_own(txns: &[TinyTxn]) -> bool {
-    let own = |txn: &TinyTxn, at: usize| matches!(&txn.mops[at], R(key, _) if txn.mops[..at].iter().any(|mop| matches!(mop, A(to, _) if to == key)));
+    let own = |txn: &TinyTxn, at: usize| {
+        let R(key, _) = &txn.mops[at] else { return false };
+        txn.mops[..at].iter().any(|mop| matches!(mop, A(to, _) if to == key))
+    };
     txns.iter().any(|txn| (0..txn.mops.len()).any(|at| own(txn, at)))
 }
 

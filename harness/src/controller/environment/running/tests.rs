@@ -1,3 +1,5 @@
+//! Tests of the description of a cluster that is already running.
+
 use super::*;
 
 fn running(given: &str, allow: &[&str], args: EnvironmentSpec) -> Result<Running> {

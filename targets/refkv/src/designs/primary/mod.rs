@@ -6,10 +6,13 @@
 //!
 //! **What it promises.** The two designs are the same machine with another quorum:
 //!
-//! | design | an operation is done, and a view begins, when | promises |
-//! |---|---|---|
-//! | `primary-sync` | a majority has it, or agrees to it | linearizable; serves nothing without a majority |
-//! | `primary-async` | the primary alone has it, or wants it | every node goes on alone, so two primaries may serve at a time; when they meet, the one of the later view wins, and what the other acknowledged is lost |
+//! - `primary-sync`
+//!   - an operation is done, and a view begins, when: a majority has it, or agrees to it
+//!   - promises: linearizable; serves nothing without a majority
+//! - `primary-async`
+//!   - an operation is done, and a view begins, when: the primary alone has it, or wants it
+//!   - promises: every node goes on alone, so two primaries may serve at a time; when they meet, the one of the later
+//!     view wins, and what the other acknowledged is lost
 //!
 //! **Where it comes from.** Liskov and Cowling, *Viewstamped Replication Revisited*, 2012 (`primary-sync`), with disks.
 //! Most databases with asynchronous replicas and automatic failover do as `primary-async` does.

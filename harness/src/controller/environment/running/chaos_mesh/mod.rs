@@ -122,7 +122,8 @@ fn netem(profile: &Profile) -> Result<Value, Unavailable> {
     let percent = |share: f64| ((share * 1e5).round() / 1e3).to_string();
     let mut spec = json!({ "action": "netem" });
     if profile.delay_ms > 0.0 {
-        spec["delay"] = json!({ "latency": format!("{}ms", profile.delay_ms), "jitter": format!("{}ms", profile.jitter_ms) });
+        let [latency, jitter] = [profile.delay_ms, profile.jitter_ms].map(|ms| format!("{ms}ms"));
+        spec["delay"] = json!({ "latency": latency, "jitter": jitter });
     }
     if profile.loss > 0.0 {
         spec["loss"] =

@@ -1,3 +1,5 @@
+//! Tests of the manifests for Chaos Mesh.
+
 use squall_nemeses::faults::{At, CutOptions, Flow};
 
 use super::*;
