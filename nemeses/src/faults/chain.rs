@@ -1,3 +1,5 @@
+//! An iptables chain that is removed when its owner is dropped.
+
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 

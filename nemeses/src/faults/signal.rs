@@ -1,3 +1,5 @@
+//! Pauses the processes of a node with SIGSTOP and resumes them with SIGCONT.
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::thread;

@@ -1,3 +1,5 @@
+//! Tests of the `SETTINGS@NODES` syntax, for each nemesis.
+
 use std::time::Duration;
 
 use async_trait::async_trait;

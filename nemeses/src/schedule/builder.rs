@@ -1,3 +1,5 @@
+//! Collects the faults that a schedule names and builds their nemeses.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,3 +1,5 @@
+//! Predicts the faults of a schedule by playing it without a cluster.
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;

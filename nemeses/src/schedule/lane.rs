@@ -1,3 +1,5 @@
+//! A sequence of faults within a phase, drawn from its own random stream.
+
 use std::sync::Arc;
 use std::time::Duration;
 

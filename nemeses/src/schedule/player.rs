@@ -1,3 +1,5 @@
+//! Plays a schedule as the generator of the nemesis.
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -1,3 +1,5 @@
+//! Swarm testing: the seed chooses a subset of the faults and their frequencies.
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

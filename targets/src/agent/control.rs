@@ -1,3 +1,5 @@
+//! The controller's connection to this machine, which faults must spare.
+
 use std::env;
 use std::net::IpAddr;
 

@@ -1,3 +1,5 @@
+//! The trait of faults that an agent injects on its node.
+
 use std::path::Path;
 use std::sync::Arc;
 

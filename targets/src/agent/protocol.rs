@@ -1,3 +1,5 @@
+//! The requests and replies between the controller and an agent.
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

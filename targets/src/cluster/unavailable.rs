@@ -1,3 +1,5 @@
+//! The error for something that a machine cannot do, with a remedy.
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};

@@ -1,3 +1,5 @@
+//! Starts the target on a node where it should run and does not.
+
 use anyhow::{Context as _, Result};
 
 use super::Target;

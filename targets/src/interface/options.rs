@@ -1,3 +1,5 @@
+//! The `-o key=value` options of a target.
+
 use anyhow::{Result, anyhow, bail};
 use squall_history::Unknown;
 

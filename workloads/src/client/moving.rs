@@ -1,3 +1,5 @@
+//! A client that moves from node to node and keeps its session.
+
 use std::time::Duration;
 
 use anyhow::Context as _;

@@ -1,3 +1,5 @@
+//! A client that completes every operation at once.
+
 use async_trait::async_trait;
 use squall_checkers::Op;
 

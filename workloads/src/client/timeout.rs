@@ -1,3 +1,5 @@
+//! A wrapper that puts a time limit on each call of a client.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

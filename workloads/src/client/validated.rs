@@ -1,3 +1,5 @@
+//! A wrapper that checks the completions of a client.
+
 use std::fmt;
 
 use async_trait::async_trait;

@@ -1,3 +1,5 @@
+//! The state of a run as generators see it: the time, the threads and their processes.
+
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;

@@ -1,3 +1,5 @@
+//! Skews the clocks of a node's processes, under a lease that the agent renews.
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,3 +1,5 @@
+//! A thread that cuts and restores links in turn.
+
 use std::sync::PoisonError;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};

@@ -1,3 +1,5 @@
+//! Cuts links with iptables, on machines without a usable `nft`.
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};

@@ -1,3 +1,5 @@
+//! Cuts links with nftables, through a resident `nft -i`.
+
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};

@@ -1,3 +1,5 @@
+//! The settings of a cut: ports, resets and flapping.
+
 use std::fmt;
 use std::str::FromStr;
 

@@ -1,3 +1,5 @@
+//! The bytes of a file: as programs see them, and as they would survive a power failure.
+
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;

@@ -1,3 +1,5 @@
+//! The FUSE operations of the faulty disk.
+
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;

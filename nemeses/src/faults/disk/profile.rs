@@ -1,3 +1,5 @@
+//! The settings of a disk fault: which calls fail or are slow.
+
 use std::fmt;
 use std::str::FromStr;
 

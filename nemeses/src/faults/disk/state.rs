@@ -1,3 +1,5 @@
+//! The shared state of the faulty disk: its profile, counters and open handles.
+
 use std::collections::HashMap;
 use std::ffi::OsString;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};

@@ -1,3 +1,5 @@
+//! The directories and inodes of the faulty disk, with the changes that are not durable yet.
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::time::SystemTime;

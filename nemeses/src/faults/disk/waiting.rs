@@ -1,3 +1,5 @@
+//! Tracks how long calls to the disk are delayed.
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

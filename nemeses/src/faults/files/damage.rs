@@ -1,3 +1,5 @@
+//! The settings of file damage: the kind of damage, and a pattern for the file names.
+
 use std::fmt;
 use std::str::FromStr;
 

@@ -1,3 +1,5 @@
+//! Counters of the packets that a fault affected, by sender.
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::{AddAssign, Sub};

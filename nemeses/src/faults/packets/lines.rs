@@ -1,3 +1,5 @@
+//! Per-sender state of the packet queue: decides the fate of each packet and records delays.
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

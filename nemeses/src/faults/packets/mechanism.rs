@@ -1,3 +1,5 @@
+//! The trait that netem and the netfilter queue implement.
+
 use anyhow::Result;
 
 use super::Flow;

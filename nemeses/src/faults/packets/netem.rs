@@ -1,3 +1,5 @@
+//! Packet faults in the kernel, with `tc netem`.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 

@@ -1,3 +1,5 @@
+//! Packet faults in user space, with a netfilter queue.
+
 use anyhow::{Result, ensure};
 
 use super::Flow;

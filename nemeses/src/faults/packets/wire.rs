@@ -1,3 +1,5 @@
+//! Merges the packet faults of a node and hands them to one mechanism.
+
 use std::collections::BTreeMap;
 
 use anyhow::Result;

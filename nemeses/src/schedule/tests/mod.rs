@@ -1,3 +1,5 @@
+//! Tests of schedules made from lists, files and journals.
+
 mod timing;
 
 use std::collections::BTreeMap;

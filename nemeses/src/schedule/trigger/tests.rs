@@ -1,3 +1,5 @@
+//! Tests of steps that wait for an event on a node.
+
 use std::collections::VecDeque;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Tests that the old names still work.
+
 use crate::bug::{BUGS, Bugs, DESIGNS, LEASE};
 use crate::peer::{Hello, Links, read_link};
 use crate::raft::{Body, Config, Durable, Input, Message, Node, Payload, Record, Vote};

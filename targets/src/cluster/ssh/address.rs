@@ -1,3 +1,5 @@
+//! The address of an ssh node: `[user@]host[:port][/ip…]`.
+
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;

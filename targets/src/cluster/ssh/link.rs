@@ -1,3 +1,5 @@
+//! The connection to an agent through ssh, with its heartbeat.
+
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -1,3 +1,5 @@
+//! Keeps the last lines of a command's standard error.
+
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 

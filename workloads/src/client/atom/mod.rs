@@ -1,3 +1,5 @@
+//! An in-process store, optionally with a bug, for tests that need no cluster.
+
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -1,3 +1,5 @@
+//! Tests of journaling, injecting and healing, with scripted nemeses.
+
 mod nodes;
 
 use std::panic::AssertUnwindSafe;

@@ -1,3 +1,5 @@
+//! Tests of the reference KV's client against a scripted HTTP server.
+
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
