@@ -32,6 +32,7 @@ mod journal;
 mod meaning;
 mod op;
 mod read;
+mod shell;
 mod store;
 mod syntax;
 #[doc(hidden)]
@@ -61,6 +62,8 @@ pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
 pub use read::{Parsed, read, read_file, read_from, read_in};
 pub use serde_json::Value;
+#[doc(hidden)]
+pub use shell::shell_quoted;
 use store::about::About;
 pub use store::about::Origin;
 #[doc(hidden)]

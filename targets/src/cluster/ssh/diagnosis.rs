@@ -2,8 +2,10 @@
 
 use std::env::consts::ARCH;
 
+use squall_history::shell_quoted;
+
 use super::SshAddress;
-use super::remote::{Remote, quoted};
+use super::remote::Remote;
 use crate::cluster::Unavailable;
 
 /// ssh itself failed.
@@ -64,7 +66,7 @@ pub(super) fn of_ssh(remote: &Remote, said: &[String]) -> Unavailable {
 fn known_as(address: &SshAddress) -> String {
     let host = address.host();
     match address.port {
-        Some(port) if port != 22 => quoted(&format!("[{host}]:{port}")),
+        Some(port) if port != 22 => shell_quoted(&format!("[{host}]:{port}")),
         _ => host.to_owned(),
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use squall_history::shell_quoted;
 use tokio::task::JoinSet;
 
-use super::remote::{Remote, quoted};
+use super::remote::Remote;
 use super::{Access, SshOptions, diagnosis};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -47,7 +48,7 @@ impl Access {
 }
 
 async fn look(remote: &Remote, remove: bool) -> Result<Leftovers> {
-    let place = quoted(&remote.place().to_string_lossy());
+    let place = shell_quoted(&remote.place().to_string_lossy());
     let act = |command: &str| if remove { format!("{command};") } else { String::new() };
     let script = format!(
         r#"PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin"; export PATH
@@ -104,7 +105,7 @@ done
     );
     // As root, but in the directory of the user that logs in.
     let sudo = remote.sudo();
-    let script = format!("exec {sudo} sh -c {} sh {place}/squall-$(id -u)\n", quoted(&script));
+    let script = format!("exec {sudo} sh -c {} sh {place}/squall-$(id -u)\n", shell_quoted(&script));
     let ended = remote.run(&script, Stdio::null(), TIMEOUT).await?;
     if !ended.status.success() && !remote.options.sudo {
         bail!("{} ({}): {}", remote.name, remote.address, ended.said.join(", "));

@@ -6,10 +6,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use squall_history::shell_quoted;
 use tokio::process::Command;
 
 use super::diagnosis;
-use super::remote::{Binary, Remote, Running, quoted};
+use super::remote::{Binary, Remote, Running};
 use crate::agent::CONTROL_VARIABLE;
 
 /// A look at the machine.
@@ -34,7 +35,7 @@ pub(super) struct Machine {
 impl Machine {
     /// Looks at a machine, and copies the binary to it if it is not there.
     pub(super) async fn prepare(remote: Remote, binary: &Binary) -> Result<Machine> {
-        let place = quoted(&remote.place().to_string_lossy());
+        let place = shell_quoted(&remote.place().to_string_lossy());
         let (name, sha256) = (binary.name(), &binary.sha256);
         let address = remote.options.service.as_ref().map_or("", |service| &service.address);
         let address = if address.is_empty() { ":".to_owned() } else { remote.filled(address) };
@@ -81,7 +82,7 @@ b="$d/{name}"
     }
 
     async fn copy(&self, binary: &Binary) -> Result<()> {
-        let (b, sha256) = (quoted(&self.binary.to_string_lossy()), &binary.sha256);
+        let (b, sha256) = (shell_quoted(&self.binary.to_string_lossy()), &binary.sha256);
         // Counted, since some ways to a node do not say when the input ends.
         let size = binary.open()?.metadata()?.len();
         // Older ones are of no use any more; those that run do so without their name.
@@ -109,7 +110,7 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
             "PATH=\"$PATH:/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin\"; export PATH\n\
              exec {} env {CONTROL_VARIABLE}=\"$SSH_CONNECTION\" {} agent\n",
             self.remote.sudo(),
-            quoted(&self.binary.to_string_lossy())
+            shell_quoted(&self.binary.to_string_lossy())
         );
         self.remote.start(&script, Stdio::piped()).await
     }
@@ -121,7 +122,7 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
 
     /// Copies the files in a directory there to one here.
     pub(super) async fn fetch(&self, from: &Path, to: &Path) -> Result<()> {
-        let from = quoted(&from.to_string_lossy());
+        let from = shell_quoted(&from.to_string_lossy());
         // tar writes to no terminal, which some ways to a node are.
         let on = if self.remote.options.via.is_some() { " | cat" } else { "" };
         let script = format!("exec {} tar -C {from} -cf - .{on}\n", self.remote.sudo());

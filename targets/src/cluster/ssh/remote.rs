@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use squall_history::shell_quoted;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::JoinHandle;
@@ -97,7 +98,7 @@ impl Remote {
 
     /// Removes the programs that were copied there, and their folder if nothing else is in it.
     pub(super) async fn remove_programs(&self) {
-        let place = quoted(&self.place().to_string_lossy());
+        let place = shell_quoted(&self.place().to_string_lossy());
         let script = format!(
             "d={place}/squall-$(id -u); rm -f \"$d\"/squall-????????????????; rmdir \"$d/runs\" \"$d\" 2> /dev/null\n"
         );
@@ -144,7 +145,12 @@ impl Remote {
     /// What a person types to log in there in the same way.
     pub(super) fn by_hand(&self) -> String {
         if let Some(via) = &self.options.via {
-            return via.words(&self.address).iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
+            return via
+                .words(&self.address)
+                .iter()
+                .map(|word| shell_quoted(word))
+                .collect::<Vec<_>>()
+                .join(" ");
         }
         let SshOptions { config, options, .. } = &self.options.ssh;
         let mut words = vec!["ssh".to_owned()];
@@ -152,7 +158,7 @@ impl Remote {
         words.extend(options.iter().flat_map(|option| ["-o".to_owned(), option.clone()]));
         words.extend(self.address.port.iter().flat_map(|port| ["-p".to_owned(), port.to_string()]));
         words.push(self.address.destination.clone());
-        words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+        words.iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")
     }
 
     fn ssh(&self, script: &str) -> Command {
@@ -218,15 +224,6 @@ impl Running {
         let _ = timeout(SAID_TIMEOUT, self.listening).await;
         self.said.lines()
     }
-}
-
-/// As one word for a shell.
-pub(super) fn quoted(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,+@%".contains(c);
-    if !text.is_empty() && text.chars().all(plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// A command line that runs a POSIX shell script, whatever shell reads it: sh, fish, csh and others. In single quotes
