@@ -5,16 +5,19 @@ use std::env::consts::ARCH;
 use squall_history::shell_quoted;
 
 use super::SshAddress;
-use super::remote::Remote;
 use crate::cluster::Unavailable;
 
-/// ssh itself failed.
-pub(super) fn of_ssh(remote: &Remote, said: &[String]) -> Unavailable {
-    let Remote { name: node, address, .. } = remote;
+/// Explains why ssh, or the command of `--via`, failed. `ssh` is the command that logs in by hand.
+pub(super) fn of_ssh(
+    node: &str,
+    address: &SshAddress,
+    ssh: &str,
+    is_via: bool,
+    said: &[String],
+) -> Unavailable {
     let mut line = said.last().map_or("ssh ended without a word", String::as_str);
     let has = |words: &[&str]| said.iter().any(|line| words.iter().any(|word| line.contains(word)));
-    let ssh = remote.by_hand();
-    if remote.options.via.is_some() {
+    if is_via {
         let what = format!("{node} ({address}): `{ssh} sh` runs no shell there ({line})");
         return Unavailable::new(what, format!("correct --via: `{ssh} sh -c true` must work"));
     }
@@ -138,6 +141,7 @@ mod tests {
 
     use super::super::SshOptions;
     use super::*;
+    use crate::cluster::ssh::remote::Remote;
 
     #[test]
     fn a_machine_of_another_kind_is_told_apart() {
@@ -155,7 +159,7 @@ mod tests {
         let options = SshOptions { config, ..SshOptions::new(vec![address.clone()]) };
         let remote =
             Remote { name: "n1".to_owned(), address: address.clone(), options: Arc::new(options.into()) };
-        let ssh = |line: &str| of_ssh(&remote, &[line.to_owned(), "the end".to_owned()]).to_string();
+        let ssh = |line: &str| remote.diagnose(&[line.to_owned(), "the end".to_owned()]).to_string();
         assert!(ssh("Host key verification failed.").contains("accept its key"));
         assert!(ssh("root@db1: Permission denied (publickey).").contains("BatchMode"));
         assert!(ssh("ssh: connect to host db1 port 2222: Connection refused").contains("HOST:PORT"));

@@ -77,16 +77,21 @@ impl Remote {
             Ok(Ok(Some(shell))) => {
                 let mut said = running.hear_out().await;
                 said.extend(shell.filter(|_| said.is_empty()));
-                Err(diagnosis::of_ssh(self, &said).into())
+                Err(self.diagnose(&said).into())
             }
             Ok(Err(error)) => Err(error).with_context(|| format!("{}: listening to ssh", self.name)),
             Err(_) => {
                 let seconds = BEGIN_TIMEOUT.as_secs();
                 let mut said = running.said.lines();
                 said.push(format!("no answer within {seconds} s"));
-                Err(diagnosis::of_ssh(self, &said).into())
+                Err(self.diagnose(&said).into())
             }
         }
+    }
+
+    /// Explains from the output of ssh why the node cannot be reached.
+    pub(super) fn diagnose(&self, said: &[String]) -> Unavailable {
+        diagnosis::of_ssh(&self.name, &self.address, &self.by_hand(), self.options.via.is_some(), said)
     }
 
     /// A command of the system on this node: `{node}` is how the node is reached, and `{id}` its number.

@@ -1,9 +1,9 @@
 //! Leader election: pre-vote, votes, check-quorum (paper, §5.2 and §5.4.1; thesis, §3.4, §6.2 and §9.6).
 
+use super::leadership::Leadership;
 use super::message::{Body, LogPos, NodeId, Payload, Record, Vote};
 use super::milestone::Milestone;
 use super::node::{Node, Role};
-use super::replication::Leadership;
 use crate::catalog::BugKind;
 use std::collections::BTreeSet;
 

@@ -11,28 +11,10 @@
 //! Beyond that bound, or when a clock jumps, a new leader may be elected while the old one still trusts its lease:
 //! reads are then stale.
 
+use super::leadership::{Leadership, Lease};
+pub use super::node::Leases;
 use super::node::{Node, Role};
-use super::replication::Leadership;
 use crate::catalog::BugKind;
-use std::collections::VecDeque;
-
-/// What the leases of a cluster rely on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Leases {
-    /// No clock runs faster or slower than the true time by more than this, in millionths.
-    pub drift_ppm_max: u64,
-}
-
-/// What a leader knows about its lease.
-#[derive(Debug, Default)]
-pub(super) struct Lease {
-    /// Rounds that not yet a majority has answered, and when they began.
-    rounds: VecDeque<(u64, u64)>,
-    /// Until then nobody else leads.
-    until_ms: u64,
-    /// It was given up for the rest of the term.
-    over: bool,
-}
 
 impl Leadership {
     /// Followers were freed from their promise, and when they make use of it is not known: no more leases in this term.

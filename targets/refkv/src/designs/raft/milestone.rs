@@ -1,6 +1,6 @@
 //! Rare events of a node that are worth a line in its log.
 
-use super::membership::MemberLog;
+use super::member_log::MemberLog;
 use super::message::{Entry, NodeId, Payload};
 use std::fmt;
 

@@ -9,6 +9,7 @@
 //! | file | what it holds |
 //! |---|---|
 //! | [`node`] | the node: its state, its roles, its inputs and outputs |
+//! | `leadership`, `member_log`, `gateway` | parts of that state: a leader's, the members, unanswered requests |
 //! | [`election`] | pre-vote, votes, check-quorum |
 //! | [`replication`] | AppendEntries at both ends, the commit rule, applying |
 //! | [`read_index`] | linearizable reads without a log entry |
@@ -24,8 +25,11 @@
 pub mod client;
 pub mod driven;
 pub mod election;
+mod gateway;
+mod leadership;
 pub mod lease;
 pub mod log;
+mod member_log;
 pub mod membership;
 pub mod message;
 pub mod milestone;

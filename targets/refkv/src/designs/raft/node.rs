@@ -1,14 +1,13 @@
 //! The node: its state, its roles, its inputs and outputs.
 
-use super::client::{Answer, Gateway, Request};
-use super::lease::Leases;
+use super::gateway::{Answer, Gateway, Request};
+use super::leadership::Leadership;
 use super::log::Log;
-use super::membership::MemberLog;
+use super::member_log::MemberLog;
 use super::message::{
     Body, Durable, Entry, LogPos, Members, Message, NodeId, Payload, Record, Snapshot, Vote,
 };
 use super::milestone::Milestone;
-use super::replication::Leadership;
 use crate::catalog::{BugKind, Bugs};
 use crate::state::machine::Machine;
 use rand::rngs::SmallRng;
@@ -40,6 +39,13 @@ pub struct Config {
     pub leases: Option<Leases>,
     /// The mistakes that are on.
     pub bugs: Bugs,
+}
+
+/// What the leases of a cluster rely on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Leases {
+    /// No clock runs faster or slower than the true time by more than this, in millionths.
+    pub drift_ppm_max: u64,
 }
 
 /// What happens to a node.
@@ -143,7 +149,7 @@ impl Node {
         }
         let mut node = Node {
             rng: SmallRng::seed_from_u64(config.seed),
-            gateway: Gateway::new(&config),
+            gateway: Gateway::new(&config.id, config.boot),
             now: now_ms,
             vote,
             log: Log::new(snapshot.last, entries),

@@ -4,21 +4,10 @@
 //! read came. So the node asks the leader for its commit index; the leader notes it, makes sure with one round of
 //! messages that it is still the leader, and answers; the node waits until it has applied that far.
 
+use super::leadership::{Leadership, RemoteBatch};
 use super::message::{Body, NodeId};
 use super::node::{Node, Role};
-use super::replication::Leadership;
 use crate::catalog::BugKind;
-
-/// A batch of reads, of this or another node, that waits for the leader to be sure of itself.
-#[derive(Debug)]
-pub(super) struct RemoteBatch {
-    from: NodeId,
-    batch: u64,
-    /// The commit index when the batch came; unknown until the leader knows what is committed.
-    index: Option<u64>,
-    /// The round that must be answered by a majority; unknown until it begins.
-    round: Option<u64>,
-}
 
 impl Leadership {
     /// Reads that came since the last round get a round of their own.

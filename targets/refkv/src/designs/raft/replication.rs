@@ -1,60 +1,14 @@
 //! Log replication: AppendEntries at both ends, the commit rule, applying (paper, §5.3 and §5.4; thesis, §3.5, §3.6).
 
-use super::lease::Lease;
 use super::message::{Body, Entry, LogPos, NodeId, Payload};
 use super::milestone::Milestone;
 use super::node::{Node, Role};
-use super::read_index::RemoteBatch;
-use super::transfer::Transfer;
 use crate::catalog::BugKind;
-use std::collections::{BTreeMap, VecDeque};
 
 /// At most this many entries go into one message.
 const BATCH_ENTRIES_MAX: usize = 256;
 /// At most this many entries are sent to a peer ahead of its acknowledgements.
 const IN_FLIGHT_ENTRIES_MAX: u64 = 2048;
-
-/// What a leader knows and the others do not (paper, Figure 2: volatile state on leaders).
-#[derive(Debug)]
-pub(super) struct Leadership {
-    pub(super) progress: BTreeMap<NodeId, Progress>,
-    pub(super) heartbeat_due_ms: u64,
-    /// Every peer is to be sent something at the next output.
-    pub(super) broadcast: bool,
-    /// Counts rounds of messages: a peer that answers round r was a follower when r began or later.
-    pub(super) round: u64,
-    pub(super) reads: VecDeque<RemoteBatch>,
-    pub(super) lease: Lease,
-    pub(super) transfer: Option<Transfer>,
-}
-
-/// What a leader knows about one peer.
-#[derive(Debug)]
-pub(super) struct Progress {
-    /// nextIndex: the next entry to send. It runs ahead of what is acknowledged.
-    pub(super) next: u64,
-    /// matchIndex: the peer's log is known to be the leader's up to here.
-    pub(super) matched: u64,
-    pub(super) heard_ms: u64,
-    /// The last read round that the peer has answered.
-    pub(super) round: u64,
-    /// Until then a snapshot is on its way.
-    pub(super) snapshot_until_ms: Option<u64>,
-}
-
-impl Leadership {
-    pub(super) fn new(peers: Vec<NodeId>, last: u64, now: u64) -> Leadership {
-        let progress = peers.into_iter().map(|id| (id, Progress::new(last, now))).collect();
-        let (reads, lease, transfer) = Default::default();
-        Leadership { progress, heartbeat_due_ms: now, broadcast: true, round: 0, reads, lease, transfer }
-    }
-}
-
-impl Progress {
-    pub(super) fn new(last: u64, now: u64) -> Progress {
-        Progress { next: last + 1, matched: 0, heard_ms: now, round: 0, snapshot_until_ms: None }
-    }
-}
 
 /// An AppendEntries that says only who leads: every log matches before its first entry.
 fn bare_heartbeat(round: u64) -> Body {

@@ -63,7 +63,7 @@ impl Node {
         if log_goes_on {
             self.members.compact(snapshot.last.index);
         } else {
-            self.members = super::membership::MemberLog::new(snapshot.members.clone());
+            self.members = super::member_log::MemberLog::new(snapshot.members.clone());
         }
         self.snapshot = snapshot;
         let vote =

@@ -4,19 +4,10 @@
 //! for it are free although all still hear a leader. A transfer that has not succeeded within an election time-out is
 //! given up, and the leader goes on.
 
+use super::leadership::Transfer;
 use super::message::{Body, NodeId, Refusal};
 use super::node::{Node, Role};
 use crate::catalog::BugKind;
-
-/// A transfer under way.
-#[derive(Debug)]
-pub(super) struct Transfer {
-    to: NodeId,
-    /// When it is given up.
-    until_ms: u64,
-    /// Whether the other one was told to campaign.
-    told: bool,
-}
 
 impl Node {
     /// Leader: begins to hand over to `to`.
