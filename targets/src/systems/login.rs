@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
 use tokio::net::TcpStream;
 
-use super::stream::{Stream, Tls};
+use super::stream::Stream;
+use super::tls::Tls;
 use crate::interface::TargetOptions;
 
 /// The options: key and meaning.
@@ -51,7 +52,10 @@ pub(super) struct Login {
 /// Without the password.
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Login").field("user", &self.user).field("tls", &self.tls).finish_non_exhaustive()
+        f.debug_struct("Login")
+            .field("user", &self.user)
+            .field("tls", &self.tls.is_some())
+            .finish_non_exhaustive()
     }
 }
 
@@ -100,7 +104,7 @@ impl LoginSpec {
             user: text("user").or_else(|| self.user.clone()),
             password,
             database: text("database").or_else(|| self.database.clone()),
-            tls: is_on.then_some(Tls { ca, cert, key }),
+            tls: is_on.then(|| Tls::new(ca.as_deref(), cert.as_deref().zip(key.as_deref()))).transpose()?,
         })
     }
 }
@@ -182,7 +186,11 @@ mod tests {
 
     #[test]
     fn who_names_an_authority_wants_to_encrypt() {
-        assert!(login("", &["ca=/dev/null"]).unwrap().tls.is_some());
+        assert_eq!(
+            login("", &["ca=/dev/null"]).unwrap_err().to_string(),
+            "/dev/null contains no certificate"
+        );
+        assert!(login("", &["tls=true"]).unwrap().tls.is_some());
         assert!(login("", &["ca=/dev/null", "tls=false"]).unwrap().tls.is_none());
         assert!(!login("", &[]).unwrap().is_given());
     }

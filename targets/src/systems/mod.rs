@@ -12,6 +12,7 @@ mod misspelt;
 pub mod refkv;
 pub mod running;
 mod stream;
+mod tls;
 
 /// An address as it stands before a port.
 fn host(ip: IpAddr) -> String {

@@ -66,3 +66,38 @@ fn a_server_with_a_password_and_a_certificate_is_tested_and_its_password_is_kept
     let said = ended(folder.command(SQUALL).args(by_name.split(' ')).env("WRONG", "wrong"));
     assert!(said.code != 0 && said.stderr.contains("WRONGPASS"), "{said:#?}");
 }
+
+/// A certificate for clients of X.509 version 1, and a server certificate that is its own authority.
+const PLAIN_CERTIFICATES: &str = "
+    openssl req $new -subj /CN=client -keyout me.key | openssl x509 -req -CA ca.pem -CAkey ca.key -out me.pem
+    openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout own.key -out own.pem";
+
+#[test]
+fn tls_with_client_certificates_needs_no_openssl_program() {
+    if !is_there("redis-server") || !is_there("openssl") {
+        return;
+    }
+    let folder = Folder::new();
+    ended(folder.command("sh").args(["-c", &format!("{CERTIFICATES}{PLAIN_CERTIFICATES}")])).code(0);
+    for protocol in ["TLSv1.2", "TLSv1.3"] {
+        let server = Server::start(
+            &folder,
+            &format!(
+                "redis-server --port 0 --tls-port PORT --bind 127.0.0.1 --save  --tls-protocols {protocol} \
+                 --tls-cert-file own.pem --tls-key-file own.key --tls-ca-cert-file ca.pem"
+            ),
+        );
+        let without_programs = |command: &str, options: &str| {
+            let args = format!("{command} redis --running localhost:{} {options}", server.port);
+            let mut squall = folder.command(SQUALL);
+            ended(squall.args(args.split(' ')).env("PATH", folder.path()).env("SSL_CERT_FILE", "own.pem"))
+        };
+        let said =
+            without_programs("test -t", "--time-limit 1s -o ca=own.pem -o cert=me.pem -o key=me.key").code(0);
+        assert!(said.stdout.starts_with("VALID  register: "), "{said:#?}");
+        // Without `ca` the machine's authorities count, which SSL_CERT_FILE names here.
+        without_programs("client", "-o cert=me.pem -o key=me.key").code(0);
+        let said = without_programs("client", "-o ca=own.pem");
+        assert_ne!(said.code, 0, "the server requires a client certificate: {said:#?}");
+    }
+}

@@ -1,14 +1,11 @@
-//! How passwords are proven to databases: SCRAM-SHA-256 (RFC 7677) and MD5 for PostgreSQL, and both ways of MySQL.
-
-use std::fs::File;
-use std::io::Read as _;
+//! Password authentication: SCRAM-SHA-256 (RFC 7677) and MD5 for PostgreSQL, and both methods of MySQL.
 
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use md5::Md5;
-use sha1::Sha1;
-use sha2::{Digest as _, Sha256};
+use md5::{Digest as _, Md5};
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256, digest};
+use ring::{hmac, pbkdf2};
 
 /// A proof that is under way.
 pub(super) struct Scram {
@@ -16,7 +13,7 @@ pub(super) struct Scram {
     password: String,
     nonce: String,
     /// What the server must sign in the end.
-    signature: Option<[u8; 32]>,
+    signature: Option<hmac::Tag>,
 }
 
 impl Scram {
@@ -42,23 +39,15 @@ impl Scram {
             let found = challenge.split(',').find_map(|field| field.strip_prefix(name));
             found.with_context(|| format!("the server's challenge has no {name}"))
         };
-        let (nonce, salt, rounds) =
-            (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse::<u32>()?);
+        let (nonce, salt, rounds) = (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse()?);
         ensure!(nonce.starts_with(&self.nonce), "the server's challenge is for somebody else");
-        let password = self.password.as_bytes();
-        let mut block = hmac(password, &[&salt, &1_u32.to_be_bytes()]);
-        let mut salted = block;
-        for _ in 1..rounds {
-            block = hmac(password, &[&block]);
-            salted.iter_mut().zip(block).for_each(|(all, one)| *all ^= one);
-        }
+        let mut salted = [0; 32];
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, self.password.as_bytes(), &mut salted);
         let last = format!("c=biws,r={nonce}");
         let all = format!("{},{challenge},{last}", self.first_bare());
-        let client = hmac(&salted, &[b"Client Key"]);
-        let stored: [u8; 32] = Sha256::digest(client).into();
-        let proof: Vec<u8> =
-            client.iter().zip(hmac(&stored, &[all.as_bytes()])).map(|(key, signed)| key ^ signed).collect();
-        self.signature = Some(hmac(&hmac(&salted, &[b"Server Key"]), &[all.as_bytes()]));
+        let client = sign(salted, "Client Key");
+        let proof = xor(client, sign(digest(&SHA256, client.as_ref()), &all));
+        self.signature = Some(sign(sign(salted, "Server Key"), &all));
         Ok(format!("{last},p={}", BASE64.encode(proof)))
     }
 
@@ -70,23 +59,18 @@ impl Scram {
     }
 }
 
-/// Random letters that no other proof begins with.
+/// A random nonce.
 pub(super) fn nonce() -> Result<String> {
-    let mut bytes = [0; 18];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(BASE64.encode(bytes))
+    let random = ring::rand::generate::<[u8; 18]>(&ring::rand::SystemRandom::new());
+    Ok(BASE64.encode(random.ok().context("the kernel gives no random bytes")?.expose()))
 }
 
-fn hmac(key: &[u8], message: &[&[u8]]) -> [u8; 32] {
-    let mut block = [0; 64];
-    if key.len() > block.len() {
-        block[..32].copy_from_slice(&Sha256::digest(key));
-    } else {
-        block[..key.len()].copy_from_slice(key);
-    }
-    let mut inner = Sha256::new_with_prefix(block.map(|byte| byte ^ 0x36));
-    message.iter().for_each(|part| inner.update(part));
-    Sha256::new_with_prefix(block.map(|byte| byte ^ 0x5c)).chain_update(inner.finalize()).finalize().into()
+fn sign(key: impl AsRef<[u8]>, message: &str) -> hmac::Tag {
+    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()), message.as_bytes())
+}
+
+fn xor(one: impl AsRef<[u8]>, other: impl AsRef<[u8]>) -> Vec<u8> {
+    one.as_ref().iter().zip(other.as_ref()).map(|(one, other)| one ^ other).collect()
 }
 
 /// The proof that PostgreSQL calls `md5`.
@@ -100,18 +84,14 @@ pub(super) fn by_md5(user: &str, password: &str, salt: &[u8]) -> String {
 
 /// The proof that MySQL calls `mysql_native_password`.
 pub(super) fn by_sha1(password: &str, salt: &[u8]) -> Vec<u8> {
-    let once = Sha1::digest(password);
-    let twice = Sha1::digest(once);
-    let salted = Sha1::new_with_prefix(salt).chain_update(twice).finalize();
-    once.iter().zip(salted).map(|(one, other)| one ^ other).collect()
+    let once = digest(&SHA1, password.as_bytes());
+    xor(once, digest(&SHA1, &[salt, digest(&SHA1, once.as_ref()).as_ref()].concat()))
 }
 
 /// The proof that MySQL calls `caching_sha2_password`.
 pub(super) fn by_sha256(password: &str, salt: &[u8]) -> Vec<u8> {
-    let once = Sha256::digest(password);
-    let twice = Sha256::digest(once);
-    let salted = Sha256::new_with_prefix(twice).chain_update(salt).finalize();
-    once.iter().zip(salted).map(|(one, other)| one ^ other).collect()
+    let once = digest(&SHA256, password.as_bytes());
+    xor(once, digest(&SHA256, &[digest(&SHA256, once.as_ref()).as_ref(), salt].concat()))
 }
 
 #[cfg(test)]
@@ -133,11 +113,11 @@ mod tests {
         assert!(scram.prove("r=other,s=,i=1").is_err());
     }
 
+    /// The expected values are the documented formulas, computed with Python's hashlib.
     #[test]
-    fn a_digest_is_keyed_as_the_standard_says() {
-        // RFC 4231, case 2.
-        let digest = hmac(b"Jefe", &[b"what do ya want ", b"for nothing?"]);
-        assert_eq!(digest[..4], [0x5b, 0xdc, 0xc1, 0x46]);
-        assert_eq!(by_md5("u", "p", b"salt").len(), 35);
+    fn the_older_methods_hash_password_and_salt_in_the_documented_order() {
+        assert_eq!(by_md5("u", "p", b"salt"), "md5c827f95590aef08f2d04ac5e8d94d9c3");
+        assert_eq!(BASE64.encode(by_sha1("p", b"salt")), "Lz9pAm4B6W2tVd+cOmqhTE7AVe4=");
+        assert_eq!(BASE64.encode(by_sha256("p", b"salt")), "ImLapIHsE+kkOlTkYY539bpc/dN3rSY5+LyGxQIkyAc=");
     }
 }

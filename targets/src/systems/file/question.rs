@@ -210,12 +210,8 @@ async fn over_tcp(
 
 /// A time such as `500ms`, `90s`, `2m` or `1h`.
 fn duration(text: &str) -> Result<Duration> {
-    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
-    let unit = units.into_iter().find_map(|(unit, ms)| Some((text.strip_suffix(unit)?, ms)));
-    let (number, ms) = unit.unwrap_or((text, 1000));
-    let number: u64 =
-        number.parse().with_context(|| format!("a time is written as 1h, 90s or 2m, not {text:?}"))?;
-    let time = Duration::from_millis(number.saturating_mul(ms));
+    let time = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok();
+    let time = time.with_context(|| format!("a time is written as 1h, 90s or 2m, not {text:?}"))?;
     ensure!(time <= WITHIN_MAX, "within is at most 24h, not {text:?}");
     Ok(time)
 }

@@ -9,7 +9,8 @@ use hyper::header::{HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
 use reqwest::{Body, Request, Response};
 
-use crate::systems::stream::{Tls, connect};
+use crate::systems::stream::connect;
+use crate::systems::tls::Tls;
 
 /// A connection, and the address that it leads to.
 type Connection = (SocketAddr, SendRequest<Body>);

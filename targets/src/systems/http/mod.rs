@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use self::encrypted::Encrypted;
 use super::endpoints::Endpoints;
-use super::stream::Tls;
+use super::tls::Tls;
 
 /// Within it, a node that is up answers a SYN even after a loss.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -1,0 +1,130 @@
+//! Verifies the certificates of servers.
+//!
+//! webpki does the work. It follows the rules of the public web, and so rejects three kinds of certificate that OpenSSL
+//! accepts and that the manuals of databases tell people to make:
+//!
+//! - version 1, which `openssl x509 -req` writes when it is given no extensions;
+//! - a server certificate with `CA:TRUE`, which `openssl req -x509` writes;
+//! - a host name in the common name only.
+//!
+//! The first two are accepted if a trusted authority signed them directly; their extensions other than names are not
+//! checked. Errors have the wording of OpenSSL, which users can search for.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
+
+use super::certificate::{Certificate, sequence};
+
+/// Reports a rejected certificate as [`Error::General`] with the reason.
+#[derive(Debug)]
+pub(super) struct Verifier {
+    pub(super) roots: RootCertStore,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    fn is_signed_by_root(&self, cert: &Certificate<'_>) -> bool {
+        let algorithms = || self.algorithms.all.iter().filter(|it| *it.signature_alg_id() == *cert.algorithm);
+        let mut issuers = self
+            .roots
+            .roots
+            .iter()
+            .filter(|root| *root.subject == *cert.issuer && root.name_constraints.is_none());
+        issuers.any(|root| {
+            verifies(&sequence(&root.subject_public_key_info), algorithms(), cert.signed, cert.signature)
+        })
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        der: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        use webpki::Error::{CaUsedAsEndEntity, UnknownIssuer, UnsupportedCertVersion};
+
+        let (cert, modern) = (parse(der)?, EndEntityCert::try_from(der));
+        let path = modern.as_ref().map_err(Clone::clone).and_then(|it| {
+            let (all, roots) = (self.algorithms.all, &self.roots.roots);
+            it.verify_for_usage(all, roots, chain, now, KeyUsage::server_auth(), None, None).map(drop)
+        });
+        let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs()));
+        let now = now.to_string().replace(['-', 'T', ':'], "").into_bytes();
+        let has_name = modern.as_ref().is_ok_and(|it| it.verify_is_valid_for_subject_name(name).is_ok());
+        let has_dns_names = modern.as_ref().is_ok_and(|it| it.valid_dns_names().next().is_some());
+        let is_self_signed = |der| Certificate::parse(der).is_some_and(|it| it.issuer == it.subject);
+
+        let path = path.or_else(|error| match error {
+            UnsupportedCertVersion | CaUsedAsEndEntity if self.is_signed_by_root(&cert) => Ok(()),
+            UnsupportedCertVersion | CaUsedAsEndEntity => Err(UnknownIssuer),
+            other => Err(other),
+        });
+        let reason = match (path, name) {
+            _ if now < cert.validity[0] => "certificate is not yet valid",
+            _ if now > cert.validity[1] => "certificate has expired",
+            (Err(UnknownIssuer), _) if is_self_signed(der) => "self-signed certificate",
+            (Err(UnknownIssuer), _) if chain.iter().any(|it| is_self_signed(it)) => {
+                "self-signed certificate in certificate chain"
+            }
+            (Err(UnknownIssuer), _) => "unable to get local issuer certificate",
+            (Err(other), _) => &format!("invalid certificate: {other}"),
+            _ if has_name => return Ok(ServerCertVerified::assertion()),
+            (_, ServerName::DnsName(host)) if !has_dns_names && cert.has_common_name(host.as_ref()) => {
+                return Ok(ServerCertVerified::assertion());
+            }
+            (_, ServerName::DnsName(_)) => "hostname mismatch",
+            _ => "IP address mismatch",
+        };
+        Err(Error::General(reason.to_owned()))
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let is_valid =
+            verifies(parse(der)?.public_key, schemes.flat_map(|(_, all)| *all), message, signed.signature());
+        is_valid.then(HandshakeSignatureValid::assertion).ok_or(CertificateError::BadSignature.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature_with_raw_key(message, &parse(der)?.public_key.into(), signed, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+fn parse(der: &[u8]) -> Result<Certificate<'_>, CertificateError> {
+    Certificate::parse(der).ok_or(CertificateError::BadEncoding)
+}
+
+/// Whether the owner of `public_key` signed `message` with one of the `algorithms`.
+fn verifies<'a>(
+    public_key: &[u8],
+    mut algorithms: impl Iterator<Item = &'a &'static dyn SignatureVerificationAlgorithm>,
+    message: &[u8],
+    signature: &[u8],
+) -> bool {
+    RawPublicKeyEntity::try_from(&public_key.into()).is_ok_and(|key| {
+        algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())
+    })
+}
