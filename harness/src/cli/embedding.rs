@@ -73,11 +73,7 @@ impl Squall {
     /// # Errors
     /// There was no run, such as where an argument is wrong or the machine forbids it.
     pub fn run<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Result<Verdict> {
-        // A `--results` after the command overrides the one before it.
-        let mut words: Vec<OsString> =
-            vec!["squall".into(), "--results".into(), results().into(), "test".into()];
-        words.extend(args.into_iter().map(|arg| arg.as_ref().to_owned()));
-        let cli = super::parse::parse(words).context("there was no run")?;
+        let cli = parse_test(args).context("there was no run")?;
         match cli.command {
             Command::Test(args) if !args.dry_run => {
                 Ok(self.run_in(&Store::open(cli.results), args.spec()).context("there was no run")?.verdict)
@@ -95,8 +91,28 @@ impl Squall {
     }
 }
 
+/// Parses the arguments of `squall test`, with the folder for the runs of tests as the default of `--results`.
+fn parse_test<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Result<Cli, clap::Error> {
+    // A `--results` after the command overrides the one before it.
+    let command: [OsString; 4] = ["squall".into(), "--results".into(), results().into(), "test".into()];
+    super::parse::parse(
+        command.into_iter().chain(args.into_iter().map(|arg| arg.as_ref().to_owned())).collect(),
+    )
+}
+
 /// The folder for the runs of tests.
 fn results() -> PathBuf {
     let beside_program = || std::env::current_exe().unwrap_or_default().with_file_name("squall-runs");
     std::env::var_os(RESULTS).map_or_else(beside_program, PathBuf::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_are_stored_in_the_folder_for_tests_unless_a_flag_names_another() {
+        assert_eq!(parse_test(["--nodes", "3"]).unwrap().results, results());
+        assert_eq!(parse_test(["--results", "elsewhere"]).unwrap().results, PathBuf::from("elsewhere"));
+    }
 }

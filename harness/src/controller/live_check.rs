@@ -20,12 +20,12 @@ const SHARE: u32 = 5;
 const LOOK_MAX: Duration = Duration::from_secs(2);
 
 /// Hands the events of a run to a thread that judges the history so far, again and again.
-pub(crate) struct Lookout(Sender<Op>);
+pub(crate) struct LiveCheck(Sender<Op>);
 
-impl Lookout {
+impl LiveCheck {
     /// Judges by those of the checkers that can judge a beginning, until one finds a violation: then `found` turns
     /// true. `None` if none of them can.
-    pub(crate) fn new(judge: &Arc<Judge>, found: watch::Sender<bool>) -> Option<Lookout> {
+    pub(crate) fn new(judge: &Arc<Judge>, found: watch::Sender<bool>) -> Option<LiveCheck> {
         if !judge.judges_live_prefixes() {
             return None;
         }
@@ -37,11 +37,11 @@ impl Lookout {
                 found.send_replace(true);
             }
         });
-        Some(Lookout(ops))
+        Some(LiveCheck(ops))
     }
 }
 
-impl Sink for Lookout {
+impl Sink for LiveCheck {
     fn event(&mut self, event: Event<'_>) {
         if let Event::Op(op) = event {
             // After the first violation nobody listens.

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::environment::Environment;
 use super::key_cleanup::{self, KeysFile, OwnKeys};
-use super::live_check::Lookout;
+use super::live_check::LiveCheck;
 use super::preopened::PreopenedClients;
 use super::readiness::{NemesisClient, RecoveryWait, start_target, still_runs};
 use super::recorder::Recorder;
@@ -113,9 +113,9 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
     let mut log = RunLog::create(&run.log_path())?;
     let ending = Ending::new(stop);
-    let mut lookout = if plan.keep_going { None } else { Lookout::new(&plan.judge, ending.now.clone()) };
+    let mut live_check = if plan.keep_going { None } else { LiveCheck::new(&plan.judge, ending.now.clone()) };
     let mut sinks = All(vec![&mut recorder, &mut log, &mut display]);
-    sinks.0.extend(lookout.as_mut().map(|lookout| lookout as &mut dyn Sink));
+    sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
     let (target, op_set) = (plan.target.clone(), plan.workload.op_set.clone());
     let ended = stage.perform(plan, run, &cluster, client, &ending, &mut sinks).await;
     stage.notes.extend(target.warnings());

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
-use squall_checkers::{Anomaly, Valid, Verdict};
-use squall_results::{Outline, RunData, halves};
+use squall_checkers::{Anomaly, Valid};
+use squall_results::{RunData, halves};
 
 use crate::explain;
 use crate::outcome::{Document, TestOutcome};
@@ -16,18 +16,6 @@ pub(crate) const RESULTS: &str = "results/runs";
 
 /// Faults that are spelled out; the report has them all.
 const FAULTS_MAX: usize = 2;
-
-/// What a person is told when a history has been judged.
-struct Summary<'a> {
-    verdict: &'a Verdict,
-    outline: &'a Outline,
-    /// The fault nearest to the worst anomaly, where none was in force.
-    near: Option<String>,
-    /// The report, if one was written.
-    report: Option<String>,
-    /// The command that repeats the run, if it was one of ours.
-    again: Option<String>,
-}
 
 /// `1 key`, `2 keys`.
 pub(crate) fn count(n: usize, one: &str, many: &str) -> String {
@@ -55,30 +43,26 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
 
 /// What there is to say of a judged run, for a person.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
-    let TestOutcome { verdict, coverage, warnings, during, near, report, again, .. } =
-        TestOutcome::of(data, report)?;
-    let near = near.filter(|_| verdict.valid == Valid::False);
-    Ok(Summary { verdict: &verdict, outline: &Outline { coverage, warnings, during }, near, report, again }
-        .text())
+    Ok(TestOutcome::of(data, report)?.text())
 }
 
-impl Summary<'_> {
+impl TestOutcome {
     /// Verdict word first; one sentence; the faults meanwhile; what was covered; the report; the command to repeat it;
     /// one next step.
     fn text(&self) -> String {
-        let Summary { verdict, outline, .. } = self;
+        let verdict = &self.verdict;
         let anomalies = verdict.all_anomalies();
         let mut text = format!("{}  {}: ", verdict.valid.word(), verdict.checker);
         match (verdict.valid, anomalies.first()) {
-            (Valid::True, _) => text += &outline.coverage,
+            (Valid::True, _) => text += &self.coverage,
             (Valid::False, Some(worst)) => self.invalid(&mut text, worst, anomalies.len()),
             _ => {
                 text += verdict.reason.as_deref().unwrap_or(&verdict.summary);
-                let _ = write!(text, "\n  {}", outline.coverage);
+                let _ = write!(text, "\n  {}", self.coverage);
             }
         }
         text.push('\n');
-        for warning in &outline.warnings {
+        for warning in &self.warnings {
             let _ = writeln!(text, "warning  {warning}");
         }
         if let Some(report) = &self.report {
@@ -107,13 +91,13 @@ impl Summary<'_> {
         if !how.is_empty() {
             let _ = write!(text, "\n  {how}");
         }
-        for fault in self.outline.during.iter().take(FAULTS_MAX) {
+        for fault in self.during.iter().take(FAULTS_MAX) {
             let _ = write!(text, "\n  during {fault}");
         }
         if let Some(near) = &self.near {
             let _ = write!(text, "\n  {near}");
         }
-        let more = self.outline.during.len().saturating_sub(FAULTS_MAX);
+        let more = self.during.len().saturating_sub(FAULTS_MAX);
         if more > 0 {
             let _ = write!(text, "\n  and {}", count(more, "more fault", "more faults"));
         }
@@ -121,19 +105,23 @@ impl Summary<'_> {
             let _ =
                 write!(text, "\n  and at least {}", count(anomalies - 1, "more anomaly", "more anomalies"));
         }
-        let _ = write!(text, "\n  {}", self.outline.coverage);
+        let _ = write!(text, "\n  {}", self.coverage);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use squall_checkers::Verdict;
+
     use super::*;
 
-    fn outline() -> Outline {
-        Outline {
+    fn outcome(verdict: &Verdict) -> TestOutcome {
+        let data = RunData { verdict: Some(verdict.clone()), ..RunData::default() };
+        TestOutcome {
             coverage: "9 ops in 1.00 s: 9 ok, 0 fail, 0 info; 1 partition, all confirmed".into(),
             warnings: vec!["Torn.".into()],
             during: vec!["partition {n1} | {n2,n3} (receipt: 1,204 packets dropped)".into()],
+            ..TestOutcome::of(&data, None).unwrap()
         }
     }
 
@@ -154,24 +142,21 @@ report   r.html#anomaly-1
 again    squall test --seed 1
 next     squall explain stale-read
 ";
-        let text = Summary { verdict, outline: &outline(), near: None, report, again }.text();
+        let text = TestOutcome { report, again, ..outcome(verdict) }.text();
         assert_eq!(text, expected);
     }
 
     #[test]
     fn a_fault_that_had_just_ended_is_told_as_such() {
         let verdict = &Verdict::invalid("set", "bad", vec![Anomaly::new("lost-write", "7 is lost", [0])]);
-        let outline = &Outline { during: Vec::new(), ..outline() };
         let near = Some("200 ms after kill n1 was healed (receipt: n1: pid 2 gone)".into());
-        let text = Summary { verdict, outline, near, report: None, again: None }.text();
+        let text = TestOutcome { near, during: Vec::new(), ..outcome(verdict) }.text();
         assert!(text.contains("is lost\n  200 ms after kill n1 was healed (receipt"), "{text}");
     }
 
     #[test]
     fn a_pass_tells_what_it_covered_and_unknown_tells_why() {
-        let say = |verdict: &Verdict| {
-            Summary { verdict, outline: &outline(), near: None, report: None, again: None }.text()
-        };
+        let say = |verdict: &Verdict| outcome(verdict).text();
         assert!(say(&Verdict::valid("set", "fine")).starts_with("VALID  set: 9 ops in 1.00 s"));
         assert!(
             say(&Verdict::unknown("set", "too few ops")).starts_with("UNKNOWN  set: too few ops\n  9 ops")

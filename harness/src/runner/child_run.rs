@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use squall_checkers::{Anomaly, Valid, Verdict};
 use squall_results::{Run, Store, Totals};
 
-use super::Ended;
+use super::ProcessEnd;
 use crate::outcome::Document;
 use crate::{Exit, TestOutcome, TestSpec};
 
@@ -56,7 +56,11 @@ pub(crate) struct ChildRun {
 }
 
 impl ChildRun {
-    pub(super) fn new(spec: TestSpec, store: &Store, Ended { output, cut_short }: Ended) -> ChildRun {
+    pub(super) fn new(
+        spec: TestSpec,
+        store: &Store,
+        ProcessEnd { output, cut_short }: ProcessEnd,
+    ) -> ChildRun {
         let output =
             output.unwrap_or(Output { status: Default::default(), stdout: Vec::new(), stderr: Vec::new() });
         // A run that breaks off prints its outcome, and then its error.

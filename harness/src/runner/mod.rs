@@ -30,7 +30,7 @@ use crate::{Squall, TestSpec};
 /// The variable that replaces the time limit of every child.
 const TIMEOUT: &str = "SQUALL_RUN_TIMEOUT";
 
-/// The time limit of a child whose spec has a mistake: it only has to report that.
+/// The time limit of a child whose spec cannot be planned here. The child is expected to report the same mistake.
 const REFUSAL_MAX: Duration = Duration::from_secs(3600);
 
 /// The caller of a runner, which decides how signals are handled.
@@ -92,7 +92,7 @@ impl<'a> Runner<'a> {
 }
 
 /// How a process ended.
-struct Ended {
+struct ProcessEnd {
     /// `None` if the process had to be killed.
     output: Option<Output>,
     /// The reason for which it was told to end.
@@ -100,9 +100,14 @@ struct Ended {
 }
 
 /// Runs a command. After `limit`, or on `stop`, the process gets SIGTERM, and SIGKILL if it outlasts `grace` as well.
-async fn supervise(mut command: Command, limit: Duration, grace: Duration, stop: &Stop) -> io::Result<Ended> {
+async fn supervise(
+    mut command: Command,
+    limit: Duration,
+    grace: Duration,
+    stop: &Stop,
+) -> io::Result<ProcessEnd> {
     if stop.is_requested() {
-        return Ok(Ended { output: None, cut_short: Some(RunError::Stopped) });
+        return Ok(ProcessEnd { output: None, cut_short: Some(RunError::Stopped) });
     }
     crate::sys::kill_with_parent(&mut command);
     let mut command = tokio::process::Command::from(command);
@@ -111,11 +116,13 @@ async fn supervise(mut command: Command, limit: Duration, grace: Duration, stop:
     let mut output = std::pin::pin!(child.wait_with_output());
     let mut stopped = stop.subscribe();
     let why = tokio::select! {
-        output = &mut output => return Ok(Ended { output: Some(output?), cut_short: None }),
+        // A result that is ready wins over a limit that passed while this process was suspended.
+        biased;
+        output = &mut output => return Ok(ProcessEnd { output: Some(output?), cut_short: None }),
         () = sleep(limit) => RunError::TimedOut(limit),
         _ = stopped.wait_for(|&stop| stop) => RunError::Stopped,
     };
     // This fails only if the process has just ended.
     let _ = pid.map(|pid| kill(pid, Signal::SIGTERM));
-    Ok(Ended { output: timeout(grace, output).await.ok().transpose()?, cut_short: Some(why) })
+    Ok(ProcessEnd { output: timeout(grace, output).await.ok().transpose()?, cut_short: Some(why) })
 }
