@@ -3,10 +3,12 @@
 pub mod agent;
 pub mod cluster;
 mod interface;
+mod isolation;
 mod programs;
 mod registry;
 mod sys;
 pub mod systems;
+mod unavailable;
 
 /// The target trait: a system under test; and the targets that squall knows.
 pub mod target {

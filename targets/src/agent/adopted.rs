@@ -19,8 +19,8 @@ use nix::unistd::{Pid, getpid};
 use super::network::Network;
 use super::process_table::{self, Entry};
 use super::service::Service;
-use crate::cluster::Unavailable;
 use crate::sys;
+use crate::unavailable::Unavailable;
 
 /// Stands for the processes of a node that nobody watches, in replies to `pids`.
 pub(crate) const UNWATCHED: i32 = 0;

@@ -23,9 +23,10 @@ use serde::{Deserialize, Serialize};
 use super::NodeFault;
 use super::adopted::{self, Adopted};
 use super::process_table::{self, Entry};
-use crate::cluster::Unavailable;
-use crate::cluster::local::{attend, mounts};
+use crate::isolation::cell::attend;
+use crate::isolation::mounts;
 use crate::sys;
+use crate::unavailable::Unavailable;
 
 /// Held by the agent and its guard: a network has one agent at a time. The kernel keeps such names by network
 /// namespace.

@@ -17,7 +17,7 @@ mod network;
 mod node;
 mod prepare;
 mod process_table;
-mod protocol;
+pub(crate) mod protocol;
 mod serve;
 mod service;
 mod start;

@@ -18,9 +18,9 @@ use super::calls::Calls;
 use super::logs::log;
 use super::prepare::{Manner, prepare};
 use super::process_table;
+use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
 use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
-use crate::cluster::DATA_DIR;
 
 pub(super) struct Node {
     name: String,

@@ -13,7 +13,7 @@ use nix::unistd::User;
 
 use super::Prepare;
 use super::logs::log;
-use crate::cluster::DATA_DIR;
+use super::protocol::DATA_DIR;
 use crate::{programs, sys};
 
 /// Time limit of a command that sets up data, below the 30 s for which the controller waits.

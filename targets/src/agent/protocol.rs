@@ -8,8 +8,13 @@ use serde_json::Value;
 use squall_history::Receipt;
 
 use super::{Guard, Service};
-use crate::cluster::Unavailable;
-use crate::cluster::local::LocalNode;
+use crate::isolation::node::LocalNode;
+use crate::unavailable::Unavailable;
+
+/// In the arguments and environment values of a [`Spawn`], what stands for the node's data directory:
+/// `--data {data}`. The process also finds the directory in the environment variable `SQUALL_DATA`, and starts in it.
+/// It is what `wipe` empties.
+pub const DATA_DIR: &str = "{data}";
 
 /// A message with the number that a reply shares with its request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -15,8 +15,8 @@ use super::lines::Lines;
 use super::node::Node;
 use super::watchdog::Watchdog;
 use super::{Message, NodeFault, Numbered, Reply, Request, helper};
-use crate::cluster::Unavailable;
 use crate::sys;
+use crate::unavailable::Unavailable;
 
 /// How long a request may take. The controller has given up on it long before, or is gone itself.
 const BUSY_MAX: Duration = Duration::from_secs(60);

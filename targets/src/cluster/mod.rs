@@ -3,7 +3,6 @@
 pub mod local;
 mod pipe;
 pub mod ssh;
-mod unavailable;
 mod unwatched;
 mod wanted;
 
@@ -17,16 +16,12 @@ use squall_history::Receipt;
 use squall_workloads::Node;
 use tokio::task::JoinSet;
 
+pub use crate::unavailable::Unavailable;
 pub use pipe::PipeLink;
-pub use unavailable::Unavailable;
 use wanted::Wanted;
 
+pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{Message, Prepare, Reply, Request, Spawn};
-
-/// In the arguments and environment values of a [`Spawn`], what stands for the node's data directory:
-/// `--data {data}`. The process also finds the directory in the environment variable `SQUALL_DATA`, and starts in it.
-/// It is what `wipe` empties.
-pub const DATA_DIR: &str = "{data}";
 
 /// The line to an agent.
 #[async_trait]

@@ -23,8 +23,8 @@ use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
 pub use self::filter::{Test, Watched};
-use crate::cluster::Unavailable;
 use crate::sys;
+use crate::unavailable::Unavailable;
 
 /// A system call that waits for an answer.
 pub struct Call<'a> {

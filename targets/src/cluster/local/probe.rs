@@ -16,11 +16,12 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, geteuid};
 use serde::{Deserialize, Serialize};
 
-use super::node::no_virtual_network;
-use super::rtnl::Rtnl;
-use super::{BRIDGE, mounts, namespaces, path_with_sbin};
+use super::{BRIDGE, path_with_sbin};
 use crate::agent;
 use crate::cluster::Unavailable;
+use crate::isolation::node::no_virtual_network;
+use crate::isolation::rtnl::Rtnl;
+use crate::isolation::{mounts, namespaces};
 use crate::sys;
 
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,11 +10,12 @@ use squall_workloads::Node;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
-use super::node::no_virtual_network;
-use super::rtnl::Rtnl;
-use super::{LocalNode, cell};
+use super::LocalNode;
 use crate::agent::{self, Reply, Request, Setup};
 use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink};
+use crate::isolation::cell;
+use crate::isolation::node::no_virtual_network;
+use crate::isolation::rtnl::Rtnl;
 
 /// The bridge that connects the nodes, in the cell.
 pub const BRIDGE: &str = "squall";
@@ -90,10 +91,10 @@ fn build_bridge(numbers: impl Iterator<Item = u8>) -> Result<()> {
     links.add_bridge(BRIDGE).map_err(no_virtual_network)?;
     let mut address = || {
         links.add_address(BRIDGE, CONTROLLER_IP.into(), 24)?;
-        super::tolerate_no_ipv6(links.add_address(BRIDGE, CONTROLLER_IP6.into(), 64))
+        crate::isolation::tolerate_no_ipv6(links.add_address(BRIDGE, CONTROLLER_IP6.into(), 64))
     };
     address().context("giving the controller its address")?;
-    super::recover_fast()
+    crate::isolation::recover_fast()
 }
 
 async fn start_agent(ip: IpAddr, setup: Setup) -> Result<NodeHandle> {

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::rtnl::Rtnl;
 use super::{mounts, namespaces};
-use crate::cluster::Unavailable;
 use crate::sys;
+use crate::unavailable::Unavailable;
 
 /// The namespaces of a local node, as its agent is told to make them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +90,7 @@ impl LocalNode {
 }
 
 /// Why a bridge or a veth pair could not be made.
-pub(super) fn no_virtual_network(error: std::io::Error) -> anyhow::Error {
+pub(crate) fn no_virtual_network(error: std::io::Error) -> anyhow::Error {
     if error.raw_os_error() == Some(Errno::EOPNOTSUPP as i32) {
         Unavailable::new(
             "the kernel cannot make bridges or veth pairs",

@@ -6,11 +6,11 @@ use nix::errno::Errno;
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 
-use crate::cluster::Unavailable;
+use crate::unavailable::Unavailable;
 
 /// Moves this process, which must have one thread, into new network and mount namespaces, and its future children into
 /// a new pid namespace. Without the right to do so it also makes a user namespace, in which its user is root.
-pub(super) fn unshare_cell() -> anyhow::Result<()> {
+pub(crate) fn unshare_cell() -> anyhow::Result<()> {
     let cell = CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET;
     let (uid, gid) = (geteuid(), getegid());
     if uid.is_root() {
@@ -44,7 +44,7 @@ fn unwritten(file: &str, error: io::Error) -> anyhow::Error {
 }
 
 /// Why namespaces cannot be made here, as far as the system tells.
-pub(super) fn forbidden(errno: Errno) -> Unavailable {
+pub(crate) fn forbidden(errno: Errno) -> Unavailable {
     diagnose(errno, |name| {
         let text = fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok()?;
         text.trim().parse().ok()

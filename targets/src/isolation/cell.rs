@@ -80,7 +80,7 @@ pub fn enter() -> anyhow::Result<Place> {
 }
 
 /// Whether this process is in a cell.
-pub(super) fn inside() -> bool {
+pub(crate) fn inside() -> bool {
     INSIDE.load(Ordering::Relaxed)
 }
 

@@ -16,18 +16,18 @@ const VETH_INFO_PEER: u16 = 1;
 const IFLA_BR_MCAST_SNOOPING: u16 = 23;
 
 /// A socket to the kernel's link table of one network namespace: the one in which it was opened.
-pub(super) struct Rtnl {
+pub(crate) struct Rtnl {
     socket: File,
     sequence: u32,
 }
 
 impl Rtnl {
-    pub(super) fn open() -> io::Result<Rtnl> {
+    pub(crate) fn open() -> io::Result<Rtnl> {
         Ok(Rtnl { socket: sys::netlink_route_socket()?, sequence: 0 })
     }
 
     /// Makes a bridge, up.
-    pub(super) fn add_bridge(&mut self, name: &str) -> io::Result<()> {
+    pub(crate) fn add_bridge(&mut self, name: &str) -> io::Result<()> {
         let mut message = Message::new_link(name);
         message.nested(libc::IFLA_LINKINFO, |info| {
             info.attribute(libc::IFLA_INFO_KIND, b"bridge");
@@ -37,7 +37,7 @@ impl Rtnl {
     }
 
     /// Makes a pair of interfaces: `name` here, up, a port of the bridge `master`; `peer` in the namespace `there`.
-    pub(super) fn add_veth(
+    pub(crate) fn add_veth(
         &mut self,
         name: &str,
         master: &str,
@@ -61,7 +61,7 @@ impl Rtnl {
     }
 
     /// Removes an interface; one that is not there is fine.
-    pub(super) fn remove(&mut self, name: &str) -> io::Result<()> {
+    pub(crate) fn remove(&mut self, name: &str) -> io::Result<()> {
         let mut message = Message::new(libc::RTM_DELLINK, libc::NLM_F_ACK);
         message.link(0, 0);
         message.name(name);
@@ -72,7 +72,7 @@ impl Rtnl {
     }
 
     /// Sets an interface up.
-    pub(super) fn up(&mut self, name: &str) -> io::Result<()> {
+    pub(crate) fn up(&mut self, name: &str) -> io::Result<()> {
         let mut message = Message::new(libc::RTM_NEWLINK, libc::NLM_F_ACK);
         message.link(0, libc::IFF_UP as u32);
         message.name(name);
@@ -80,7 +80,7 @@ impl Rtnl {
     }
 
     /// Gives an interface an address, usable at once (no duplicate address detection).
-    pub(super) fn add_address(&mut self, name: &str, address: IpAddr, prefix: u8) -> io::Result<()> {
+    pub(crate) fn add_address(&mut self, name: &str, address: IpAddr, prefix: u8) -> io::Result<()> {
         let index = self.index(name)?;
         let (family, octets) = match address {
             IpAddr::V4(ip) => (libc::AF_INET, ip.octets().to_vec()),

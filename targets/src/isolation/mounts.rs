@@ -8,7 +8,7 @@ use anyhow::Context;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 
-use crate::cluster::Unavailable;
+use crate::unavailable::Unavailable;
 
 /// What stays visible under the fresh `/run`: places where a person's files may lie.
 const KEPT: [&str; 2] = ["/run/user", "/run/media"];
@@ -33,7 +33,7 @@ pub(crate) fn proc() -> anyhow::Result<()> {
 }
 
 /// An empty file system in memory, with these permissions (octal).
-pub(super) fn tmpfs(at: &str, mode: &str) -> anyhow::Result<()> {
+pub(crate) fn tmpfs(at: &str, mode: &str) -> anyhow::Result<()> {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     let options = format!("mode={mode}");
     // A container of the binary alone has no folders.
@@ -44,7 +44,7 @@ pub(super) fn tmpfs(at: &str, mode: &str) -> anyhow::Result<()> {
 
 /// An empty `/run` that still shows [`KEPT`]. Its lock files must be ours: without root the machine's are closed to us,
 /// and `iptables` will not work without its own.
-pub(super) fn run() -> anyhow::Result<()> {
+pub(crate) fn run() -> anyhow::Result<()> {
     let kept: Vec<_> = KEPT.iter().filter_map(|path| Some((path, fs::File::open(path).ok()?))).collect();
     tmpfs("/run", "755")?;
     for (path, directory) in kept {
@@ -56,7 +56,7 @@ pub(super) fn run() -> anyhow::Result<()> {
 
 /// An empty `/tmp` that still shows the folder in which squall was started, if that is below it: programs of the user's
 /// may lie there.
-pub(super) fn tmp() -> anyhow::Result<()> {
+pub(crate) fn tmp() -> anyhow::Result<()> {
     let here =
         std::env::current_dir().ok().filter(|here| here.starts_with("/tmp") && here != Path::new("/tmp"));
     let kept = here.and_then(|path| Some((fs::File::open(&path).ok()?, path)));
@@ -69,7 +69,7 @@ pub(super) fn tmp() -> anyhow::Result<()> {
 }
 
 /// Shows `source` at `at` too.
-pub(super) fn bind(source: &Path, at: &str) -> anyhow::Result<()> {
+pub(crate) fn bind(source: &Path, at: &str) -> anyhow::Result<()> {
     let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
     mount(Some(source), at, None::<&str>, flags, None::<&str>)
         .with_context(|| format!("mounting {} on {at}", source.display()))
