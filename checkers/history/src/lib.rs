@@ -57,7 +57,7 @@ pub use meaning::keys::oks_by_key;
 pub use meaning::keys::{split_input, split_output};
 pub use meaning::refusal::CAS_MISMATCH;
 #[doc(hidden)]
-pub use meaning::refusal::COMPARED_TWICE;
+pub use meaning::refusal::{COMPARED_TWICE, Refusal};
 pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
 pub use read::{Parsed, read, read_file, read_from, read_in};

@@ -9,8 +9,8 @@
 //! - `aborted-dequeue`: the same, but an enqueue of it had failed;
 //! - `duplicate-dequeue`: an element came out more often than it had been enqueued by then;
 //! - `lost-element`: an acknowledged element did not come out though the queue was *emptied* after that: by an
-//!   acknowledged `drain`, by a `dequeue` that returned null, or by one that failed with an error that has `empty` or
-//!   `exhausted` in it, as Jepsen's clients say.
+//!   acknowledged `drain`, by a `dequeue` that returned null, or by one that failed with the error `empty` or
+//!   `exhausted`, as Jepsen's clients say.
 //!
 //! [`Queue`] is Jepsen's `queue` with an unordered queue: it judges the first three. [`Queue::total`] is `total-queue`:
 //! what goes in must come out, and, as in Jepsen, may come out twice (that is counted, not called wrong).
@@ -23,7 +23,7 @@
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
-use crate::history::{OpRef, Raw};
+use crate::history::{Raw, Refusal};
 use crate::intern::Interner;
 use crate::prefilled::prefilled;
 use crate::{Budget, Checker, History, Type, Verdict};
@@ -192,7 +192,7 @@ impl<'a> Pass<'a> for Items<'a> {
                 self.empty(call);
             }
             ("dequeue", Type::Ok) => self.empty(call),
-            ("dequeue", Type::Fail) if says_empty(event) => self.empty(call),
+            ("dequeue", Type::Fail) if event.refusal() == Some(Refusal::Empty) => self.empty(call),
             _ => {}
         }
         Ok(())
@@ -203,10 +203,6 @@ impl<'a> Pass<'a> for Items<'a> {
             + self.items.capacity() * size_of::<Item>()
             + self.enqueues.capacity() * size_of::<(u32, u32)>()
     }
-}
-
-fn says_empty(event: OpRef<'_>) -> bool {
-    event.error().is_some_and(|error| error.contains("empty") || error.contains("exhausted"))
 }
 
 impl<'a> Items<'a> {
@@ -430,5 +426,19 @@ mod tests {
     #[test]
     fn agrees_with_the_plain_definition_where_nothing_may_be_lost() {
         agree(&Queue::total(), total, &choices(), [2, 100_000, 8]);
+    }
+
+    #[test]
+    fn only_an_error_that_means_empty_shows_a_lost_element() {
+        use crate::{Linearizable, Op, Valid, model};
+        for (error, is_lost) in [("empty", true), ("exhausted", true), ("connection pool exhausted", false)] {
+            let (enqueue, dequeue) = (Op::new("enqueue").value(1), Op::new("dequeue"));
+            let failed = Op { error: Some(error.into()), ..dequeue.clone().kind(Type::Fail) };
+            let history: History =
+                [enqueue.clone(), enqueue.kind(Type::Ok), dequeue, failed].into_iter().collect();
+            let verdicts =
+                [Queue::total().check(&history), Linearizable::new("queue", model::Queue).check(&history)];
+            assert_eq!(verdicts.map(|verdict| verdict.valid == Valid::False), [is_lost; 2], "{error}");
+        }
     }
 }

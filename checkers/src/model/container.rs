@@ -1,17 +1,15 @@
 //! The operations that queues, stacks and priority queues share.
 
 use super::{Operation, Outcome, RawCall, Symbol, Values};
-use crate::history::{PEEKS, Raw};
-
-/// The error of a failed removal that proves an empty container.
-const EMPTY: &str = "empty";
+use crate::history::{PEEKS, Raw, Refusal};
 
 /// An operation of a [`Queue`](super::Queue), [`Stack`](super::Stack) or [`PriorityQueue`](super::PriorityQueue).
 ///
 /// The usual names are known: `enqueue`, `enq`, `push`, `offer`, `put`, `insert`, `add` and `send` insert the value of
 /// the invocation; `dequeue`, `deq`, `pop`, `poll`, `take`, `receive` and `remove` remove the next value and return it;
 /// `peek`, `front`, `top`, `first` and `head` return it. A removal or a peek that returns `null`, or that failed with
-/// the error `empty`, says that there was nothing; other failures say nothing. `null` itself cannot be inserted.
+/// the error `empty` or `exhausted`, says that there was nothing; other failures say nothing. `null` itself cannot be
+/// inserted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerOp<V> {
     /// It inserts this.
@@ -52,8 +50,12 @@ impl<'a> ContainerOp<Raw<'a>> {
     pub(crate) fn of(call: &RawCall<'a>) -> Result<Option<Self>, String> {
         let found = |found: Raw<'a>| if found == Raw::Null { None } else { Some(found) };
         Ok(match (Action::of(call.f)?, call.outcome) {
-            (Action::Remove, Outcome::Fail(Some(EMPTY))) => Some(ContainerOp::Remove(None)),
-            (Action::Peek, Outcome::Fail(Some(EMPTY))) => Some(ContainerOp::Peek(None)),
+            (Action::Remove, Outcome::Fail(Some(error))) if Refusal::of(error) == Some(Refusal::Empty) => {
+                Some(ContainerOp::Remove(None))
+            }
+            (Action::Peek, Outcome::Fail(Some(error))) if Refusal::of(error) == Some(Refusal::Empty) => {
+                Some(ContainerOp::Peek(None))
+            }
             (_, Outcome::Fail(_)) | (Action::Peek, Outcome::Unknown) => None,
             (Action::Insert, _) if call.input == Raw::Null => return Err(NO_NULL.to_owned()),
             (Action::Insert, _) => Some(ContainerOp::Insert(call.input)),

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Call, Model, Operation, Outcome, RawCall, Symbol, Values};
-use crate::history::{CAS_MISMATCH, Raw};
+use crate::history::{Raw, Refusal};
 
 /// A read-write register with compare-and-set. Any JSON value; `null` at first, unless something else is said.
 ///
@@ -133,7 +133,9 @@ impl Operation for RegisterOp {
                 let (old, new) = pair(call.input)?;
                 let (old, new) = (intern(old), intern(new));
                 match outcome {
-                    Outcome::Fail(Some(error)) if error == CAS_MISMATCH => Some(RegisterOp::Mismatch(old)),
+                    Outcome::Fail(Some(error)) if Refusal::of(error) == Some(Refusal::Mismatch) => {
+                        Some(RegisterOp::Mismatch(old))
+                    }
                     Outcome::Fail(_) => None,
                     _ => Some(RegisterOp::Cas(old, new)),
                 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
-use squall_checkers::history::CAS_MISMATCH;
+use squall_checkers::history::Refusal;
 use squall_checkers::{Op, Type};
 use squall_targets::Target;
 use squall_targets::cluster::local::LocalCluster;
@@ -269,7 +269,7 @@ impl Trial<'_> {
         match (answer.kind, expected.kind) {
             (Type::Fail, _) if lost_node => Some(format!("the client found no node: {error}")),
             // Many stores have none.
-            (Type::Fail, Type::Ok) if op.f == "cas" && error != CAS_MISMATCH => None,
+            (Type::Fail, Type::Ok) if op.f == "cas" && Refusal::of(error) != Some(Refusal::Mismatch) => None,
             (Type::Info | Type::Invoke, _) => Some(format!(
                 "nobody knows whether it took effect ({error}): without faults the answer is ok or fail"
             )),

@@ -1,4 +1,4 @@
-//! Compare-and-sets that were refused, and who is to blame when what a failed operation wrote was read.
+//! The meaning of the errors of failed operations, and who is to blame when what a failed operation wrote was read.
 
 use std::collections::HashMap;
 
@@ -12,12 +12,55 @@ pub const CAS_MISMATCH: &str = "cas-mismatch";
 pub const COMPARED_TWICE: &str =
     "it was compared twice, with different results: on two replicas, or because it was sent again";
 
+/// What the error of a failed operation proves about the object. Most errors prove nothing.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// A compare-and-set found another value.
+    Mismatch,
+    /// A removal or a peek found no element.
+    Empty,
+}
+
+impl Refusal {
+    /// Classifies a client's error. This is the only rule for it.
+    ///
+    /// The whole error must be a known phrase, apart from case, punctuation and the object's name. A word inside another
+    /// message ("connection pool exhausted") is not enough: a wrong guess would make a correct system look invalid.
+    pub fn of(error: &str) -> Option<Refusal> {
+        const OBJECT: [&str; 8] = ["the", "cas", "value", "queue", "stack", "is", "was", "old"];
+        const PHRASES: [(&str, Refusal); 6] = [
+            ("mismatch", Refusal::Mismatch),
+            ("no match", Refusal::Mismatch),
+            ("did not match", Refusal::Mismatch),
+            ("does not match", Refusal::Mismatch),
+            ("empty", Refusal::Empty),
+            ("exhausted", Refusal::Empty),
+        ];
+        // Details may follow our own error: `cas-mismatch: found 3`.
+        if error.strip_prefix(CAS_MISMATCH).is_some_and(|details| !details.starts_with(char::is_alphanumeric))
+        {
+            return Some(Refusal::Mismatch);
+        }
+        let error = error.to_lowercase();
+        let words = error
+            .split(|c: char| !c.is_alphanumeric())
+            .filter(|word| !word.is_empty() && !OBJECT.contains(word));
+        PHRASES.iter().find(|(phrase, _)| words.clone().eq(phrase.split(' '))).map(|&(_, refusal)| refusal)
+    }
+}
+
 impl OpRef<'_> {
     /// Whether it completes a compare-and-set that found another value. The object has answered, whatever its client
     /// calls that: `cas-mismatch`, `no match`, `did not match` …
     pub fn is_mismatch(&self) -> bool {
-        let says_so = |error: &str| error.to_ascii_lowercase().contains("match");
-        self.kind() == Type::Fail && self.f() == "cas" && self.error().is_some_and(says_so)
+        self.f() == "cas" && self.refusal() == Some(Refusal::Mismatch)
+    }
+
+    /// What this event proves, if it is a failure.
+    #[doc(hidden)]
+    pub fn refusal(&self) -> Option<Refusal> {
+        self.error().filter(|_| self.kind() == Type::Fail).and_then(Refusal::of)
     }
 }
 
@@ -50,6 +93,44 @@ impl History {
     pub fn compared(&self, events: &[usize]) -> bool {
         let pairs = self.pairs();
         let whole = events.iter().flat_map(|&event| [Some(event), pairs.of(event)]).flatten();
-        whole.map(|at| self.get(at)).any(|op| op.kind() == Type::Fail && op.error() == Some(CAS_MISMATCH))
+        whole.map(|at| self.get(at)).any(|op| op.refusal() == Some(Refusal::Mismatch))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_phrases_prove_an_empty_container_or_another_value() {
+        for error in ["empty", ":exhausted", "Queue is empty.", "empty-queue", "EMPTY", "[\"empty\"]"] {
+            assert_eq!(Refusal::of(error), Some(Refusal::Empty), "{error}");
+        }
+        for error in
+            [CAS_MISMATCH, "cas-mismatch: found 3", "CAS_MISMATCH", "no match", "the value did not match"]
+        {
+            assert_eq!(Refusal::of(error), Some(Refusal::Mismatch), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_same_words_in_other_errors_prove_nothing() {
+        let errors = [
+            "connection pool exhausted",
+            "RESOURCE_EXHAUSTED",
+            "retries exhausted",
+            "exhausted: connection pool",
+            "empty reply from server",
+            "queue is not empty",
+            "IP address mismatch",
+            "version mismatch",
+            "no matching host",
+            "match",
+            "queue",
+            "",
+        ];
+        for error in errors {
+            assert_eq!(Refusal::of(error), None, "{error}");
+        }
     }
 }

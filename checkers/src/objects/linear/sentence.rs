@@ -6,7 +6,7 @@ use super::problem::{Entry, Problem};
 use super::shape::Shape;
 use super::split::{Keys, Part};
 use crate::Type;
-use crate::history::{CAS_MISMATCH, COMPARED_TWICE, Raw};
+use crate::history::{CAS_MISMATCH, COMPARED_TWICE, Raw, Refusal};
 use crate::model::{RegisterOp, Symbol};
 use crate::operations::operation;
 
@@ -165,8 +165,8 @@ impl Explainer<'_> {
     fn refused(&self, failed: usize) -> String {
         let (event, at) = (self.history.get(failed), self.history.moment(failed));
         let by = event.actor();
-        match event.error() {
-            Some(CAS_MISMATCH) => {
+        match event.refusal() {
+            Some(Refusal::Mismatch) => {
                 format!(
                     "though the cas to it by {by} was refused with {CAS_MISMATCH} at {at}; {COMPARED_TWICE}"
                 )
