@@ -31,6 +31,7 @@ mod format;
 mod journal;
 mod meaning;
 mod op;
+mod quantile;
 mod read;
 mod shell;
 mod store;
@@ -60,6 +61,8 @@ pub use meaning::refusal::CAS_MISMATCH;
 pub use meaning::refusal::{COMPARED_TWICE, Refusal};
 pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
+#[doc(hidden)]
+pub use quantile::quantile;
 pub use read::{Parsed, read, read_file, read_from, read_in};
 pub use serde_json::Value;
 #[doc(hidden)]

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::calls::{Calls, Stop, brief, judged};
 use crate::entry::Order;
-use crate::history::Raw;
+use crate::history::{Raw, quantile};
 use crate::{Anomaly, Budget, History, Type, Valid, Verdict};
 
 /// Anomalies of one kind that are explained; further ones are counted.
@@ -205,10 +205,9 @@ impl Calls<'_> {
 
 /// The distribution of times: `{p50, p95, p99, max}` in milliseconds, or null where there is none.
 pub(super) fn percentiles(times_ns: &mut [u64]) -> Value {
-    times_ns.sort_unstable();
-    let Some(last) = times_ns.len().checked_sub(1) else { return Value::Null };
-    let at = |percent: usize| {
-        times_ns[(times_ns.len() * percent).div_ceil(100).saturating_sub(1).min(last)] as f64 / 1e6
-    };
+    if times_ns.is_empty() {
+        return Value::Null;
+    }
+    let mut at = |percent| quantile(times_ns, percent).map(|ns| ns as f64 / 1e6);
     json!({"p50": at(50), "p95": at(95), "p99": at(99), "max": at(100)})
 }

@@ -6,7 +6,8 @@ use serde_json::json;
 use squall_history::{History, Op, Type, Value, write_edn};
 
 use super::registers::{numbered, without_deletes};
-use super::{functions, keys, spans};
+use super::{functions, keys};
+use crate::stats::operations::client_operations;
 
 /// A history as elle-cli reads it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +39,8 @@ pub fn elle(history: &History) -> Result<Elle, String> {
         _ if only(&["acquire", "release"]) && !keyed => ("mutex", clients(history)),
         _ if only(&["read", "transfer"]) => ("bank", clients(history)),
         _ if only(&["add", "read"]) && !keyed => {
-            let sets = spans(history).any(|span| span.begun.f() == "read" && span.value().is_array());
+            let sets =
+                client_operations(history).any(|span| span.begun.f() == "read" && span.value().is_array());
             (if sets { "set-full" } else { "counter" }, clients(history))
         }
         _ => {
@@ -62,13 +64,13 @@ fn clients(history: &History) -> History {
 
 fn has_micro_op(history: &History, f: &str) -> bool {
     let holds = |value: Value| value.as_array().is_some_and(|ops| ops.iter().any(|op| op[0] == f));
-    spans(history).any(|span| holds(span.begun.value()))
+    client_operations(history).any(|span| holds(span.begun.value()))
 }
 
 /// Operations on keys as transactions of one or two steps. Elle tells writes apart by their values.
 fn transactions(history: &History) -> Result<History, String> {
     let mut written = HashSet::new();
-    for span in spans(history).filter(|span| span.begun.f() != "read") {
+    for span in client_operations(history).filter(|span| span.begun.f() != "read") {
         let value = span.begun.value();
         let new = if span.begun.f() == "cas" { &value[1][1] } else { &value[1] };
         if !written.insert(format!("{} {new}", value[0])) {

@@ -8,7 +8,9 @@ mod registers;
 mod tables;
 mod zip;
 
-use squall_history::{History, OpRef, Type, Value};
+use squall_history::{History, Value};
+
+use crate::stats::operations::client_operations;
 
 pub use elle::{Elle, elle};
 pub use otlp::{Otlp, otlp};
@@ -16,36 +18,6 @@ pub use perfetto::write_perfetto;
 pub use porcupine::{Porcupine, porcupine};
 pub use tables::{write_csv, write_json};
 pub use zip::write_zip;
-
-/// An operation of a client from its invocation to its completion.
-#[derive(Clone, Copy)]
-struct Span<'a> {
-    begun: OpRef<'a>,
-    /// `None` where it never completed.
-    ended: Option<OpRef<'a>>,
-    end_ns: u64,
-}
-
-impl Span<'_> {
-    fn outcome(&self) -> Type {
-        self.ended.map_or(Type::Info, OpRef::kind)
-    }
-
-    /// What it returned, or else its argument.
-    fn value(&self) -> Value {
-        self.ended.map(OpRef::value).filter(|value| !value.is_null()).unwrap_or_else(|| self.begun.value())
-    }
-}
-
-/// The operations of clients by the time of their invocation. One that never completed lasts until the end.
-fn spans(history: &History) -> impl Iterator<Item = Span<'_>> {
-    let (pairs, end_ns) = (history.pairs(), history.end_ns());
-    let begun = history.iter().filter(|op| op.is_client() && op.kind() == Type::Invoke);
-    begun.map(move |begun| {
-        let ended = pairs.of(begun.index()).map(|at| history.get(at));
-        Span { begun, ended, end_ns: ended.map_or(end_ns, OpRef::time_ns).max(begun.time_ns()) }
-    })
-}
 
 /// The track of each stretch of time, so that none overlaps another on its track. They are in order of their start.
 fn tracks(stretches: impl IntoIterator<Item = (u64, u64)>) -> Vec<usize> {
@@ -78,7 +50,7 @@ pub fn only_key(history: &History, key: &Value) -> History {
 
 /// The functions that clients called, each once.
 fn functions(history: &History) -> Vec<&str> {
-    let mut functions: Vec<&str> = spans(history).map(|span| span.begun.f()).collect();
+    let mut functions: Vec<&str> = client_operations(history).map(|span| span.begun.f()).collect();
     functions.sort_unstable();
     functions.dedup();
     functions

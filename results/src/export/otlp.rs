@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use squall_history::{Type, Valid, faults};
 
-use super::{Span, spans};
+use crate::stats::operations::{Operation, client_operations};
 use crate::{RunData, seed_hex};
 
 /// Spans of one request: a collector takes a few megabytes at once.
@@ -48,7 +48,7 @@ pub fn otlp(data: &RunData, began_ns: u64) -> Otlp {
     let writer = Writer { data, began_ns, trace: trace_id(&data.id) };
     let mut all = vec![writer.run()];
     all.extend(writer.faults());
-    all.extend(spans(&data.history).map(|span| writer.operation(&span)));
+    all.extend(client_operations(&data.history).map(|span| writer.operation(&span)));
     Otlp { resource: json!({"attributes": resource}), spans: all.into_iter() }
 }
 
@@ -118,7 +118,7 @@ impl Writer<'_> {
         faults.iter().enumerate().map(span).collect()
     }
 
-    fn operation(&self, operation: &Span<'_>) -> Value {
+    fn operation(&self, operation: &Operation<'_>) -> Value {
         let (begun, outcome) = (operation.begun, operation.outcome());
         let error = operation.ended.and_then(|ended| ended.error());
         // That a compare-and-set found another value is an answer.

@@ -7,7 +7,8 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 use squall_history::{Type, faults};
 
-use super::{spans, tracks};
+use super::tracks;
+use crate::stats::operations::client_operations;
 use crate::{RunData, seed_hex};
 
 /// Groups of tracks, in the order in which they are shown.
@@ -69,7 +70,7 @@ pub fn write_perfetto(data: &RunData, out: &mut dyn Write) -> io::Result<()> {
     write_faults(data, trace)?;
     trace.group(CLIENTS, "clients")?;
     let mut tracks = BTreeMap::new();
-    for span in spans(&data.history) {
+    for span in client_operations(&data.history) {
         let process = span.begun.process();
         let next = tracks.len() as u32 + 1;
         let track = *tracks.entry(process).or_insert(next);

@@ -4,7 +4,8 @@
 use squall_history::{History, Raw, Type, Value, split_input, split_output};
 
 use super::registers::{is_numeric, numbered, without_deletes};
-use super::{Span, functions, keys, only_key, spans};
+use super::{functions, keys, only_key};
+use crate::stats::operations::{Operation, client_operations};
 
 /// What Porcupine reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub fn porcupine(history: &History) -> Result<Porcupine, String> {
     if history.is_keyed()
         && !functions.is_empty()
         && functions.iter().all(of_map)
-        && spans(history).all(is_of_texts)
+        && client_operations(history).all(is_of_texts)
     {
         return Ok(Porcupine::Log(key_value(history)));
     }
@@ -53,11 +54,11 @@ pub fn porcupine(history: &History) -> Result<Porcupine, String> {
 /// The lines of operations in the order of their events: what was begun, and how it ended if that says anything.
 fn lines(
     history: &History,
-    begun: impl Fn(&Span<'_>) -> String,
-    ended: impl Fn(&Span<'_>) -> Option<String>,
+    begun: impl Fn(&Operation<'_>) -> String,
+    ended: impl Fn(&Operation<'_>) -> Option<String>,
 ) -> String {
     let mut lines = Vec::new();
-    for span in spans(history).filter(is_told) {
+    for span in client_operations(history).filter(is_told) {
         lines.push((span.begun.index(), begun(&span)));
         lines.extend(span.ended.and_then(|end| Some((end.index(), ended(&span)?))));
     }
@@ -67,7 +68,7 @@ fn lines(
 
 /// Whether an operation says anything: a read that returned nothing does not, nor what was refused. That a
 /// compare-and-set found another value is an observation.
-fn is_told(span: &Span<'_>) -> bool {
+fn is_told(span: &Operation<'_>) -> bool {
     match span.outcome() {
         Type::Ok | Type::Invoke => true,
         Type::Fail => span.begun.f() == "cas" && span.ended.is_some_and(|ended| ended.is_mismatch()),
@@ -76,20 +77,20 @@ fn is_told(span: &Span<'_>) -> bool {
 }
 
 /// Whether its key and its argument or result are strings, as in Porcupine's map. Null is a missing key.
-fn is_of_texts(span: Span<'_>) -> bool {
+fn is_of_texts(span: Operation<'_>) -> bool {
     let [key, argument, result] = split(&span);
     let value = if is_read(&span) { result } else { argument };
     key.is_string() && (value.is_string() || value.is_null() && matches!(span.begun.f(), "get" | "write"))
 }
 
 /// The key, the argument and the result of an operation on a map.
-fn split(span: &Span<'_>) -> [Value; 3] {
+fn split(span: &Operation<'_>) -> [Value; 3] {
     let (key, argument) = split_input(true, span.begun.f(), span.begun.raw());
     let (late, result) = split_output(true, key, span.ended.unwrap_or(span.begun).raw());
     [key.or(late).unwrap_or(Raw::Null), argument, result].map(Raw::to_value)
 }
 
-fn is_read(span: &Span<'_>) -> bool {
+fn is_read(span: &Operation<'_>) -> bool {
     matches!(span.begun.f(), "read" | "get")
 }
 
@@ -103,7 +104,7 @@ fn register(history: &History) -> String {
         &numbers
     };
     let name = |value: &Value| if value.is_null() { "nil".to_owned() } else { value.to_string() };
-    let tell = |span: &Span<'_>, kind: &str, value: &Value| {
+    let tell = |span: &Operation<'_>, kind: &str, value: &Value| {
         let (process, f) = (span.begun.process(), span.begun.f());
         let value = match value {
             Value::Array(change) if f == "cas" && change.len() == 2 => {
@@ -114,7 +115,7 @@ fn register(history: &History) -> String {
         };
         format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{value}")
     };
-    let ended = |span: &Span<'_>| {
+    let ended = |span: &Operation<'_>| {
         let value = if span.begun.f() == "read" { span.value() } else { span.begun.value() };
         // An operation of unknown outcome stays open.
         (span.outcome() != Type::Info).then(|| tell(span, span.outcome().name(), &value))
@@ -129,7 +130,7 @@ fn key_value(history: &History) -> String {
         Value::String(_) => value.to_string(),
         value => Value::from(value.to_string()).to_string(),
     };
-    let line = |span: &Span<'_>, kind: &str, value: Option<&Value>| {
+    let line = |span: &Operation<'_>, kind: &str, value: Option<&Value>| {
         let f = match span.begun.f() {
             "read" => "get",
             "write" => "put",
@@ -143,8 +144,8 @@ fn key_value(history: &History) -> String {
             text(&key)
         )
     };
-    let begun = |span: &Span<'_>| line(span, "invoke", (!is_read(span)).then_some(&split(span)[1]));
-    let ended = |span: &Span<'_>| {
+    let begun = |span: &Operation<'_>| line(span, "invoke", (!is_read(span)).then_some(&split(span)[1]));
+    let ended = |span: &Operation<'_>| {
         (span.outcome() == Type::Ok)
             .then(|| line(span, "ok", Some(&split(span)[if is_read(span) { 2 } else { 1 }])))
     };

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use squall_history::{History, Op, Process, Type, Value};
 
-use super::spans;
+use crate::stats::operations::client_operations;
 
 /// The same history with a write of null for each delete.
 pub(super) fn without_deletes(history: &History) -> History {
@@ -52,7 +52,7 @@ pub(super) fn numbered(history: &History) -> History {
         let next = numbers.len();
         Value::from(*numbers.entry(value.to_string()).or_insert(next))
     };
-    let clients = spans(history).filter_map(|span| match span.begun.process() {
+    let clients = client_operations(history).filter_map(|span| match span.begun.process() {
         Process::Client(id) => Some(id),
         Process::Nemesis => None,
     });

@@ -5,7 +5,7 @@ use std::io::Read as _;
 
 use serde_json::json;
 use squall_checkers::{check, check_model};
-use squall_history::{FaultEvent, Op, Phase, Process, Receipt, Valid, read};
+use squall_history::{FaultEvent, Op, Phase, Process, Receipt, Type, Valid, read};
 
 use super::*;
 use crate::{RunConfig, RunData, Store};

@@ -6,7 +6,7 @@
 
 mod anomaly;
 mod bands;
-mod base64;
+
 mod blame;
 mod card;
 mod columns;
@@ -34,6 +34,7 @@ use squall_history::{Fault, FinalRecovery, faults};
 use crate::store::files;
 use crate::{Run, RunData};
 pub(crate) use anomaly::counted as anomalies_counted;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use blame::{Near, When};
 pub use headline::halves;
 pub(crate) use html::{json_in_script, percent_encoded};
@@ -233,7 +234,7 @@ impl<'a> Report<'a> {
                     out.write_all(json_in_script(&serde_json::to_string(&meta)?).as_bytes())?;
                 }
                 "texts" => write_texts(out, &columns.texts)?,
-                "columns" => base64::write(out, &columns.bytes)?,
+                "columns" => out.write_all(BASE64_STANDARD.encode(&columns.bytes).as_bytes())?,
                 "script" => SCRIPTS.iter().try_for_each(|script| out.write_all(script.as_bytes()))?,
                 other => return Err(io::Error::other(format!("the page has no part named {other}"))),
             }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use squall_history::OpRef;
 use squall_history::{Anomaly, History, Process, Type, Value, Verdict};
 
+use crate::stats::operations::client_operations;
 use crate::{RunConfig, RunData};
 
 impl RunData {
@@ -98,18 +99,14 @@ fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<S
     let events = || anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
     let element = value(events().find(|event| event.f() == "add")?)?;
     let known = events().find(|event| event.kind() == Type::Ok)?.index();
-    let pairs = history.pairs();
-    // The read that began last, by node, and whether it has the element.
-    let mut last: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    for event in history.iter().filter(|event| event.f() == "read" && event.kind() == Type::Ok) {
-        let Some(begun) = pairs.of(event.index()).filter(|&begun| begun > known) else { continue };
-        if let Some(node) = config.node_of(event.process()).filter(|_| value(event).is_some()) {
-            let read = last.entry(node).or_default();
-            *read = (*read).max((begun, event.index()));
-        }
+    // By node, the completion of the read that began last.
+    let mut last: BTreeMap<&str, OpRef<'_>> = BTreeMap::new();
+    for read in client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known) {
+        let ok = read.ok().filter(|&ok| value(ok).is_some());
+        last.extend(config.node_of(read.begun.process()).zip(ok));
     }
-    let has = |&(_, read): &(usize, usize)| {
-        value(history.get(read)).is_some_and(|set| set.as_array().is_some_and(|set| set.contains(&element)))
+    let has = |&read: &OpRef<'_>| {
+        value(read).is_some_and(|set| set.as_array().is_some_and(|set| set.contains(&element)))
     };
     let (with, without): (Vec<_>, Vec<_>) = last.into_iter().partition(|(_, read)| has(read));
     let [with, without] =

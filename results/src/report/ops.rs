@@ -1,5 +1,6 @@
 //! Operations: events in pairs.
 
+use crate::stats::operations::{Operation, operations};
 use squall_history::{Anomaly, History, OpRef, Process, Type, Value};
 
 /// How an operation ended.
@@ -40,19 +41,13 @@ pub(crate) struct Ops {
 
 impl Ops {
     pub(crate) fn of(history: &History) -> Ops {
-        let pairs = history.pairs();
         // Without times the page counts events, as the checkers' sentences do. A file's own counter may differ.
         let timed = history.is_timed();
         let time = |event: OpRef<'_>| if timed { event.time_ns() } else { event.index() as u64 };
         let end_ns = if timed { history.end_ns() } else { history.len().saturating_sub(1) as u64 };
         let mut rows = Vec::with_capacity(history.len() / 2 + 1);
-        for event in history.iter() {
-            let index = event.index();
-            let other = pairs.of(index);
-            if event.kind() != Type::Invoke && other.is_some() {
-                continue;
-            }
-            let last = other.map_or(event, |other| history.get(other));
+        for Operation { begun: event, ended, .. } in operations(history) {
+            let last = ended.unwrap_or(event);
             let outcome = match last.kind() {
                 Type::Invoke => Outcome::Open,
                 Type::Ok => Outcome::Ok,
@@ -65,7 +60,7 @@ impl Ops {
                 start_ns,
                 // A clock that ran backwards in a foreign history must not give a negative length.
                 end_ns: ended.max(start_ns),
-                first: index as u32,
+                first: event.index() as u32,
                 last: last.index() as u32,
                 outcome,
                 client: event.process() != Process::Nemesis,

@@ -1,7 +1,9 @@
 //! The operations of a run in steps of equal length, for charts that need no single operation.
 
 use serde::Serialize;
-use squall_history::{Fault, FaultEvent, History, Type, faults};
+use squall_history::{Fault, FaultEvent, History, Type, faults, quantile};
+
+use super::operations::operations;
 
 /// Steps of a chart at most.
 const STEPS_MAX: u64 = 150;
@@ -50,15 +52,12 @@ impl Activity {
         let steps = if history.is_empty() { 0 } else { (end_ns / step_ns) as usize + 1 };
         let [mut ok, mut fail, mut info] = [(); 3].map(|()| vec![0; steps]);
         let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); steps];
-        let pairs = history.pairs();
-        for event in history.iter().filter(|event| event.is_client() && event.kind() != Type::Invoke) {
-            let step = (event.time_ns() / step_ns) as usize;
-            match event.kind() {
-                Type::Ok => {
-                    ok[step] += 1;
-                    let begun = pairs.of(event.index()).map(|at| history.get(at).time_ns());
-                    latencies[step].extend(begun.map(|begun| event.time_ns().saturating_sub(begun)));
-                }
+        for op in operations(history).filter(|op| op.begun.is_client()) {
+            let Some(ended) = op.ended else { continue };
+            let step = (ended.time_ns() / step_ns) as usize;
+            latencies[step].extend(op.latency_ns());
+            match ended.kind() {
+                Type::Ok => ok[step] += 1,
                 Type::Fail => fail[step] += 1,
                 _ => info[step] += 1,
             }
@@ -66,12 +65,6 @@ impl Activity {
         let p99_ns = latencies.into_iter().map(|mut step| quantile(&mut step, 99)).collect();
         Activity { step_ns, end_ns, ok, fail, info, p99_ns, faults: faults(journal, end_ns) }
     }
-}
-
-/// The smallest value that so many percent of the values do not exceed.
-pub(crate) fn quantile(values: &mut [u64], percent: usize) -> Option<u64> {
-    let at = (values.len() * percent).div_ceil(100).checked_sub(1)?;
-    Some(*values.select_nth_unstable(at).1)
 }
 
 #[cfg(test)]
@@ -111,13 +104,5 @@ mod tests {
         );
         assert_eq!(activity.p99_ns, [Some(300_000_000), None, Some(700_000_000)]);
         assert!(Activity::of(&History::new(), &[], 1).ok.is_empty());
-    }
-
-    #[test]
-    fn a_quantile_is_one_of_the_values() {
-        let mut values: Vec<u64> = (1..=200).rev().collect();
-        assert_eq!([50, 99, 100].map(|percent| quantile(&mut values, percent)), [100, 198, 200].map(Some));
-        assert_eq!(quantile(&mut [], 99), None);
-        assert_eq!(quantile(&mut [7], 50), Some(7));
     }
 }

@@ -1,11 +1,9 @@
 //! The totals and latencies that `verdict.json` stores.
 
-use std::collections::HashMap;
-
 use serde::{Deserialize, Serialize};
-use squall_history::{FaultEvent, History, Type};
+use squall_history::{FaultEvent, History, quantile};
 
-use super::activity::quantile;
+use super::operations::client_operations;
 use super::totals::Totals;
 
 /// The counts of a run and its latencies: `totals` in `verdict.json`.
@@ -26,16 +24,7 @@ pub struct Figures {
 impl Figures {
     /// Measures a history and a fault journal.
     pub fn of(history: &History, faults: &[FaultEvent]) -> Figures {
-        let (mut begun, mut latencies) = (HashMap::new(), Vec::new());
-        for op in history.iter().filter(|op| op.is_client()) {
-            match op.kind() {
-                Type::Invoke => drop(begun.insert(op.process(), op.time_ns())),
-                Type::Ok => {
-                    latencies.extend(begun.get(&op.process()).map(|&at| op.time_ns().saturating_sub(at)))
-                }
-                Type::Fail | Type::Info => {}
-            }
-        }
+        let mut latencies: Vec<u64> = client_operations(history).filter_map(|op| op.latency_ns()).collect();
         let [p50_ns, p99_ns] = [50, 99].map(|share| quantile(&mut latencies, share));
         Figures { totals: Totals::of(history, faults), p50_ns, p99_ns }
     }

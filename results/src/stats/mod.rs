@@ -2,4 +2,5 @@
 
 pub(crate) mod activity;
 pub(crate) mod figures;
+pub(crate) mod operations;
 pub(crate) mod totals;

@@ -1,53 +1,32 @@
 //! Dates with times, as RFC 3339 writes them: `2026-01-31T12:00:00.25Z`.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 const SECOND: i128 = 1_000_000_000;
 
 /// Nanoseconds since 1970. There may be a space or a `t` in the place of the `T`; without a zone it is UTC.
 pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
-    let (date, time) = text.split_at_checked(10)?;
-    let time = time.strip_prefix(['T', 't', ' '])?;
-    let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
-    let (clock, rest) = time.split_at_checked(8)?;
-    let [hour, minute, second] = numbers(clock, ':', [2, 2, 2])?;
+    // `humantime` reads the calendar. It supports neither zones nor decimal commas, and repeats a leap second.
+    let (whole, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
+    let seconds =
+        humantime::parse_rfc3339_weak(&whole.replace('t', "T")).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let seconds = i128::from(seconds.as_secs()) + i128::from(whole.ends_with("60"));
     let (fraction, zone) = match rest.strip_prefix(['.', ',']) {
         Some(rest) => rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len())),
         None => ("0", rest),
     };
-    if fraction.is_empty() || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
-        return None;
-    }
-    if hour > 23 || minute > 59 || second > 60 {
-        return None;
-    }
-    let fraction: i128 = format!("{fraction:0<9}")[..9].parse().ok()?;
-    let seconds = days(year, month, day) * 86_400 + hour * 3_600 + minute * 60 + second - offset(zone)?;
-    u64::try_from(seconds * SECOND + fraction).ok()
+    let nanoseconds: i128 = format!("{fraction:0<9}")[..9].parse().ok().filter(|_| !fraction.is_empty())?;
+    u64::try_from((seconds - offset(zone)?) * SECOND + nanoseconds).ok()
 }
 
 /// Milliseconds since 1970 as Clojure prints a date: `2026-01-31T12:00:00.250-00:00`.
 pub(crate) fn printed(milliseconds: i64) -> String {
-    const DAY: i128 = 86_400_000;
-    let (date, time) = (i128::from(milliseconds).div_euclid(DAY), i128::from(milliseconds).rem_euclid(DAY));
-    // 400 years have 146097 days. The estimate is off by one at most.
-    let estimate = 1970 + (date * 400).div_euclid(146_097);
-    let begins = |year: &i128| days(*year, 1, 1) <= date;
-    let year = [estimate + 1, estimate].into_iter().find(begins).unwrap_or(estimate - 1);
-    let month = (2..=12).rev().find(|&month| days(year, month, 1) <= date).unwrap_or(1);
-    let day = date - days(year, month, 1) + 1;
-    let (hour, minute, second) = (time / 3_600_000, time / 60_000 % 60, time / 1000 % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}-00:00", time % 1000)
-}
-
-/// Numbers of so many digits with this character between them.
-fn numbers(text: &str, between: char, digits: [usize; 3]) -> Option<[i128; 3]> {
-    let mut parts = text.split(between);
-    let mut numbers = [0; 3];
-    for (number, digits) in numbers.iter_mut().zip(digits) {
-        let part = parts.next()?;
-        let whole = part.len() == digits && part.bytes().all(|byte| byte.is_ascii_digit());
-        *number = part.parse().ok().filter(|_| whole)?;
-    }
-    parts.next().is_none().then_some(numbers)
+    // `humantime` prints only the years 1970 to 9999, but the calendar repeats every 400 years.
+    const CYCLE: i64 = 146_097 * 86_400_000;
+    let time = UNIX_EPOCH + Duration::from_millis(milliseconds.rem_euclid(CYCLE).unsigned_abs());
+    let text = humantime::format_rfc3339_millis(time).to_string();
+    let (year, rest) = text.trim_end_matches('Z').split_at(4);
+    format!("{:04}{rest}-00:00", year.parse().unwrap_or(0) + 400 * milliseconds.div_euclid(CYCLE))
 }
 
 /// Seconds that a zone is ahead of UTC.
@@ -63,15 +42,12 @@ fn offset(zone: &str) -> Option<i128> {
     // `+01:00`, `+0100` or `+01`.
     let (hours, minutes) = zone[1..].split_at_checked(2)?;
     let minutes = if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
-    let [hours, minutes, _] = numbers(&format!("{hours}:{minutes}:00"), ':', [2, 2, 2])?;
-    Some(sign * (hours * 3_600 + minutes * 60))
-}
-
-/// Days since 1970 in the Gregorian calendar, counted in years that begin in March.
-fn days(year: i128, month: i128, day: i128) -> i128 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    365 * year + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + day_of_year - 719_468
+    let number = |text: &str| {
+        text.parse::<i128>()
+            .ok()
+            .filter(|_| text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit()))
+    };
+    Some(sign * (number(hours)? * 3_600 + number(minutes)? * 60))
 }
 
 #[cfg(test)]
@@ -91,6 +67,9 @@ mod tests {
             ("2026-01-31", None),
             ("2026-01-31T00:00:00 CET", None),
             ("1969-12-31T23:59:59Z", None),
+            ("2016-12-31t23:59:60,5z", Some(1_483_228_800_500_000_000)),
+            ("2026-01-31T00:00:00.Z", None),
+            ("2026-01-31T00:00:00+1", None),
             ("soon", None),
         ];
         for (text, expected) in cases {

@@ -14,6 +14,7 @@ use serde_json::Value;
 use squall_history::{History, Kind, OpRef, Raw, Type, adds, split_input, split_output};
 
 use super::super::blame::recovered;
+use crate::stats::operations::client_operations;
 
 /// What became of an operation.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -103,15 +104,15 @@ struct Registers<'h> {
 
 impl<'h> Registers<'h> {
     fn of(history: &'h History) -> Registers<'h> {
-        let (pairs, keyed) = (history.pairs(), history.is_keyed());
+        let keyed = history.is_keyed();
         let mut registers = Registers::default();
-        for begun in history.iter().filter(|op| op.is_client() && op.kind() == Type::Invoke) {
+        for op in client_operations(history) {
+            let (begun, ended, outcome) = (op.begun, op.ended, op.outcome());
             let Some(kind) = Kind::of(begun.f()) else { continue };
-            let ended = pairs.of(begun.index()).map(|at| history.get(at));
-            let outcome = ended.map_or(Type::Info, OpRef::kind);
+
             let (key, value) = split_input(keyed, begun.f(), begun.raw());
             let begin = begun.index() + 1;
-            let end = ended.filter(|_| outcome == Type::Ok).map_or(OPEN, |ended| ended.index() + 1);
+            let end = op.ok().map_or(OPEN, |ended| ended.index() + 1);
             let register = registers.keys.entry(key).or_default();
             match (kind, outcome) {
                 (_, Type::Fail) | (Kind::Read, Type::Info) => {}
@@ -188,19 +189,15 @@ impl<'h> Register<'h> {
 
 /// The acknowledged elements of a set that nothing is removed from.
 fn elements(history: &History) -> Fates {
-    let (pairs, recovered) = (history.pairs(), recovered(history));
-    let clients = || history.iter().filter(|op| op.is_client() && op.kind() == Type::Invoke);
-    let acknowledged =
-        |op: &OpRef<'_>| pairs.of(op.index()).map(|at| history.get(at)).filter(|op| op.kind() == Type::Ok);
-    let read = clients()
-        .filter(|op| op.f() == "read" && op.index() >= recovered)
-        .filter_map(|op| acknowledged(&op))
-        .last();
+    let recovered = recovered(history);
+    let reads =
+        client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() >= recovered);
+    let read = reads.filter_map(|op| op.ok()).last();
     let Some(items) = read.and_then(|read| read.raw().items()) else { return Fates::new() };
     let present: HashSet<Raw<'_>> = items.collect();
-    clients()
-        .filter(|op| adds(op.f()) && acknowledged(op).is_some())
-        .map(|op| (op.index(), Fate::Write { lost: !present.contains(&op.raw()) }))
+    client_operations(history)
+        .filter(|op| adds(op.begun.f()) && op.ok().is_some())
+        .map(|op| (op.begun.index(), Fate::Write { lost: !present.contains(&op.begun.raw()) }))
         .collect()
 }
 

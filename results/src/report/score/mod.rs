@@ -21,6 +21,7 @@ use recovery::Answers;
 pub(crate) use recovery::Recovery;
 pub(crate) use sides::Side;
 use spans::Spans;
+use squall_history::quantile;
 
 /// What clients met in one state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -131,9 +132,8 @@ impl State {
     }
 
     fn score(mut self) -> Score {
-        self.latencies.sort_unstable();
-        let quantile = |percent| quantile(&self.latencies, percent);
-        Score { p50_ns: quantile(50), p99_ns: quantile(99), ..self.score }
+        let [p50_ns, p99_ns] = [50, 99].map(|percent| quantile(&mut self.latencies, percent));
+        Score { p50_ns, p99_ns, ..self.score }
     }
 }
 
@@ -183,13 +183,7 @@ fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Fates) -> 
 fn usual_latency(ops: &Ops, faulty: &Spans) -> u64 {
     let normal = |row: &&OpRow| row.outcome == Outcome::Ok && !faulty.overlap(row.start_ns, row.end_ns);
     let mut latencies: Vec<u64> = ops.clients().filter(normal).map(|row| row.end_ns - row.start_ns).collect();
-    crate::stats::activity::quantile(&mut latencies, 99).unwrap_or(0)
-}
-
-/// The smallest value that at least so many percent do not exceed.
-fn quantile(sorted: &[u64], percent: usize) -> Option<u64> {
-    let rank = (sorted.len() * percent).div_ceil(100);
-    sorted.get(rank.max(1) - 1).copied()
+    quantile(&mut latencies, 99).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -354,8 +348,8 @@ mod tests {
     fn nothing_is_made_of_nothing() {
         let card = card(History::new(), &[band("kill", "n1", 1, 2)]);
         assert_eq!(card, Scorecard::default());
-        assert_eq!(quantile(&[], 99), None);
-        assert_eq!((quantile(&[1, 2], 50), quantile(&[1, 2, 3], 99)), (Some(1), Some(3)));
+        assert_eq!(quantile(&mut [], 99), None);
+        assert_eq!((quantile(&mut [1, 2], 50), quantile(&mut [1, 2, 3], 99)), (Some(1), Some(3)));
     }
 
     /// A partition in which nothing was answered was 100 % available: all answers came after the healing.
