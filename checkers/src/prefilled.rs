@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use serde_json::json;
 
 use crate::history::Does;
+use crate::history::sentence::Part;
 use crate::{Anomaly, Budget, History, Op, Type, Value, Verdict};
 
 /// Memory for the two events of an insertion, with short values.
@@ -48,8 +49,11 @@ pub(crate) fn prefilled_lists(
                 let is_read = event.kind() == Type::Ok
                     && mop[0].as_str().and_then(|f| Does::of(f.as_bytes())) == Some(Does::Read);
                 if is_read && !list.as_array().map_or(&[][..], Vec::as_slice).starts_with(first) {
-                    let sentence =
-                        format!("{} read {list} of key {key}, which began as {initial}", event.actor());
+                    let sentence = format!(
+                        "{} read {list} of {}, which began as {initial}",
+                        event.actor(),
+                        Part::key(key)
+                    );
                     return Verdict::of(
                         name,
                         vec![Anomaly::new("incompatible-order", sentence, [event.index()])],

@@ -1,6 +1,7 @@
 //! The check that a cluster came back once all faults were healed.
 
-use crate::history::{Expected, FinalRecovery};
+use crate::history::sentence::Mark::Detail;
+use crate::history::{Expected, FinalRecovery, Silence};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 
 /// Invalid if after the last healing of a run a node does not answer clients, or no data can be written, within the
@@ -51,21 +52,25 @@ impl Checker for Recovered {
             return Verdict::valid("recovered", format!("not recovered ({why}): {}", failures.join("; ")));
         }
         let summary = format!("not recovered: {}", failures.join("; "));
-        let anomaly = |failure| Anomaly::new("not-recovered", format!("not recovered: {failure}"), [event]);
-        Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect())
+        let anomaly =
+            |failure| Anomaly::new("not-recovered", format!("not recovered{Detail}{failure}"), [event]);
+        Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect()).rendered()
     }
 }
 
 /// What a node did instead of answering: what it said, for how long, and since what.
 fn silence(node: &str, said: &str, expected: &Expected) -> String {
     let since = expected.since.get(node).map_or("the last fault was healed", String::as_str);
-    if said == Recovery::ENDED {
-        return format!("{node} ended by itself after {since}");
+    let within_s = expected.within_s;
+    match Silence::decode(said) {
+        Silence::Ended => format!("{node} ended by itself after {since}"),
+        Silence::Unsettled(why) => {
+            format!("the cluster has not settled within {within_s} s after {since}: {why}")
+        }
+        Silence::Error(said) => {
+            format!("{node} has not answered clients for {within_s} s since {since}; it said: {said}")
+        }
     }
-    if let Some(why) = said.strip_prefix(Recovery::UNSETTLED) {
-        return format!("the cluster has not settled within {} s after {since}: {why}", expected.within_s);
-    }
-    format!("{node} has not answered clients for {} s since {since}; it said: {said}", expected.within_s)
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
-//! Types of the first release that could not grow, because they are exhaustive. They forward to today's.
+//! Support for earlier releases: exhaustive types that forward to today's, and the parser of sentences that come without
+//! their parts.
 #![expect(deprecated, missing_docs)]
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use squall_history::Valid;
+use squall_history::sentence::{Mark, Meaning, Part, Sentence};
+use squall_history::{Valid, Value};
 
 use crate::{ListedRun, Run, RunStatus, Store, Totals};
 
@@ -81,5 +83,170 @@ impl Store {
     #[deprecated(note = "use `listed`")]
     pub fn list(&self) -> anyhow::Result<Vec<RunSummary>> {
         Ok(self.listed()?.into_iter().map(summary).collect())
+    }
+}
+
+/// Recovers the parts of a sentence from its words, for verdicts of earlier versions and of other crates' checkers.
+///
+/// Frozen: it matches the wording of verdicts that are already stored, and must not follow changes to the checkers.
+pub(crate) fn parse_sentence(text: &str) -> Sentence {
+    let (what, how) = halves(text);
+    let mark = if what.ends_with("is not linearizable") { Mark::Finding } else { Mark::Detail };
+    let colon = &text[what.len()..text.len() - how.len()];
+    let colon = Part::new(colon, (!how.is_empty()).then_some(Meaning::Mark(mark)));
+    let keys = text.split("key ").skip(1).filter_map(leading_value).map(Meaning::Key);
+    let unplaced = keys.chain(is_operation(text).then_some(Meaning::Mark(Mark::Operation)));
+    let parts = processes(what).into_iter().chain([colon]).chain(processes(how));
+    parts.chain(unplaced.map(|meaning| Part::new("", Some(meaning)))).collect()
+}
+
+/// The sentence of an anomaly in two: what happened, and how it was seen, which may be empty.
+///
+/// Sentences read `what: how`, or `key 7: what: how`.
+pub fn halves(sentence: &str) -> (&str, &str) {
+    let colon = |from: usize| {
+        let mut quoted = false;
+        let mut before = ' ';
+        sentence[from..].char_indices().find_map(|(at, c)| {
+            quoted ^= c == '"' && before != '\\';
+            let colon = c == ':' && !quoted && sentence[from + at..].starts_with(": ");
+            before = c;
+            colon.then_some(from + at)
+        })
+    };
+    let key = colon(0).filter(|&at| sentence.starts_with("key ") && !sentence[..at].contains(" is "));
+    let at = key.and_then(|at| colon(at + 1)).or_else(|| colon(0));
+    at.map_or((sentence, ""), |at| (&sentence[..at], &sentence[at + 2..]))
+}
+
+/// Divides a text at each `process 7` and `process 7's transaction` outside of quoted values.
+fn processes(text: &str) -> Vec<Part> {
+    let (mut parts, mut words, mut at) = (Vec::new(), 0, 0);
+    while let Some(found) = text[at..].find(['"', 'p', 'P']) {
+        let (before, from) = text.split_at(at + found);
+        if from.starts_with('"') {
+            at = before.len() + quoted(from);
+            continue;
+        }
+        at = before.len() + 1;
+        let begins_word = !before.ends_with(|c: char| c.is_alphanumeric() || c == '-');
+        let Some(number) = from[1..].strip_prefix("rocess ").filter(|_| begins_word) else { continue };
+        let rest = number.trim_start_matches(|c: char| c.is_ascii_digit());
+        let Ok(id) = number[..number.len() - rest.len()].parse() else { continue };
+        let rest = rest.strip_prefix("'s ").map_or(rest, |noun| noun.trim_start_matches(|c| c != ' '));
+        at = text.len() - rest.len();
+        parts.push(Part::new(&before[words..], None));
+        parts.push(Part::new(&text[before.len()..at], Some(Meaning::Process(id))));
+        words = at;
+    }
+    parts.push(Part::new(&text[words..], None));
+    parts
+}
+
+/// The length of the JSON text at the start, or of what is left of one that was cut with `…`.
+fn quoted(text: &str) -> usize {
+    let mut escaped = false;
+    for (at, c) in text.char_indices().skip(1) {
+        match c {
+            _ if escaped => escaped = false,
+            '\\' => escaped = true,
+            '"' | '…' => return at + c.len_utf8(),
+            _ => {}
+        }
+    }
+    text.len()
+}
+
+/// The JSON value or the bare word at the start of a text.
+fn leading_value(text: &str) -> Option<Value> {
+    match text.split(|c: char| !c.is_alphanumeric() && c != '-' && c != '_').next()? {
+        "" => serde_json::Deserializer::from_str(text).into_iter().next()?.ok(),
+        word => Some(word.parse().unwrap_or_else(|_| word.into())),
+    }
+}
+
+/// Whether a step has the form `1.000 s: invoke …` or `… by process 1 from …`.
+fn is_operation(step: &str) -> bool {
+    let event = step.split_once(" s: ").filter(|(time, _)| time.parse::<f64>().is_ok());
+    let is_event =
+        |event: &str| ["invoke ", "ok ", "fail ", "info "].iter().any(|kind| event.starts_with(kind));
+    let is_call = step.split_once(" by process ").is_some_and(|(_, rest)| rest.contains(" from "));
+    event.is_some_and(|(_, event)| is_event(event)) || is_call
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::RunConfig;
+
+    fn config() -> RunConfig {
+        let nodes = ["n1", "n2", "n3"].map(String::from).into();
+        RunConfig { nodes, concurrency: 3, ..RunConfig::default() }
+    }
+
+    fn with_nodes(text: &str, config: &RunConfig) -> String {
+        parse_sentence(text).with_nodes(|process| config.node_of(process)).text()
+    }
+
+    #[test]
+    fn each_process_is_named_with_its_node() {
+        let cases = [
+            ("read by process 1 at 1.500 s returned 12", "read by process 1 on n2 at 1.500 s returned 12"),
+            ("process 3's transaction of 1.5 s read 2", "process 3's transaction on n1 of 1.5 s read 2"),
+            ("Process 5", "Process 5 on n3"),
+            // Values and keys are nobody's process, whole or cut.
+            (r#"key "process 1": process 2"#, r#"key "process 1": process 2 on n3"#),
+            (r#"read "a \" process 1 b" by process 0"#, r#"read "a \" process 1 b" by process 0 on n1"#),
+            (r#"read "process 1 and… by process 0"#, r#"read "process 1 and… by process 0 on n1"#),
+            ("subprocess 1, processes 1, process x, process 99999999999", ""),
+        ];
+        for (text, expected) in cases {
+            let expected = if expected.is_empty() { text } else { expected };
+            assert_eq!(with_nodes(text, &config()), expected);
+        }
+        assert_eq!(with_nodes("process 1", &RunConfig::default()), "process 1");
+    }
+
+    #[test]
+    fn a_sentence_is_what_happened_and_how_it_was_seen() {
+        let cases = [
+            ("7 is lost: process 0 added it", ("7 is lost", "process 0 added it")),
+            ("key \"a: b\" is not linearizable: it is so", ("key \"a: b\" is not linearizable", "it is so")),
+            ("key 4: 7 is lost: process 0 added it", ("key 4: 7 is lost", "process 0 added it")),
+            ("key 4: it was read", ("key 4", "it was read")),
+            ("nothing more", ("nothing more", "")),
+        ];
+        for (sentence, expected) in cases {
+            assert_eq!(halves(sentence), expected);
+        }
+    }
+
+    #[test]
+    fn a_page_begins_with_what_happened() {
+        let headline = |text| <[String; 2]>::from(parse_sentence(text).headline());
+        let stale = "key 4 is not linearizable: process 7 read the old value 12";
+        assert_eq!(headline(stale), ["process 7 read the old value 12", "key 4 is not linearizable"]);
+        assert_eq!(headline("7 is lost: process 0 added it"), ["7 is lost", "process 0 added it"]);
+        assert_eq!(headline("key 4: 7 is lost: é"), ["key 4: 7 is lost", "é"]);
+        assert_eq!(headline("nothing more: "), ["nothing more: ", ""]);
+    }
+
+    #[test]
+    fn keys_and_operations_are_recovered() {
+        let sentence = parse_sentence(r#"one read key 10; the other key "a b", key x and key [1,2]."#);
+        let names = |key| sentence.has(&Meaning::Key(key));
+        assert_eq!([json!(10), json!("a b"), json!("x"), json!([1, 2])].map(names), [true; 4]);
+        assert!(!names(json!(1)));
+        let steps = [
+            "1.000 s: ok add 7 by process 0",
+            "read -> 1 by process 2 from 1.000 s to 2.000 s.",
+            "No order fits.",
+        ];
+        assert_eq!(
+            steps.map(|step| parse_sentence(step).has(&Meaning::Mark(Mark::Operation))),
+            [true, true, false]
+        );
     }
 }

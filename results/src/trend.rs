@@ -267,8 +267,11 @@ impl TestTrend {
         if !gone.is_empty() {
             add(ChangeKind::Gone, format!("no longer found {gone}"));
         }
-        for (name, longer) in [("p99 latency", P99_LONGER_NS), ("recovery", RECOVERY_LONGER_NS)] {
-            let of = |point: &Point| if name == "recovery" { point.recovery_ns } else { point.p99_ns };
+        let [p99, recovery]: [fn(&Point) -> Option<u64>; 2] =
+            [|point| point.p99_ns, |point| point.recovery_ns];
+        for (name, of, longer) in
+            [("p99 latency", p99, P99_LONGER_NS), ("recovery", recovery, RECOVERY_LONGER_NS)]
+        {
             let earlier: Vec<u64> = self.points[..self.points.len() - 1].iter().filter_map(of).collect();
             if let (Some(now), Some(&highest)) = (of(last), earlier.iter().max())
                 && earlier.len() >= EARLIER_MIN

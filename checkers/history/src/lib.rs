@@ -33,6 +33,8 @@ mod meaning;
 mod op;
 mod quantile;
 mod read;
+#[doc(hidden)]
+pub mod sentence;
 mod shell;
 mod store;
 mod syntax;
@@ -50,6 +52,8 @@ pub use checker::{Checker, Properties, from_fn};
 pub use format::FileFormat;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
+#[doc(hidden)]
+pub use journal::recovery::Silence;
 pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
 pub use meaning::keying::{Keying, Kind, PEEKS, adds};
@@ -79,6 +83,8 @@ pub use store::scan::{Does, Scan};
 use store::value::{Arena, PackedValue};
 pub use syntax::error::ReadError;
 pub use unknown::Unknown;
+#[doc(hidden)]
+pub use verdict::Relation;
 pub use verdict::{Anomaly, Edge, Valid, Verdict};
 pub use write::edn::write_edn;
 pub use write::jsonl::{JsonlWriter, write_jsonl};
@@ -417,13 +423,13 @@ impl<'a> OpRef<'a> {
         self.history.event_name(self.index)
     }
 
-    /// Who did it, in a sentence: `process 3`.
+    /// Who did it, as the markup of a [`sentence`]: `process 3`.
     #[doc(hidden)]
     pub fn actor(self) -> String {
         if self.index < self.history.about.synthetic {
             return "--initial".to_owned();
         }
-        format!("process {}", self.process())
+        sentence::Part::process(self.process()).to_string()
     }
 
     /// Nanoseconds since the start of the run.

@@ -105,6 +105,58 @@ pub struct Edge {
     pub kind: String,
 }
 
+/// The orderings that built-in checkers store in [`Edge::kind`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    Ww,
+    Wr,
+    Rw,
+    RealTime,
+    Session,
+    ReadsFrom,
+    Conflict,
+    Causal,
+}
+
+impl Relation {
+    /// These names are part of the format of `verdict.json`.
+    const NAMES: [(Relation, &str); 8] = [
+        (Relation::Ww, "ww"),
+        (Relation::Wr, "wr"),
+        (Relation::Rw, "rw"),
+        (Relation::RealTime, "real time"),
+        (Relation::Session, "session order"),
+        (Relation::ReadsFrom, "reads from"),
+        (Relation::Conflict, "conflict"),
+        (Relation::Causal, "causal"),
+    ];
+
+    /// The stored name.
+    pub fn name(self) -> &'static str {
+        Relation::NAMES.iter().find(|(relation, _)| *relation == self).map_or("", |(_, name)| name)
+    }
+
+    /// The stored name with the object that the ordering concerns: `reads from, key 2`.
+    pub fn on(self, object: &str) -> String {
+        format!("{}, {object}", self.name())
+    }
+
+    /// An edge of this kind between two events.
+    pub fn edge(self, from: usize, to: usize) -> Edge {
+        Edge { from, to, kind: self.name().to_owned() }
+    }
+}
+
+impl Edge {
+    /// Decodes the kind into the relation and its object, which may be empty.
+    #[doc(hidden)]
+    pub fn relation(&self) -> Option<(Relation, &str)> {
+        let (name, object) = self.kind.split_once(", ").unwrap_or((&self.kind, ""));
+        Relation::NAMES.iter().find(|(_, known)| *known == name).map(|&(relation, _)| (relation, object))
+    }
+}
+
 impl Anomaly {
     /// An anomaly that these events show.
     pub fn new(
@@ -197,8 +249,16 @@ impl Verdict {
             let moved = |edge: Edge| Some(Edge { from: index(edge.from)?, to: index(edge.to)?, ..edge });
             anomaly.edges = anomaly.edges.drain(..).filter_map(moved).collect();
         }
-        let also = self.stats.remove(Verdict::ALSO_AT).unwrap_or_default();
-        self.also_at(also.as_str().unwrap_or_default().split(' ').filter_map(|at| index(at.parse().ok()?)))
+        let also: Vec<usize> = self.unexplained().filter_map(index).collect();
+        self.stats.remove(Verdict::ALSO_AT);
+        self.also_at(also)
+    }
+
+    /// The events that [`Verdict::also_at`] recorded.
+    #[doc(hidden)]
+    pub fn unexplained(&self) -> impl Iterator<Item = usize> {
+        let events = self.stats.get(Verdict::ALSO_AT).and_then(Value::as_str).unwrap_or_default();
+        events.split(' ').filter_map(|event| event.parse().ok())
     }
 
     /// The verdict of several: as severe as the worst of them.

@@ -10,6 +10,7 @@
 use super::calls::{Calls, Stop, judged};
 use super::findings::Findings;
 use crate::entry::Order;
+use crate::history::sentence::Mark::Detail;
 use crate::{Budget, Checker, History, Verdict};
 
 const NAME: &str = "answered";
@@ -66,7 +67,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         for &at in &refused {
             found.add(KIND, None, |calls| {
                 let (did, none, all) = (calls.did(at), refused.len(), last.len());
-                (format!("{did} had no answer: {none} of the last {all} operations had none"), vec![at])
+                (format!("{did} had no answer{Detail}{none} of the last {all} operations had none"), vec![at])
             });
         }
     }

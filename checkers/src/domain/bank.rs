@@ -25,6 +25,7 @@ use super::calls::{Call, Calls, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::Raw;
+use crate::history::sentence::Mark::Detail;
 use crate::intern::{FastBuild, Interner};
 use crate::{Budget, Checker, History, Op, Verdict};
 
@@ -270,7 +271,10 @@ impl Judge<'_, '_> {
         } else if read.negative && !self.bank.negative_balances {
             self.found.add("negative-balance", None, |calls| {
                 let told = calls.call(read.at).output().map_or(Raw::Null, |(told, _)| told);
-                (format!("{} has a negative balance: {}", calls.did(read.at), brief(told)), vec![read.at])
+                (
+                    format!("{} has a negative balance{Detail}{}", calls.did(read.at), brief(told)),
+                    vec![read.at],
+                )
             });
         }
     }

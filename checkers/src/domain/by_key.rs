@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::history::sentence::Part;
 use crate::history::{Raw, split_input};
 use crate::{Anomaly, Budget, Checker, History, Properties, Spent, Type, Valid, Verdict};
 
@@ -64,9 +65,9 @@ fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result
             asked => asked?,
         }
         let key = key.to_value();
-        let of_key = |text: String| format!("on key {key}, {text}");
-        let verdict =
-            checker.check_within(&history.object_of(events, true), budget).renumbered(|at| Some(events[at]));
+        let of_key = |text: String| format!("on {}, {text}", Part::key(&key));
+        let verdict = checker.check_within(&history.object_of(events, true), budget).with_markup();
+        let verdict = verdict.renumbered(|at| Some(events[at]));
         if verdict.valid > all.valid {
             (all.valid, all.summary, all.reason) =
                 (verdict.valid, of_key(verdict.summary), verdict.reason.map(of_key));
@@ -83,5 +84,9 @@ fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result
             *sum = sum.saturating_add(count);
         }
     }
-    Ok(counts.into_iter().fold(all, |all, (name, count)| all.stat(name, count)).stat("keys", keys.len()))
+    Ok(counts
+        .into_iter()
+        .fold(all, |all, (name, count)| all.stat(name, count))
+        .stat("keys", keys.len())
+        .rendered())
 }

@@ -24,6 +24,17 @@ pub(super) fn judged<'a>(
     budget: &'a Budget,
     judge: impl FnOnce(&Calls<'a>) -> Result<Verdict, Stop>,
 ) -> Verdict {
+    judged_in_markup(name, order, history, budget, judge).rendered()
+}
+
+/// The same verdict before its sentences are rendered.
+pub(super) fn judged_in_markup<'a>(
+    name: &str,
+    order: Order,
+    history: &'a History,
+    budget: &'a Budget,
+    judge: impl FnOnce(&Calls<'a>) -> Result<Verdict, Stop>,
+) -> Verdict {
     let history = history.canonical();
     let unknown = without_real_time(name, history).filter(|_| order == Order::RealTime);
     unknown.unwrap_or_else(|| {

@@ -19,6 +19,7 @@ use super::calls::{Call, Calls, Pass, Stop, judged, returned};
 use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::Raw;
+use crate::history::sentence::Mark::Detail;
 use crate::intern::{FastBuild, Interner};
 use crate::model::RawCall;
 use crate::{Budget, Checker, History, Type, Value, Verdict};
@@ -220,7 +221,9 @@ fn amount(call: Call<'_>, value: Raw<'_>) -> Result<i64, Stop> {
 }
 
 fn sentence(calls: &Calls<'_>, read: Call<'_>, value: i64, bound: &str, n: i128, saved: bool) -> String {
-    let advice = if saved { "; adds that failed would explain it: are they of unknown outcome?" } else { "" };
+    let advice =
+        saved.then(|| format!("; adds that failed would explain it{Detail}are they of unknown outcome?"));
+    let advice = advice.unwrap_or_default();
     format!("{} returned {value}, but {bound} {n} had been added{advice}", calls.did(read.at()))
 }
 

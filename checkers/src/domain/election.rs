@@ -15,6 +15,7 @@ use super::calls::{Call, Calls, Pass, Stop, judged};
 use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::Raw;
+use crate::history::sentence::Mark::Detail;
 use crate::intern::FastBuild;
 use crate::{Budget, Checker, History, Verdict};
 
@@ -91,7 +92,8 @@ impl<'a> Pass<'a> for Terms<'a> {
             self.found.add("two-leaders", None, |calls| {
                 let seen = |at: u32| format!("read by {} at {}", calls.by(at), calls.end(at));
                 let (before, now) = (seen(seen_by), seen(call.at()));
-                let sentence = format!("term {term} has two leaders: {first}, {before}, and {leader}, {now}");
+                let sentence =
+                    format!("term {term} has two leaders{Detail}{first}, {before}, and {leader}, {now}");
                 (sentence, vec![seen_by, call.at()])
             });
         }

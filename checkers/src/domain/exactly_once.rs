@@ -19,6 +19,7 @@ use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::Raw;
+use crate::history::sentence::Mark::Detail;
 use crate::intern::Interner;
 use crate::{Budget, Checker, History, Type, Verdict};
 
@@ -209,7 +210,7 @@ impl<'a> Works<'a> {
         let first = work.processed;
         self.found.add("duplicate", None, |calls| {
             let (did, again, id) = (calls.did(first), calls.did(at), brief(id));
-            (format!("{id} was done twice: {did} and {again}"), vec![first, at])
+            (format!("{id} was done twice{Detail}{did} and {again}"), vec![first, at])
         });
     }
 

@@ -2,8 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::calls::{Calls, Stop, brief, judged};
+use super::calls::{Calls, Stop, brief, judged_in_markup};
 use crate::entry::Order;
+use crate::history::sentence::Mark::{AfterKey, Operation};
+use crate::history::sentence::Part;
 use crate::history::{Raw, quantile};
 use crate::{Anomaly, Budget, History, Type, Valid, Verdict};
 
@@ -120,11 +122,11 @@ fn anomaly(
     witness.sort_unstable();
     witness.dedup();
     let steps = witness.iter().take(STEPS_MAX).map(|&at| step(calls.history, at)).collect();
-    let sentence = key.map_or(sentence.clone(), |key| format!("key {key}: {sentence}"));
+    let sentence = key.map_or(sentence.clone(), |key| format!("{}{AfterKey}{sentence}", Part::key(key)));
     Anomaly { kind: kind.into(), key: key.cloned(), sentence, witness, steps, edges: Vec::new() }
 }
 
-/// As [`judged`], where no operation can be left out of a witness without its kind of anomaly going: unless they are
+/// As [`judged`](super::calls::judged), where no operation can be left out of a witness without its kind of anomaly going: unless they are
 /// large. For checkers whose operations may show several anomalies of one kind.
 pub(super) fn judged_minimal(
     name: &str,
@@ -133,7 +135,7 @@ pub(super) fn judged_minimal(
     budget: &Budget,
     judge: fn(&Calls<'_>) -> Result<Verdict, Stop>,
 ) -> Verdict {
-    let judge = &|history: &History| judged(name, order, history, budget, judge);
+    let judge = &|history: &History| judged_in_markup(name, order, history, budget, judge);
     let mut verdict = judge(history);
     for anomaly in &mut verdict.anomalies {
         while budget.ask().is_ok()
@@ -148,7 +150,7 @@ pub(super) fn judged_minimal(
         told.push((anomaly.kind.clone(), anomaly.witness.clone()));
         new
     });
-    verdict
+    verdict.rendered()
 }
 
 /// An anomaly of the same kind that fewer of the operations show.
@@ -177,7 +179,7 @@ fn smaller(anomaly: &Anomaly, history: &History, judge: &dyn Fn(&History) -> Ver
 fn step(history: &History, at: usize) -> String {
     let event = history.get(at);
     let (kind, f) = (event.kind().name(), event.f());
-    format!("{}: {kind} {f} {} by {}", history.moment(at), brief(event.raw()), event.actor())
+    format!("{Operation}{}: {kind} {f} {} by {}", history.moment(at), brief(event.raw()), event.actor())
 }
 
 /// A duration in seconds.

@@ -13,6 +13,7 @@ use super::calls::{Call, Calls, Pass, Stop, judged};
 use super::findings::{Findings, time};
 use crate::entry::Order;
 use crate::history::Raw;
+use crate::history::sentence::Mark::Detail;
 use crate::{Budget, Checker, History, Verdict};
 
 const NAME: &str = "herd";
@@ -107,7 +108,7 @@ impl<'a> Pass<'a> for Computed<'a> {
             self.found.add(NAME, None, |calls| {
                 let within = event.time_ns().saturating_sub(calls.call(first).invoke().time_ns());
                 let sentence = format!(
-                    "the value was computed {} times within {}, though a copy is good for {lifetime}: {} returned \
+                    "the value was computed {} times within {}, though a copy is good for {lifetime}{Detail}{} returned \
                      {before}, and {} returned {count}",
                     count - before,
                     time(within),

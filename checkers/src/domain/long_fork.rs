@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::calls::{Call, Calls, NONE, Pass, Stop, judged};
 use super::findings::Findings;
 use crate::entry::Order;
+use crate::history::sentence::Part;
 use crate::history::{Does, Raw, Scan};
 use crate::intern::{Interner, Texts};
 use crate::{Budget, Checker, History, Type, Verdict};
@@ -85,7 +86,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
             let advice = "if that may have taken effect, record it as info";
             let by = calls.by(writer);
             (
-                format!("{} has key {key}, whose write by {by} failed; {advice}", calls.did(at)),
+                format!("{} has {}, whose write by {by} failed; {advice}", calls.did(at), Part::key(&key)),
                 vec![at, writer],
             )
         });
@@ -341,7 +342,8 @@ impl Txns {
             let (x, y): (Value, Value) = (key(only_a), key(only_b));
             found.add("long-fork", None, |calls| {
                 let (first, second) = (calls.did(a.at), calls.did(b.at));
-                let sentence = format!("{first} has key {x} but not {y}, {second} has key {y} but not {x}");
+                let (key_x, key_y) = (Part::key(&x), Part::key(&y));
+                let sentence = format!("{first} has {key_x} but not {y}, {second} has {key_y} but not {x}");
                 (sentence, vec![a.at, b.at])
             });
         }

@@ -96,7 +96,7 @@ impl Checker for Commits {
         }
         let wrongs = wrong.len();
         wrong.truncate(SHOWN_MAX);
-        Verdict::of(self.name(), wrong).stat("uncommitted_offset", wrongs)
+        Verdict::of(self.name(), wrong).stat("uncommitted_offset", wrongs).rendered()
     }
 }
 

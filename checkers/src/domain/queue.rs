@@ -23,6 +23,7 @@
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
+use crate::history::sentence::Mark::Detail;
 use crate::history::{Raw, Refusal};
 use crate::intern::Interner;
 use crate::prefilled::prefilled;
@@ -244,8 +245,9 @@ impl<'a> Items<'a> {
                     let (first, at) = whole.map_or((item.first_out, at), |out| (out, out));
                     let (out, again) = (calls.did(first), calls.did(at));
                     let element = brief(element);
-                    let sentence =
-                        format!("{out} returned {element}, and so did {again}: more than were enqueued");
+                    let sentence = format!(
+                        "{out} returned {element}, and so did {again}{Detail}more than were enqueued"
+                    );
                     (sentence, vec![item.first, first, at])
                 });
             }

@@ -174,9 +174,9 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
                 without_real_time(&part.checker, history).unwrap_or(part)
             }
             Valid::False if is_cut_off && needs.final_reads && !checker.judges_live_prefixes() => {
-                let reason =
-                    format!("the run was cut off before its final reads; until then: {}", part.summary);
-                Verdict::unknown(part.checker, reason)
+                let Verdict { checker, summary, .. } = part.with_markup();
+                let reason = format!("the run was cut off before its final reads; until then: {summary}");
+                Verdict::unknown(checker, reason).rendered()
             }
             Valid::True if judged_nothing(&part) => registry::unless_empty(part, &facts),
             _ => part,

@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 
 use super::{Kv, NONE, Source};
-use crate::{Anomaly, Edge};
+use crate::Anomaly;
+use crate::history::Relation;
 
 /// Puts operations into words.
 pub(crate) struct Describer<'a> {
@@ -65,18 +66,17 @@ impl Describer<'_> {
     }
 
     pub(crate) fn source_key(&self, op: u32) -> String {
-        self.kv.registers.key_phrase(self.kv.ops[op as usize].key)
+        self.kv.registers.key_phrase("from", self.kv.ops[op as usize].key)
     }
 
     /// `write of 7 to key 2 by process 3 at 1.204 s`.
     pub(crate) fn name(&self, op: u32) -> String {
-        let from = self.source_key(op);
-        let to = from.replacen(" from", " to", 1);
+        let key = |preposition| self.kv.registers.key_phrase(preposition, self.kv.ops[op as usize].key);
         let at = self.at(self.event(op));
         let what = match self.kv.ops[op as usize] {
-            ref op_ if op_.wrote == NONE => format!("read of {}{from}", self.read(op)),
-            ref op_ if op_.read == NONE => format!("write of {}{to}", self.wrote(op)),
-            _ => format!("cas of {} to {}{}", self.read(op), self.wrote(op), to.replacen(" to", " at", 1)),
+            ref op_ if op_.wrote == NONE => format!("read of {}{}", self.read(op), key("from")),
+            ref op_ if op_.read == NONE => format!("write of {}{}", self.wrote(op), key("to")),
+            _ => format!("cas of {} to {}{}", self.read(op), self.wrote(op), key("at")),
         };
         format!("{what} by {} at {at}", self.process(op))
     }
@@ -120,12 +120,12 @@ impl Describer<'_> {
     /// Adds the edge and the step by which `read` saw what `write` wrote.
     pub(crate) fn reads_from(&self, anomaly: &mut Anomaly, write: u32, read: u32) {
         anomaly.steps.push(format!("{} saw what the {} wrote", self.name(read), self.name(write)));
-        self.edge(anomaly, write, read, "reads from");
+        self.edge(anomaly, write, read, Relation::ReadsFrom);
     }
 
     /// Adds an edge, once.
-    pub(crate) fn edge(&self, anomaly: &mut Anomaly, from: u32, to: u32, kind: &str) {
-        let edge = Edge { from: self.event(from), to: self.event(to), kind: kind.to_owned() };
+    pub(crate) fn edge(&self, anomaly: &mut Anomaly, from: u32, to: u32, kind: Relation) {
+        let edge = kind.edge(self.event(from), self.event(to));
         if !anomaly.edges.contains(&edge) {
             anomaly.edges.push(edge);
         }
@@ -134,17 +134,17 @@ impl Describer<'_> {
     /// Adds the edge and the steps by which `from` comes causally before `to`.
     pub(crate) fn causal(&self, anomaly: &mut Anomaly, from: u32, to: u32) {
         let path = self.path(from, to);
-        let sessions = path.iter().all(|&(_, kind)| kind == "session order");
+        let sessions = path.iter().all(|&(_, kind)| kind == Relation::Session);
         let kind = match path.as_slice() {
-            [(_, kind)] => kind,
-            _ if sessions && !path.is_empty() => "session order",
-            _ => "causal",
+            &[(_, kind)] => kind,
+            _ if sessions && !path.is_empty() => Relation::Session,
+            _ => Relation::Causal,
         };
         self.edge(anomaly, from, to, kind);
         let mut at = from;
         for (op, kind) in path {
             anomaly.steps.push(match kind {
-                "session order" => format!("{}, then {} (session order)", self.name(at), self.name(op)),
+                Relation::Session => format!("{}, then {} (session order)", self.name(at), self.name(op)),
                 _ => format!("{}, then {}, which saw it", self.name(at), self.name(op)),
             });
             at = op;
@@ -153,15 +153,15 @@ impl Describer<'_> {
 
     /// The shortest way from `from` to `to` by session order and reads-from; a run inside a session is one step. Empty
     /// if there is none.
-    pub(crate) fn path(&self, from: u32, to: u32) -> Vec<(u32, &'static str)> {
-        let mut next: HashMap<u32, (u32, &'static str)> = HashMap::new();
+    pub(crate) fn path(&self, from: u32, to: u32) -> Vec<(u32, Relation)> {
+        let mut next: HashMap<u32, (u32, Relation)> = HashMap::new();
         let mut layer = vec![to];
         while !layer.is_empty() && !next.contains_key(&from) {
             let mut before = Vec::new();
             for op in layer {
                 let counts = self.within.is_none_or(|key| self.kv.ops[op as usize].key == key);
                 let source = self.kv.source(op).filter(|_| counts);
-                let steps = [(self.kv.previous(op), "session order"), (source, "reads from")];
+                let steps = [(self.kv.previous(op), Relation::Session), (source, Relation::ReadsFrom)];
                 for (step, kind) in steps {
                     if let Some(step) = step.filter(|step| *step != to && !next.contains_key(step)) {
                         next.insert(step, (op, kind));
@@ -171,11 +171,11 @@ impl Describer<'_> {
             }
             layer = before;
         }
-        let mut path: Vec<(u32, &'static str)> = Vec::new();
+        let mut path: Vec<(u32, Relation)> = Vec::new();
         let mut at = from;
         while let Some(&(op, kind)) = next.get(&at) {
             match path.last_mut() {
-                Some(last) if last.1 == kind && kind == "session order" => last.0 = op,
+                Some(last) if last.1 == kind && kind == Relation::Session => last.0 = op,
                 _ => path.push((op, kind)),
             }
             at = op;

@@ -93,5 +93,5 @@ pub(crate) fn judge(
             anomaly.steps.push(history.blame(&anomaly.witness));
         }
     }
-    excuse_phantoms(verdict, history)
+    excuse_phantoms(verdict, history).rendered()
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use super::{NONE, Stop};
+use crate::history::sentence::Part;
 use crate::history::{Kind, OpRef, Raw};
 use crate::intern::Interner;
 use crate::model;
@@ -114,8 +115,12 @@ impl<'a> Registers<'a> {
     }
 
     /// ` from key 3`, or nothing where there is one register.
-    pub(crate) fn key_phrase(&self, key: u32) -> String {
-        if self.keyed { format!(" from key {}", self.keys.value(key)) } else { String::new() }
+    pub(crate) fn key_phrase(&self, preposition: &str, key: u32) -> String {
+        if self.keyed {
+            format!(" {preposition} {}", Part::key(&self.keys.value(key)))
+        } else {
+            String::new()
+        }
     }
 
     /// The key, where there are several registers.

@@ -407,7 +407,7 @@ fn describe_ambiguity(
 ) -> String {
     let op = &raw[reader as usize];
     let value = registers.values.value(op.reads);
-    let key = registers.key_phrase(op.key);
+    let key = registers.key_phrase("from", op.key);
     let at = |id: u32| raw[id as usize].invoke as usize;
     let event = history.event_name(if op.complete == NONE { op.invoke } else { op.complete } as usize);
     match writers {

@@ -14,8 +14,8 @@ pub(super) fn registers(
     engine: impl FnOnce(&Txns) -> Verdict,
 ) -> Verdict {
     let (verdict, is_ambiguous) = match Txns::parse(history, Shape::Registers, budget) {
-        Ok(txns) => (txns.of_all(engine(&txns)), !txns.twice.is_empty()),
-        Err(reason) => (Verdict::unknown(name, reason), true),
+        Ok(txns) => (txns.of_all(engine(&txns)).rendered(), !txns.twice.is_empty()),
+        Err(reason) => (Verdict::unknown(name, reason).rendered(), true),
     };
     if verdict.valid != Valid::Unknown || !is_ambiguous {
         return verdict;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use squall_checkers::history::sentence::Sentences;
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{Checker, DeltaAtomicity, History, KAtomicity, Op, Process, Type, Valid};
+use squall_checkers::{Budget, Checker, DeltaAtomicity, History, KAtomicity, Op, Process, Type, Valid};
 use squall_testkit::Random;
 
 /// Operations that a family of checkers knows: the function, its argument, and what it may return.
@@ -261,4 +262,30 @@ fn the_figures_of_a_verdict_have_plain_names() {
             assert_eq!(odd, None, "{}", entry.name);
         }
     }
+}
+
+/// Readers find processes and headlines in the stored parts, so every checker must store them and leave no markup.
+#[test]
+fn every_checker_renders_its_sentences_and_stores_their_parts() {
+    let mut anomalies = 0;
+    for (seed, menu) in (0..).zip(&menus()) {
+        let mut random = Random(seed);
+        for _ in 0..ROUNDS / 25 {
+            let history = history(&mut random, menu);
+            let facts = Facts::of(&history);
+            for entry in registry::all() {
+                let verdict = (entry.build)(&facts).check_within(&history, &Budget::default());
+                let json = serde_json::to_string(&verdict).unwrap();
+                assert!(!json.contains("\\u0001"), "{} left markup: {json}", entry.name);
+                let sentences = Sentences::of(&verdict);
+                for anomaly in verdict.all_anomalies() {
+                    anomalies += 1;
+                    for text in anomaly.steps.iter().chain([&anomaly.sentence]) {
+                        assert!(sentences.get(text).is_some(), "{} stores no parts of: {text}", entry.name);
+                    }
+                }
+            }
+        }
+    }
+    assert!(anomalies > 1000, "{anomalies}");
 }

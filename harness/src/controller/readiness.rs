@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Error, Result, bail};
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use squall_checkers::history::Silence;
 use squall_checkers::history::{Expected, FinalRecovery};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
 use squall_nemeses::{Chaos, RECOVER, await_ready, damaged, ended, recovery};
@@ -280,7 +281,7 @@ impl RecoveryWait {
         let mut notes = self.restarted.clone();
         let excused = last.expected.iter().flat_map(|expected| &expected.excused);
         let excused: BTreeMap<_, _> = excused.collect();
-        let said = |error: &&String| !error.starts_with(Recovery::UNSETTLED);
+        let said = |error: &&String| !matches!(Silence::decode(error), Silence::Unsettled(_));
         for (name, error) in last.recovery.silent.iter().filter(|(_, error)| said(error)) {
             let node = self.cluster.node(name).expect("a node that was asked");
             let why = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));

@@ -5,8 +5,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
-use squall_checkers::{Anomaly, Valid};
-use squall_results::{RunData, halves};
+use squall_checkers::Valid;
+use squall_checkers::history::sentence::{Sentence, Sentences};
+use squall_results::RunData;
 
 use crate::explain;
 use crate::outcome::{Document, TestOutcome};
@@ -43,19 +44,22 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
 
 /// What there is to say of a judged run, for a person.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
-    Ok(TestOutcome::of(data, report)?.text())
+    let sentences = data.verdict_and_sentences().map(|(_, sentences)| sentences).unwrap_or_default();
+    Ok(TestOutcome::of(data, report)?.text(&sentences))
 }
 
 impl TestOutcome {
     /// Verdict word first; one sentence; the faults meanwhile; what was covered; the report; the command to repeat it;
     /// one next step.
-    fn text(&self) -> String {
+    fn text(&self, sentences: &Sentences) -> String {
         let verdict = &self.verdict;
         let anomalies = verdict.all_anomalies();
         let mut text = format!("{}  {}: ", verdict.valid.word(), verdict.checker);
         match (verdict.valid, anomalies.first()) {
             (Valid::True, _) => text += &self.coverage,
-            (Valid::False, Some(worst)) => self.invalid(&mut text, worst, anomalies.len()),
+            (Valid::False, Some(worst)) => {
+                self.invalid(&mut text, &sentences.sentence(&worst.sentence), anomalies.len())
+            }
             _ => {
                 text += verdict.reason.as_deref().unwrap_or(&verdict.summary);
                 let _ = write!(text, "\n  {}", self.coverage);
@@ -85,9 +89,9 @@ impl TestOutcome {
         Path::new(self.report.as_ref()?).parent().filter(|folder| folder.file_name().is_some())
     }
 
-    fn invalid(&self, text: &mut String, worst: &Anomaly, anomalies: usize) {
-        let (what, how) = halves(&worst.sentence);
-        text.push_str(what);
+    fn invalid(&self, text: &mut String, worst: &Sentence, anomalies: usize) {
+        let (what, how) = worst.halves();
+        text.push_str(&what);
         if !how.is_empty() {
             let _ = write!(text, "\n  {how}");
         }
@@ -111,7 +115,8 @@ impl TestOutcome {
 
 #[cfg(test)]
 mod tests {
-    use squall_checkers::Verdict;
+    use squall_checkers::history::sentence::Mark::Finding;
+    use squall_checkers::{Anomaly, Verdict};
 
     use super::*;
 
@@ -127,9 +132,9 @@ mod tests {
 
     #[test]
     fn an_anomaly_is_told_with_its_fault_and_what_to_do_next() {
-        let sentence = "key 4 is not linearizable: read by process 7 returned 12";
+        let sentence = &format!("key 4 is not linearizable{Finding}read by process 7 returned 12");
         let anomalies = ["stale-read", "lost-write"].map(|kind| Anomaly::new(kind, sentence, [0]));
-        let part = Verdict::invalid("linearizable", "bad", anomalies.into());
+        let part = Verdict::invalid("linearizable", "bad", anomalies.into()).rendered();
         let verdict = &Verdict::compose("register", vec![part]);
         let (report, again) = (Some("r.html".into()), Some("squall test --seed 1".into()));
         let expected = "INVALID  register: key 4 is not linearizable
@@ -142,7 +147,7 @@ report   r.html#anomaly-1
 again    squall test --seed 1
 next     squall explain stale-read
 ";
-        let text = TestOutcome { report, again, ..outcome(verdict) }.text();
+        let text = TestOutcome { report, again, ..outcome(verdict) }.text(&Sentences::of(verdict));
         assert_eq!(text, expected);
     }
 
@@ -150,13 +155,13 @@ next     squall explain stale-read
     fn a_fault_that_had_just_ended_is_told_as_such() {
         let verdict = &Verdict::invalid("set", "bad", vec![Anomaly::new("lost-write", "7 is lost", [0])]);
         let near = Some("200 ms after kill n1 was healed (receipt: n1: pid 2 gone)".into());
-        let text = TestOutcome { near, during: Vec::new(), ..outcome(verdict) }.text();
+        let text = TestOutcome { near, during: Vec::new(), ..outcome(verdict) }.text(&Sentences::of(verdict));
         assert!(text.contains("is lost\n  200 ms after kill n1 was healed (receipt"), "{text}");
     }
 
     #[test]
     fn a_pass_tells_what_it_covered_and_unknown_tells_why() {
-        let say = |verdict: &Verdict| outcome(verdict).text();
+        let say = |verdict: &Verdict| outcome(verdict).text(&Sentences::of(verdict));
         assert!(say(&Verdict::valid("set", "fine")).starts_with("VALID  set: 9 ops in 1.00 s"));
         assert!(
             say(&Verdict::unknown("set", "too few ops")).starts_with("UNKNOWN  set: too few ops\n  9 ops")

@@ -1,6 +1,7 @@
 //! The anomalies of a verdict, with what the page needs of each.
 
 use serde_json::Value;
+use squall_history::sentence::{Mark, Meaning, Sentences};
 use squall_history::{Anomaly, Fault, History, Verdict};
 
 use super::blame::{self, Near};
@@ -13,6 +14,8 @@ pub(crate) const CARDS: usize = 100;
 pub(crate) struct Found<'a> {
     pub(crate) checker: &'a str,
     pub(crate) anomaly: &'a Anomaly,
+    /// The parts of the anomaly's sentence and steps.
+    pub(crate) sentences: &'a Sentences,
     /// The operations of the witness by start.
     pub(crate) rows: Vec<OpRow>,
     /// The edges of its cycle, by the first events of their operations.
@@ -30,18 +33,26 @@ impl Found<'_> {
             && self.edges.iter().all(is_continued)
     }
 
-    /// Whether the anomaly or an edge of its cycle is about this key. Edges name their keys only in their sentences.
+    /// Whether the anomaly or an edge of its cycle is about this key.  The first steps describe the edges.
     pub(crate) fn names_key(&self, key: &Value) -> bool {
         let Anomaly { sentence, steps, edges, .. } = self.anomaly;
         let steps = steps.iter().take(if edges.is_empty() { steps.len() } else { edges.len() });
-        let json = key.to_string();
-        let names = |text: &str| {
-            let mut rests =
-                [&json, json.trim_matches('"')].into_iter().filter_map(|name| text.strip_prefix(name));
-            rests.any(|rest| !rest.starts_with(char::is_alphanumeric))
-        };
-        self.anomaly.key.as_ref() == Some(key)
-            || steps.chain([sentence]).flat_map(|text| text.split("key ").skip(1)).any(names)
+        let named = Meaning::Key(key.clone());
+        self.anomaly.key.as_ref() == Some(key) || steps.chain([sentence]).any(|text| self.has(text, &named))
+    }
+
+    /// The headline of the anomaly, and the rest of its sentence.
+    pub(crate) fn headline(&self) -> (String, String) {
+        self.sentences.sentence(&self.anomaly.sentence).headline()
+    }
+
+    /// The steps of the proof, without those that only repeat an operation.
+    pub(crate) fn reasons(&self) -> Vec<&String> {
+        self.anomaly.steps.iter().filter(|step| !self.has(step, &Meaning::Mark(Mark::Operation))).collect()
+    }
+
+    fn has(&self, text: &str, meaning: &Meaning) -> bool {
+        self.sentences.get(text).is_some_and(|sentence| sentence.has(meaning))
     }
 
     /// From the first beginning to the last end among the witness.
@@ -54,6 +65,7 @@ impl Found<'_> {
 /// Every anomaly of a verdict and its parts, in order.
 pub(crate) fn find<'a>(
     verdict: &'a Verdict,
+    sentences: &'a Sentences,
     history: &History,
     ops: &Ops,
     bands: &'a [Fault],
@@ -66,7 +78,7 @@ pub(crate) fn find<'a>(
             let first = |event| ops.of_event(event).map(|row| row.first);
             let edges =
                 anomaly.edges.iter().filter_map(|edge| first(edge.from).zip(first(edge.to))).collect();
-            found.push(Found { checker: &verdict.checker, anomaly, rows, edges, faults });
+            found.push(Found { checker: &verdict.checker, anomaly, sentences, rows, edges, faults });
         }
     }
     found
@@ -93,8 +105,5 @@ pub(crate) fn counted(verdict: &Verdict) -> u64 {
 
 /// The events at which checkers found what they do not explain.
 pub(crate) fn unexplained(verdict: &Verdict) -> Vec<u32> {
-    let places =
-        |part: &&Verdict| part.stats.get(Verdict::ALSO_AT).and_then(Value::as_str).map(str::to_owned);
-    let places: Vec<String> = with_parts(verdict).iter().filter_map(places).collect();
-    places.iter().flat_map(|places| places.split(' ')).filter_map(|event| event.parse().ok()).collect()
+    with_parts(verdict).into_iter().flat_map(Verdict::unexplained).map(|event| event as u32).collect()
 }

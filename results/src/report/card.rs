@@ -5,8 +5,8 @@ use squall_history::Fault;
 
 use super::anomaly::{CARDS, Found};
 use super::blame::When;
-use super::headline::{capitalized, headline};
-use super::html::{prose, shortened};
+
+use super::html::{capitalized, prose, shortened};
 use super::ops::Ops;
 use super::words::Words;
 use super::{graph, sketch, units};
@@ -45,7 +45,7 @@ pub(crate) fn section(data: &RunData, ops: &Ops, found: &[Found<'_>], keyed: boo
 fn card(data: &RunData, ops: &Ops, found: &Found<'_>, keyed: bool, nth: usize) -> Markup {
     let anomaly = found.anomaly;
     let words = Words::of(&data.history, found, keyed);
-    let (first, then) = headline(&anomaly.sentence);
+    let (first, then) = found.headline();
     let graph = graph::draw(&data.config, &data.history, ops, &anomaly.edges, &words);
     html! {
         details.card.anomaly id=(format!("anomaly-{nth}")) name="anomaly" open[nth == 1] data-anomaly=(nth) {
@@ -54,8 +54,8 @@ fn card(data: &RunData, ops: &Ops, found: &Found<'_>, keyed: bool, nth: usize) -
                 b { (kind(&anomaly.kind)) } " "
                 @if let Some(key) = &anomaly.key { span.tag { "key " (shortened(&key.to_string(), 40)) } " " }
                 span.said {
-                    (prose(&capitalized(first)))
-                    @if !then.is_empty() { ". " (prose(&capitalized(then))) }
+                    (prose(&capitalized(&first)))
+                    @if !then.is_empty() { ". " (prose(&capitalized(&then))) }
                 }
             }
             div.replay {}
@@ -93,14 +93,7 @@ fn in_order(data: &RunData, found: &Found<'_>, words: &Words<'_>) -> Markup {
 
 /// The steps of the proof, except for those that only repeat an operation, which is there already.
 fn proof(found: &Found<'_>) -> Markup {
-    let repeats = |step: &&String| {
-        let event = step.split_once(" s: ").filter(|(time, _)| time.parse::<f64>().is_ok());
-        let is_event =
-            |event: &str| ["invoke ", "ok ", "fail ", "info "].iter().any(|kind| event.starts_with(kind));
-        let call = step.split_once(" by process ").is_some_and(|(_, rest)| rest.contains(" from "));
-        event.is_some_and(|(_, event)| is_event(event)) || call
-    };
-    let steps: Vec<&String> = found.anomaly.steps.iter().filter(|step| !repeats(step)).collect();
+    let steps = found.reasons();
     html! {
         @if !steps.is_empty() {
             h4 { "Why this is wrong" }

@@ -1,7 +1,7 @@
 //! The graph of a proof, as SVG: operations below each other, orderings as arrows that read as sentences.
 
 use maud::{Markup, html};
-use squall_history::{Edge, History};
+use squall_history::{Edge, History, Relation};
 
 use super::html::shortened;
 use super::ops::{OpRow, Ops};
@@ -38,7 +38,7 @@ impl Node<'_> {
 struct Arrow<'a> {
     path: String,
     text: (f64, f64),
-    kind: &'a str,
+    edge: &'a Edge,
 }
 
 /// Draws the orderings between operations; `None` where there are none, or too many for a picture.
@@ -131,7 +131,7 @@ fn arrows<'e>(ops: &Ops, nodes: &[Node<'_>], edges: &[&'e Edge], right: f64) -> 
             let path = format!("M{right:.0} {y1:.0}H{x:.0}V{y2:.0}H{:.0}", right + 3.0);
             (path, (x + 8.0, f64::midpoint(y1, y2) - 12.0 + 34.0 * (around - 1.0)))
         };
-        arrows.push(Arrow { path, text, kind: &edge.kind });
+        arrows.push(Arrow { path, text, edge });
     }
     arrows
 }
@@ -139,7 +139,7 @@ fn arrows<'e>(ops: &Ops, nodes: &[Node<'_>], edges: &[&'e Edge], right: f64) -> 
 /// What an arrow says, and the field's name for it beside that.
 fn meaning(arrow: &Arrow<'_>) -> Markup {
     let (x, y) = arrow.text;
-    let (words, name) = in_words(arrow.kind);
+    let (words, name) = in_words(arrow.edge);
     html! {
         text.kind x=(format!("{x:.0}")) y=(format!("{y:.0}")) {
             (words)
@@ -149,18 +149,16 @@ fn meaning(arrow: &Arrow<'_>) -> Markup {
 }
 
 /// An ordering as the verb between its operations, and its name in the literature.
-fn in_words(kind: &str) -> (&str, &str) {
-    match kind {
-        "rw" => ("did not see", "rw"),
-        "wr" => ("was read by", "wr"),
-        "ww" => ("wrote before", "ww"),
-        "real time" => ("finished before", "rt"),
-        "session order" => ("same client, before", ""),
-        "conflict" => ("must come before", ""),
-        kind => match kind.strip_prefix("reads from") {
-            Some(key) => ("was read by", key.trim_start_matches(", ")),
-            None => (kind, ""),
-        },
+fn in_words(edge: &Edge) -> (&str, &str) {
+    match edge.relation() {
+        Some((Relation::Rw, _)) => ("did not see", "rw"),
+        Some((Relation::Wr, _)) => ("was read by", "wr"),
+        Some((Relation::Ww, _)) => ("wrote before", "ww"),
+        Some((Relation::RealTime, _)) => ("finished before", "rt"),
+        Some((Relation::Session, _)) => ("same client, before", ""),
+        Some((Relation::Conflict, _)) => ("must come before", ""),
+        Some((Relation::ReadsFrom, object)) => ("was read by", object),
+        Some((Relation::Causal, _)) | None => (&edge.kind, ""),
     }
 }
 

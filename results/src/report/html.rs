@@ -34,6 +34,15 @@ pub(crate) fn shortened(text: &str, chars: usize) -> String {
     }
 }
 
+/// The text with a capital at its start, where it begins with a word.
+pub(crate) fn capitalized(text: &str) -> String {
+    let word = text.chars().take_while(|c| c.is_ascii_lowercase()).count();
+    match text[word..].chars().next() {
+        Some(' ' | ',') if word > 0 => text[..1].to_uppercase() + &text[1..],
+        _ => text.to_owned(),
+    }
+}
+
 /// A sentence: what stands between backquotes is code.
 pub(crate) fn prose(text: &str) -> Markup {
     // A backquote without a partner stays what it is.
@@ -68,5 +77,12 @@ mod tests {
         assert_eq!(percent_encoded("nodes/n 1/é.log"), "nodes/n%201/%C3%A9.log");
         assert_eq!(shortened("héllo", 2), "hé…");
         assert_eq!(shortened("hé", 2), "hé");
+    }
+
+    #[test]
+    fn a_headline_begins_with_a_capital_unless_it_begins_with_a_name() {
+        let cases = ["process 7 read 12", "key 4 is lost", "n1 is down", "7 is lost", "", "a_b c", "é"];
+        let expected = ["Process 7 read 12", "Key 4 is lost", "n1 is down", "7 is lost", "", "a_b c", "é"];
+        assert_eq!(cases.map(capitalized), expected);
     }
 }

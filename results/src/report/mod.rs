@@ -12,7 +12,7 @@ mod card;
 mod columns;
 mod graph;
 mod header;
-mod headline;
+
 mod html;
 mod meta;
 pub(crate) mod nodes;
@@ -31,12 +31,12 @@ use anyhow::Context as _;
 use serde::Serialize;
 use squall_history::{Fault, FinalRecovery, faults};
 
+pub use crate::compat::halves;
 use crate::store::files;
 use crate::{Run, RunData};
 pub(crate) use anomaly::counted as anomalies_counted;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use blame::{Near, When};
-pub use headline::halves;
 pub(crate) use html::{json_in_script, percent_encoded};
 use meta::Meta;
 use ops::Ops;
@@ -198,9 +198,11 @@ impl<'a> Report<'a> {
         let data = self.data;
         let ops = Ops::of(&data.history);
         let bands = faults(&data.faults, ops.end_ns);
-        let verdict = data.verdict_with_nodes();
-        let verdict = verdict.as_ref();
-        let found = verdict.map(|verdict| anomaly::find(verdict, &data.history, &ops, &bands));
+        let judged = data.verdict_and_sentences();
+        let verdict = judged.as_ref().map(|(verdict, _)| verdict);
+        let found = judged
+            .as_ref()
+            .map(|(verdict, sentences)| anomaly::find(verdict, sentences, &data.history, &ops, &bands));
         let found = found.unwrap_or_default();
         let columns = columns::encode(&data.history, &ops);
         let keyed = columns.layout.keyed;

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use squall_history::OpRef;
-use squall_history::{Anomaly, History, Process, Type, Value, Verdict};
+use squall_history::sentence::{Part, Sentences};
+use squall_history::{Anomaly, History, OpRef, Type, Value, Verdict};
 
+use crate::compat;
 use crate::stats::operations::client_operations;
 use crate::{RunConfig, RunData};
 
@@ -13,77 +14,33 @@ impl RunData {
     /// The verdict, with the node of each process that its sentences name. Where a set has lost an element, the
     /// sentence also says which nodes have it at the end.
     pub fn verdict_with_nodes(&self) -> Option<Verdict> {
+        self.verdict_and_sentences().map(|(verdict, _)| verdict)
+    }
+
+    /// The same verdict, and the parts of each of its texts.
+    #[doc(hidden)]
+    pub fn verdict_and_sentences(&self) -> Option<(Verdict, Sentences)> {
         let mut verdict = self.verdict.clone()?;
-        if !self.config.nodes.is_empty() {
-            self.name(&mut verdict);
-        }
-        Some(verdict)
+        let (stored, mut named) = (Sentences::of(&verdict), Sentences::default());
+        self.name_nodes(&mut verdict, &stored, &mut named);
+        Some((verdict, named))
     }
 
-    fn name(&self, verdict: &mut Verdict) {
-        let config = &self.config;
-        let named = |text: &mut String| *text = with_nodes(text, config);
-        named(&mut verdict.summary);
-        verdict.reason.iter_mut().for_each(named);
-        for anomaly in &mut verdict.anomalies {
-            named(&mut anomaly.sentence);
-            anomaly.steps.iter_mut().for_each(named);
-            if let Some(holders) = holders(config, &self.history, anomaly) {
-                anomaly.sentence += &format!("; at the last read of each node, {holders}");
+    fn name_nodes(&self, verdict: &mut Verdict, stored: &Sentences, named: &mut Sentences) {
+        verdict.stats.remove(Verdict::SENTENCES);
+        for text in verdict.texts_mut() {
+            let sentence = stored.get(text).cloned().unwrap_or_else(|| compat::parse_sentence(text));
+            *text = named.insert(sentence.with_nodes(|process| self.config.node_of(process)));
+        }
+        for anomaly in verdict.anomalies.iter_mut().filter(|_| !self.config.nodes.is_empty()) {
+            if let Some(holders) = holders(&self.config, &self.history, anomaly) {
+                let mut sentence = named.sentence(&anomaly.sentence);
+                sentence.0.push(Part::new(format!("; at the last read of each node, {holders}"), None));
+                anomaly.sentence = named.insert(sentence);
             }
         }
-        verdict.parts.iter_mut().for_each(|part| self.name(part));
+        verdict.parts.iter_mut().for_each(|part| self.name_nodes(part, stored, named));
     }
-}
-
-/// The text with ` on NODE` after each `process 7`, and after `process 7's transaction`. Values, which stand in quotes,
-/// stay as they are.
-fn with_nodes(text: &str, config: &RunConfig) -> String {
-    const WORD: &str = "rocess ";
-    let mut out = String::with_capacity(text.len() + 32);
-    let mut rest = text;
-    while let Some(at) = rest.find(['"', 'p', 'P']) {
-        let (before, from) = rest.split_at(at);
-        out += before;
-        let word_begins = !out.ends_with(|c: char| c.is_alphanumeric() || c == '-');
-        let taken = if from.starts_with('"') {
-            quoted(from)
-        } else if let Some(digits) = from[1..].strip_prefix(WORD).filter(|_| word_begins) {
-            1 + WORD.len() + digits.find(|c: char| !c.is_ascii_digit()).unwrap_or(digits.len())
-        } else {
-            1
-        };
-        let (piece, after) = from.split_at(taken);
-        out += piece;
-        rest = after;
-        let process = piece.rsplit_once(' ').and_then(|(_, id)| id.parse().ok()).map(Process::Client);
-        let process = process.filter(|_| !piece.starts_with('"'));
-        if let Some(node) = process.and_then(|process| config.node_of(process)) {
-            // "process 7's transaction on n2".
-            if let Some(owned) = rest.strip_prefix("'s ") {
-                let end = owned.find(' ').unwrap_or(owned.len());
-                let (thing, after) = rest.split_at(3 + end);
-                out += thing;
-                rest = after;
-            }
-            out += &format!(" on {node}");
-        }
-    }
-    out + rest
-}
-
-/// The length of the JSON text at the start, or of what is left of one that was cut with `…`.
-fn quoted(text: &str) -> usize {
-    let mut escaped = false;
-    for (at, c) in text.char_indices().skip(1) {
-        match c {
-            _ if escaped => escaped = false,
-            '\\' => escaped = true,
-            '"' | '…' => return at + c.len_utf8(),
-            _ => {}
-        }
-    }
-    text.len()
 }
 
 /// Which nodes have an element at the end, where the anomaly is about one of a set: by the last read of each node.
@@ -137,32 +94,13 @@ fn list(names: &[&str]) -> String {
 mod tests {
     use serde_json::json;
     use squall_checkers::SetFull;
-    use squall_history::{Checker, Op};
+    use squall_history::{Checker, Op, Process};
 
     use super::*;
 
     fn config() -> RunConfig {
         let nodes = ["n1", "n2", "n3"].map(String::from).into();
         RunConfig { nodes, concurrency: 3, ..RunConfig::default() }
-    }
-
-    #[test]
-    fn each_process_is_named_with_its_node() {
-        let cases = [
-            ("read by process 1 at 1.500 s returned 12", "read by process 1 on n2 at 1.500 s returned 12"),
-            ("process 3's transaction of 1.5 s read 2", "process 3's transaction on n1 of 1.5 s read 2"),
-            ("Process 5", "Process 5 on n3"),
-            // Values and keys are nobody's process, whole or cut.
-            (r#"key "process 1": process 2"#, r#"key "process 1": process 2 on n3"#),
-            (r#"read "a \" process 1 b" by process 0"#, r#"read "a \" process 1 b" by process 0 on n1"#),
-            (r#"read "process 1 and… by process 0"#, r#"read "process 1 and… by process 0 on n1"#),
-            ("subprocess 1, processes 1, process x, process 99999999999", ""),
-        ];
-        for (text, expected) in cases {
-            let expected = if expected.is_empty() { text } else { expected };
-            assert_eq!(with_nodes(text, &config()), expected);
-        }
-        assert_eq!(with_nodes("process 1", &RunConfig::default()), "process 1");
     }
 
     #[test]

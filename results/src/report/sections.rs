@@ -33,7 +33,11 @@ fn checker(verdict: &Verdict, depth: usize) -> Markup {
     let is_repeated = |name: &str| {
         Verdict::RENAMED.iter().any(|(new, old)| *old == name && verdict.stats.contains_key(*new))
     };
-    let stats = || verdict.stats.iter().filter(|(name, _)| *name != Verdict::ALSO_AT && !is_repeated(name));
+    let stats = || {
+        verdict.stats.iter().filter(|(name, _)| {
+            ![Verdict::ALSO_AT, Verdict::SENTENCES].contains(&name.as_str()) && !is_repeated(name)
+        })
+    };
     html! {
         tr {
             th scope="row" style=(format!("padding-left:{indent}em")) { (verdict.checker) }

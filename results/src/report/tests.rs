@@ -1,6 +1,9 @@
 //! Tests of the rendered report.
 
 use serde_json::{Value, json};
+use squall_checkers::model::Register;
+use squall_checkers::{Append, Causal, CausalModel, Checker, Consistency, Linearizable, SetFull};
+use squall_history::sentence::{Part, Sentence};
 use squall_history::{Anomaly, Edge, FaultEvent, History, Op, Phase, Process, Receipt, Type, Verdict};
 
 use super::*;
@@ -12,17 +15,6 @@ const EVIL: &str = "</script><!--<script>alert(1)</script><img src=x onerror=ale
 fn element<'a>(page: &'a str, id: &str) -> &'a str {
     let (_, rest) = page.split_once(&format!("id=\"{id}\">")).unwrap();
     rest.split_once("</script>").unwrap().0
-}
-
-fn from_base64(text: &str) -> Vec<u8> {
-    let digit = |c: u8| "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".find(c as char);
-    let mut bytes = Vec::new();
-    for group in text.as_bytes().chunks(4) {
-        let digits: Vec<usize> = group.iter().filter_map(|c| digit(*c)).collect();
-        let word = digits.iter().fold(0, |word, digit| word << 6 | digit) << (6 * (4 - digits.len()));
-        bytes.extend_from_slice(&(word as u32).to_be_bytes()[1..digits.len()]);
-    }
-    bytes
 }
 
 /// A column, read as `data.js` reads it.
@@ -51,7 +43,7 @@ impl Column<'_> {
 fn decode(page: &str) -> Vec<Op> {
     let meta: Value = serde_json::from_str(element(page, "meta")).unwrap();
     let texts: Vec<&str> = element(page, "texts").split('\n').collect();
-    let bytes = from_base64(element(page, "columns"));
+    let bytes = BASE64_STANDARD.decode(element(page, "columns")).unwrap();
     let layout = &meta["layout"];
     let mut at = 0;
     let mut columns: Vec<Column<'_>> = Vec::new();
@@ -440,4 +432,73 @@ fn odd_data_makes_an_odd_report_and_no_panic() {
     let empty = Report::new(&RunData::default()).render();
     assert!(empty.contains("No client operation was recorded.") && empty.ends_with("</html>\n"));
     assert!(!empty.contains("{{"));
+}
+
+/// Rewrites every word and colon of a verdict, and keeps the data behind them.
+fn reworded(verdict: Verdict) -> Verdict {
+    let reword = |part: &Part| {
+        Part::new(part.text.to_uppercase().replace(':', " ="), part.meaning.clone()).to_string()
+    };
+    let mut verdict = verdict.with_markup();
+    verdict.texts_mut().for_each(|text| *text = Sentence::from_markup(text).0.iter().map(reword).collect());
+    verdict.rendered()
+}
+
+#[test]
+fn rewording_a_verdict_changes_only_its_words() {
+    let txn = |process, at, steps: Value| {
+        [Type::Invoke, Type::Ok].map(|kind| by(process, kind, at, "txn", steps.clone()))
+    };
+    // The proof is about keys 10 and 20. Key 1 is shared too, and is left out of the long transaction.
+    let mut long: Vec<Value> = (1..=6).map(|key| json!(["append", key, 1])).collect();
+    long.extend([json!(["r", 10, []]), json!(["append", 20, 7])]);
+    let short = json!([["r", 1, []], ["r", 20, []], ["append", 10, 8]]);
+    let cycle = [txn(0, 1_000_000, long.into()), txn(1, 2_000_000, short)].into_iter().flatten().collect();
+    let set = [(0, "add", json!(7), json!(7)), (1, "read", json!(null), json!([]))].map(
+        |(process, f, asked, told)| {
+            let at = u64::from(process + 1) * 1_000_000;
+            [by(process, Type::Invoke, at, f, asked), by(process, Type::Ok, at + 1000, f, told)]
+        },
+    );
+    let cases: [(History, &dyn Checker, &str); 3] = [
+        (
+            stale_read().history,
+            &Linearizable::new("register", Register).independent(),
+            "PROCESS 2 on n1 READ",
+        ),
+        (set.into_iter().flatten().collect(), &SetFull::new(), "PROCESS 0 on n1 ADDED"),
+        (cycle, &Append::new(Consistency::Serializable), "PROCESS 1'S TRANSACTION on n2"),
+    ];
+    for (history, checker, expected) in cases {
+        let verdict = checker.check(&history);
+        let shown = |verdict: Verdict| {
+            let data = RunData { history: history.clone(), verdict: Some(verdict), ..stale_read() };
+            let page = Report::new(&data).render();
+            let (_, headline) = page.split_once("<h1").unwrap();
+            let (_, card) = page.split_once("id=\"anomalies\"").unwrap();
+            [headline.split_once("<p class=\"coverage").unwrap().0, card.split_once("</section>").unwrap().0]
+                .map(text)
+        };
+        let (original, changed) = (shown(verdict.clone()), shown(reworded(verdict)));
+        assert!(changed[1].contains(expected), "{}", changed[1]);
+        let normalized = |text: String| text.to_uppercase().replace(':', " =");
+        assert_eq!(original.map(normalized), changed.map(normalized));
+    }
+}
+
+/// A step with the words "by process" and "from" was taken for a mere operation, and left out.
+#[test]
+fn the_steps_of_a_causal_proof_on_keys_are_shown() {
+    let op = |at: u64, f, value: Value| {
+        [Type::Invoke, Type::Ok].map(|kind| by(0, kind, at * 1_000_000, f, value.clone()))
+    };
+    let ops =
+        [op(1, "write", json!(["x", 1])), op(2, "write", json!(["x", 2])), op(3, "read", json!(["x", 1]))];
+    let history: History = ops.into_iter().flatten().collect();
+    let verdict = Some(Causal::new(CausalModel::Cc).check(&history));
+    let page = text(&Report::new(&RunData { history, verdict, ..RunData::default() }).render());
+    assert!(
+        page.contains(r#"then read of 1 from key &quot;x&quot; by process 0 at 0.003 s (session order)"#),
+        "{page:.3000}"
+    );
 }

@@ -261,6 +261,7 @@ pub(crate) fn brief(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use squall_history::sentence::Sentences;
     use squall_history::{Anomaly, Op, Process, Type};
 
     use super::super::ops::Ops;
@@ -284,8 +285,17 @@ mod tests {
         let history: History = events.collect();
         let ops = Ops::of(&history);
         let anomaly = &Anomaly::new("G2", sentence, []);
-        let found =
-            Found { checker: "", anomaly, rows: ops.rows.clone(), edges: edges.to_vec(), faults: Vec::new() };
+        let mut sentences = Sentences::default();
+        sentences.insert(crate::compat::parse_sentence(sentence));
+        let sentences = &sentences;
+        let found = Found {
+            checker: "",
+            anomaly,
+            sentences,
+            rows: ops.rows.clone(),
+            edges: edges.to_vec(),
+            faults: Vec::new(),
+        };
         let words = Words::of(&history, &found, keyed);
         ops.rows.iter().map(|row| words.lines(row)).collect()
     }

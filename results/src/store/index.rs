@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::files;
 use crate::{ListedRun, Run};
 
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Stored {

@@ -9,9 +9,6 @@ use squall_history::{Valid, Verdict};
 use super::run::JudgedRun;
 use crate::{Remarks, Run, RunConfig, Totals, seed_hex};
 
-/// The start of the summary of a run that ended early.
-const CUT_OFF: &str = "cut off: ";
-
 /// How a run ended, as a list shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -93,6 +90,9 @@ pub struct ListedRun {
     /// What people noted.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub note: String,
+    /// See [`ListedRun::is_cut_off`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    cut_off: bool,
 }
 
 impl ListedRun {
@@ -107,7 +107,7 @@ impl ListedRun {
 
     /// Whether the run was interrupted or killed, so that its verdict covers only a part.
     pub fn is_cut_off(&self) -> bool {
-        self.summary.starts_with(CUT_OFF)
+        self.cut_off
     }
 
     /// Reads again what changes without a change of the run's own files.
@@ -125,14 +125,15 @@ impl ListedRun {
         let verdict = judged.as_ref().map(|judged| &judged.verdict);
         let refused = config.refused().filter(|_| verdict.is_none()).map(str::to_owned);
         let without = if refused.is_some() { RunStatus::Refused } else { RunStatus::Incomplete };
-        let cut_off = if config.is_cut_off() { CUT_OFF } else { "" };
+        let cut_off = verdict.is_some() && config.is_cut_off();
+        let prefix = if cut_off { "cut off: " } else { "" };
         let figures = judged.as_ref().and_then(|judged| judged.totals);
         let test = if known { config.test() } else { String::new() };
         ListedRun {
             id: id.to_owned(),
             status: verdict.map_or(without, |verdict| verdict.valid.into()),
             summary: verdict
-                .map_or(refused.unwrap_or_default(), |verdict| format!("{cut_off}{}", verdict.summary)),
+                .map_or(refused.unwrap_or_default(), |verdict| format!("{prefix}{}", verdict.summary)),
             started: if known { config.started.to_string() } else { String::new() },
             target: config.target,
             workload: config.workload,
@@ -144,6 +145,7 @@ impl ListedRun {
             p99_ns: figures.and_then(|figures| figures.p99_ns),
             labels: Vec::new(),
             note: String::new(),
+            cut_off,
             sentence: verdict
                 .and_then(|verdict| Some(verdict.all_anomalies().first()?.sentence.clone()))
                 .unwrap_or_default(),

@@ -48,6 +48,28 @@ pub struct Expected {
     pub allowed: bool,
 }
 
+/// The decoded reason of a node in [`Recovery::silent`], which histories store as text.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Silence<'a> {
+    /// No process of the target is running on the node.
+    Ended,
+    /// All nodes answer, but the cluster has not settled, for this reason.
+    Unsettled(&'a str),
+    /// The node's last error.
+    Error(&'a str),
+}
+
+impl Silence<'_> {
+    /// Decodes a stored reason.
+    pub fn decode(reason: &str) -> Silence<'_> {
+        match reason {
+            Recovery::ENDED => Silence::Ended,
+            _ => reason.strip_prefix(Recovery::UNSETTLED).map_or(Silence::Error(reason), Silence::Unsettled),
+        }
+    }
+}
+
 impl Recovery {
     /// The reason given for a `silent` node where no process of the target lives on it.
     pub const ENDED: &str = "it has ended";

@@ -1,5 +1,6 @@
-//! The times of events, as sentences give them.
+//! The times of events, as the markup of a [`sentence`](crate::sentence).
 
+use crate::sentence::{Meaning, Part};
 use crate::{History, OpRef, Type};
 
 /// Events that are looked at on either side of one, at most.
@@ -64,7 +65,8 @@ impl History {
         if !self.is_timed() || index < self.about.synthetic {
             return self.event_name(index);
         }
-        seconds(self.get(index).time_ns(), digits)
+        let time_ns = self.get(index).time_ns();
+        Part::new(seconds(time_ns, digits), Some(Meaning::TimeNs(time_ns))).to_string()
     }
 
     /// The fewest digits that tell an event from those of other operations of its process.
@@ -91,6 +93,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sentence::plain;
     use crate::{Op, Process};
 
     fn history(events: &[(u32, Type, u64)]) -> History {
@@ -112,22 +115,22 @@ mod tests {
             (1, Type::Ok, 1_700_000_001),
             (1, Type::Invoke, 1_700_000_002),
         ]);
-        let names: Vec<String> = (0..9).map(|at| quick.own_moment(at)).collect();
+        let names: Vec<String> = (0..9).map(|at| plain(quick.own_moment(at))).collect();
         assert_eq!(
             names[..6],
             ["1.500000 s", "1.500060 s", "1.500 s", "1.500100 s", "1.500160 s", "1.500 s"]
         );
         assert_eq!(names[6..], ["1.700000000 s", "1.700000001 s", "1.700000002 s"]);
-        assert_eq!([quick.moment(0), quick.moment(7)], ["1.500 s", "1.700 s"]);
-        assert_eq!(quick.moments(2, 5), ["1.500070 s", "1.500200 s"]);
-        assert_eq!(quick.moments(2, 7), ["1.500 s", "1.700 s"]);
+        assert_eq!([quick.moment(0), quick.moment(7)].map(plain), ["1.500 s", "1.700 s"]);
+        assert_eq!(quick.moments(2, 5).map(plain), ["1.500070 s", "1.500200 s"]);
+        assert_eq!(quick.moments(2, 7).map(plain), ["1.500 s", "1.700 s"]);
     }
 
     #[test]
     fn operations_at_one_time_are_told_apart_by_their_events() {
         let coarse =
             history(&[Type::Invoke, Type::Ok, Type::Invoke, Type::Ok].map(|kind| (1, kind, 2_000_000)));
-        assert_eq!([1, 3].map(|at| coarse.own_moment(at)), ["0.002 s (event 1)", "0.002 s (event 3)"]);
+        assert_eq!([1, 3].map(|at| plain(coarse.own_moment(at))), ["0.002 s (event 1)", "0.002 s (event 3)"]);
     }
 
     #[test]

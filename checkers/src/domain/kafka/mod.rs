@@ -52,6 +52,7 @@ mod tests;
 use super::calls::{Calls, NONE, Stop};
 use super::findings::{Findings, judged_minimal};
 use crate::entry::Order;
+use crate::history::sentence::Mark::Detail;
 use crate::{Budget, Checker, History, Verdict};
 use log::{Message, Told};
 use ops::{Kind, Ops, Place, Step};
@@ -246,7 +247,7 @@ impl<'b> Judge<'_, 'b> {
                     format!("{} has it at offset {}", calls.did(by), log.slots[slot as usize].offset)
                 };
                 let (first, last) = (at(message.first_by, message.first), at(message.last_by, message.last));
-                let sentence = format!("{} is there twice: {first}, {last}", log.value(id));
+                let sentence = format!("{} is there twice{Detail}{first}, {last}", log.value(id));
                 (sentence, vec![message.first_by, message.last_by])
             });
         }

@@ -40,6 +40,7 @@ use serde_json::Value;
 use super::calls::{Calls, NONE, Stop, judged};
 use super::findings::{Findings, percentiles};
 use crate::entry::Order;
+use crate::history::sentence::Mark::Detail;
 use crate::prefilled::prefilled;
 use crate::{Budget, Checker, History, Verdict};
 use elements::{Element, Fate, Set, Sets};
@@ -235,7 +236,7 @@ impl Tally<'_> {
             out_of_order = false;
             let value = set.ids.value(id);
             self.found.add("duplicate", set.key.as_ref(), |calls| {
-                (format!("{value} is there {times} times: {} has it so", calls.did(read)), vec![read])
+                (format!("{value} is there {times} times{Detail}{} has it so", calls.did(read)), vec![read])
             });
         }
         set.may_be_out_of_order = out_of_order;
@@ -306,14 +307,19 @@ fn lost(
         seen.map_or_else(String::new, |at| format!(", {} last read it at {}", calls.by(at), calls.end(at)));
     let later = if last { "" } else { ", as did all later reads" };
     let (by, end) = (calls.by(read), calls.end(read));
-    (format!("{value} is lost: {known}{seen}, and {by} read the set without it at {end}{later}"), witness)
+    (
+        format!("{value} is lost{Detail}{known}{seen}, and {by} read the set without it at {end}{later}"),
+        witness,
+    )
 }
 
 fn stale(calls: &Calls<'_>, element: &Element, value: &Value, read: u32) -> (String, Vec<u32>) {
     let (known, witness) = known(calls, element, read);
     let (by, end) = (calls.by(read), calls.end(read));
     (
-        format!("{value} was missing from a later read: {known}, and {by} read the set without it at {end}"),
+        format!(
+            "{value} was missing from a later read{Detail}{known}, and {by} read the set without it at {end}"
+        ),
         witness,
     )
 }

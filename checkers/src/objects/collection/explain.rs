@@ -6,6 +6,8 @@ use super::Kind;
 use super::facts::Flaw;
 use super::object::{Act, NEVER, Object, Op};
 use super::witness::Core;
+use crate::history::sentence::Mark::{Detail, Operation};
+use crate::history::sentence::Part;
 use crate::history::{Pairs, Raw};
 use crate::model::{Outcome, RawCall};
 use crate::operations::operation;
@@ -36,9 +38,9 @@ impl Explainer<'_> {
                     || format!("that value was never {}", past(insert)),
                     |failed| {
                         format!(
-                            "process {} failed to {insert} that value at {}; if that may have taken effect, \
+                            "{} failed to {insert} that value at {}; if that may have taken effect, \
                              record it as info",
-                            self.history.get(failed).process(),
+                            Part::process(self.history.get(failed).process()),
                             self.history.moment(failed)
                         )
                     },
@@ -59,7 +61,7 @@ impl Explainer<'_> {
                 (
                     format!("duplicate-{remove}"),
                     inserts.iter().chain(removals.iter().take(2)).copied().collect(),
-                    format!("{twice}: the value was {} once", past(insert)),
+                    format!("{twice}{Detail}the value was {} once", past(insert)),
                 )
             }
             Flaw::Early => {
@@ -110,7 +112,7 @@ impl Explainer<'_> {
                 Kind::PriorityQueue { .. } => ("priority-violation", "in the order of priority"),
                 Kind::Set => ("nonlinearizable", "as a set gives them"),
             };
-            (kind.to_owned(), format!("{values} were not taken {what}: {}", self.order(object)))
+            (kind.to_owned(), format!("{values} were not taken {what}{Detail}{}", self.order(object)))
         };
         self.anomaly(object, kind, &sentence, &object.ops, core.minimal)
     }
@@ -145,7 +147,7 @@ impl Explainer<'_> {
             let invoke = object.event(op.start);
             witness.push(invoke);
             witness.extend(self.pairs.of(invoke));
-            steps.push(format!("{}.", self.says(object, op)));
+            steps.push(format!("{Operation}{}.", self.says(object, op)));
         }
         witness.sort_unstable();
         steps.push(

@@ -37,6 +37,8 @@ use object::{Object, Stop};
 use crate::checker::without_real_time;
 use crate::entry::{self, CheckerEntry, Order};
 use crate::history::Pairs;
+use crate::history::sentence::Mark::AfterKey;
+use crate::history::sentence::Part;
 use crate::model::CollectionKind as Kind;
 use crate::prefilled::prefilled;
 use crate::{Anomaly, Budget, Checker, History, Valid, Verdict};
@@ -208,7 +210,7 @@ impl Checker for Collection {
         }
         prefilled(self.name, (self.kind.words().0, self.independent), history, budget, |history| {
             match self.judge(history, budget) {
-                Ok(tally) => tally.verdict(self.name),
+                Ok(tally) => tally.verdict(self.name).rendered(),
                 Err(Stop::Bad(why)) => Verdict::unknown(self.name, why),
                 Err(Stop::Spent(spent)) => {
                     Verdict::unknown(self.name, format!("{spent}; nothing is decided"))
@@ -344,7 +346,7 @@ impl Tally {
                 continue;
             }
             let sentence = match &key {
-                Some(key) => format!("key {key}: {}", anomaly.sentence),
+                Some(key) => format!("{}{AfterKey}{}", Part::key(key), anomaly.sentence),
                 None => anomaly.sentence,
             };
             self.anomalies.push(Anomaly { key: key.clone().or(anomaly.key), sentence, ..anomaly });

@@ -11,6 +11,7 @@ use super::shape;
 use super::split::{Keys, Part};
 use super::witness::{self, Core};
 use crate::history::Pairs;
+use crate::history::sentence::{self, Mark};
 use crate::model::{Call, Model, Operation, RawCall, RegisterOp, Symbol, Values};
 use crate::operations::operation;
 use crate::{Anomaly, Budget, History};
@@ -92,7 +93,7 @@ impl Explainer<'_> {
         Anomaly {
             kind: kind.into(),
             key: part.key.clone(),
-            sentence: format!("{} is not linearizable: {finding}", subject(part)),
+            sentence: format!("{} is not linearizable{}{finding}", subject(part), Mark::Finding),
             witness,
             steps: self.steps(part, report, &shown, &core),
             edges: Vec::new(),
@@ -145,13 +146,17 @@ impl Explainer<'_> {
                  within the limit on configurations."
             )
         }];
-        steps.extend(witness.iter().map(|&at| format!("{}.", self.says(&part.problem.entries[at]))));
+        steps.extend(
+            witness.iter().map(|&at| format!("{}{}.", Mark::Operation, self.says(&part.problem.entries[at]))),
+        );
         steps.extend(self.longest(&part.problem, &core.kept));
         let pending = part.problem.entries.iter().filter(|entry| {
             entry.invoke < blocked.complete && entry.complete > blocked.complete && entry.complete != NEVER
         });
         steps.extend(
-            pending.take(PENDING_MAX).map(|entry| format!("Pending at that moment: {}.", self.says(entry))),
+            pending
+                .take(PENDING_MAX)
+                .map(|entry| format!("{}Pending at that moment: {}.", Mark::Operation, self.says(entry))),
         );
         steps.push(
             "These operations alone have no order that respects real time, whatever the others did.".into(),
@@ -193,8 +198,8 @@ impl Explainer<'_> {
 
     /// `write 15 by process 2`.
     fn named(&self, entry: &Entry) -> String {
-        let process = self.history.get(entry.invoke as usize).process();
-        format!("{} by process {process}", self.model.words(&self.call(entry)))
+        let process = sentence::Part::process(self.history.get(entry.invoke as usize).process());
+        format!("{} by {process}", self.model.words(&self.call(entry)))
     }
 
     fn says(&self, entry: &Entry) -> String {
@@ -220,5 +225,5 @@ impl Explainer<'_> {
 }
 
 fn subject(part: &Part<'_>) -> String {
-    part.key.as_ref().map_or_else(|| "the history".to_owned(), |key| format!("key {key}"))
+    part.key.as_ref().map_or_else(|| "the history".to_owned(), |key| sentence::Part::key(key).to_string())
 }

@@ -28,6 +28,7 @@ use cluster::{Conflict, Key, Times};
 
 use crate::checker::{NO_TIMES, without_real_time};
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::sentence::Mark::Detail;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
@@ -179,7 +180,7 @@ fn explain_k(
     } else {
         sentence = format!(
             "no order of the operations{} that respects real time lets every read return {}",
-            kv.registers.key_phrase(key.key).replacen(" from", " on", 1),
+            kv.registers.key_phrase("on", key.key),
             if bound == 1 { "the last value".to_owned() } else { format!("one of the last {bound} values") }
         );
         ops = match cluster::conflict(key, &Times::events(), 0).filter(|_| bound == 1) {
@@ -278,9 +279,9 @@ fn explain_delta(kv: &Kv, conflict: &Conflict, least: u64) -> Anomaly {
     let ops = kv.with_sources(&conflict.ops());
     let names: Vec<String> = ops.iter().map(|&op| describer.name(op)).collect();
     let sentence = format!(
-        "reads are {} stale{}: no order that respects real time fits {}",
+        "reads are {} stale{}{Detail}no order that respects real time fits {}",
         millis(least),
-        kv.registers.key_phrase(kv.ops[ops[0] as usize].key).replacen(" from", " on", 1),
+        kv.registers.key_phrase("on", kv.ops[ops[0] as usize].key),
         names.join("; ")
     );
     describer.anomaly("stale-read", ops[0], sentence, &ops)

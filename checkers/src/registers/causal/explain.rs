@@ -1,8 +1,11 @@
 //! Bad patterns as anomalies: a sentence, the operations, and the proof.
 
 use super::cc::{Pattern, Step};
+use crate::Anomaly;
+use crate::history::Relation;
+use crate::history::sentence::Mark::Detail;
+use crate::history::sentence::Part;
 use crate::registers::{Describer, Kv};
-use crate::{Anomaly, Edge};
 
 /// The anomaly that a bad pattern is.
 pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
@@ -49,18 +52,14 @@ fn thin_air(describer: &Describer, read: u32) -> Anomaly {
 fn aborted(describer: &Describer, event: u32, read: u32) -> Anomaly {
     let failed = describer.kv.history.get(event as usize);
     let sentence = format!(
-        "{}, which only the failed {} of process {} wrote",
+        "{}, which only the failed {} of {} wrote",
         describer.did_read(read),
         failed.f(),
-        failed.process()
+        Part::process(failed.process())
     );
     let mut anomaly = describer.anomaly("aborted-read", read, sentence, &[read]);
     anomaly.witness.insert(0, event as usize);
-    anomaly.edges.push(Edge {
-        from: event as usize,
-        to: describer.event(read),
-        kind: "reads from".to_owned(),
-    });
+    anomaly.edges.push(Relation::ReadsFrom.edge(event as usize, describer.event(read)));
     anomaly
 }
 
@@ -120,7 +119,7 @@ fn cycle(describer: &Describer, kind: &str, why: &str, steps: &[Step]) -> Anomal
         Step::Causal { from, .. } | Step::Conflict { from, .. } => from,
     };
     let names: Vec<String> = ops.iter().map(|&op| describer.name(op)).collect();
-    let sentence = format!("{why}: {}", names.join("; "));
+    let sentence = format!("{why}{Detail}{}", names.join("; "));
     let mut anomaly = describer.anomaly(kind, first, sentence, &ops);
     for step in steps {
         match *step {
@@ -139,7 +138,7 @@ fn conflict(describer: &Describer, anomaly: &mut Anomaly, from: u32, to: u32, re
         describer.did_read(read),
         describer.wrote(from)
     ));
-    describer.edge(anomaly, from, to, "conflict");
+    describer.edge(anomaly, from, to, Relation::Conflict);
     describer.reads_from(anomaly, to, read);
 }
 

@@ -21,6 +21,7 @@ use std::collections::HashMap;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Relation;
 use crate::intern::FastBuild;
 use crate::registers::{self, Describer, Kv, KvOp, NONE, Source};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
@@ -301,10 +302,10 @@ impl Misread {
             Why::Future(write) => describer.reads_from(&mut anomaly, write, read),
             Why::Stale { newer, write } => {
                 if let Some(write) = write {
-                    describer.edge(&mut anomaly, write, newer, "real time");
+                    describer.edge(&mut anomaly, write, newer, Relation::RealTime);
                     describer.reads_from(&mut anomaly, write, read);
                 }
-                describer.edge(&mut anomaly, newer, read, "real time");
+                describer.edge(&mut anomaly, newer, read, Relation::RealTime);
                 anomaly.steps.push(format!(
                     "the {} ended before the {} began",
                     describer.name(newer),

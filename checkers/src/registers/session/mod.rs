@@ -44,9 +44,11 @@ mod tests;
 use find::{Finder, How, Violation};
 
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Relation;
+use crate::history::sentence::Mark::Detail;
 use crate::registers::{self, Describer, Kv};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, Edge, History, Verdict};
+use crate::{Anomaly, Budget, Checker, History, Verdict};
 
 /// How many anomalies of a guarantee a verdict spells out.
 const SHOWN: usize = 5;
@@ -257,15 +259,15 @@ fn stale(
         describer.causal(&mut anomaly, old, version);
         witness.extend(describer.path(old, version).iter().map(|&(op, _)| op));
     }
-    let mut way = vec![(newer, read, "session order")];
+    let mut way = vec![(newer, read, Relation::Session)];
     if let Some((write, reader)) = seen {
         way = vec![
-            (newer, write, "session order"),
-            (write, reader, "reads from"),
-            (reader, read, "session order"),
+            (newer, write, Relation::Session),
+            (write, reader, Relation::ReadsFrom),
+            (reader, read, Relation::Session),
         ];
     }
-    way.extend(old.map(|old| (old, read, "reads from")));
+    way.extend(old.map(|old| (old, read, Relation::ReadsFrom)));
     add(describer, &mut anomaly, &way);
     (anomaly, witness)
 }
@@ -274,22 +276,22 @@ fn circular(describer: &Describer, violation: &Violation, circle: &[(u32, u32)])
     let mut edges = Vec::new();
     for (at, &(read, write)) in circle.iter().enumerate() {
         let (next, _) = circle[(at + 1) % circle.len()];
-        edges.push((write, read, "reads from"));
-        edges.extend((next != write).then_some((next, write, "session order")));
+        edges.push((write, read, Relation::ReadsFrom));
+        edges.extend((next != write).then_some((next, write, Relation::Session)));
     }
     let names: Vec<String> = edges.iter().map(|&(_, to, _)| describer.name(to)).collect();
-    let sentence =
-        format!("versions of one key were each written after the next in a circle: {}", names.join("; "));
+    let sentence = format!(
+        "versions of one key were each written after the next in a circle{Detail}{}",
+        names.join("; ")
+    );
     let witness: Vec<u32> = edges.iter().flat_map(|&(from, to, _)| [from, to]).collect();
     let mut anomaly = describer.anomaly(violation.guarantee.name(), violation.read, sentence, &witness);
     add(describer, &mut anomaly, &edges);
     (anomaly, witness)
 }
 
-fn add(describer: &Describer, anomaly: &mut Anomaly, edges: &[(u32, u32, &str)]) {
-    anomaly.edges.extend(edges.iter().map(|&(from, to, kind)| Edge {
-        from: describer.event(from),
-        to: describer.event(to),
-        kind: kind.to_owned(),
-    }));
+fn add(describer: &Describer, anomaly: &mut Anomaly, edges: &[(u32, u32, Relation)]) {
+    anomaly
+        .edges
+        .extend(edges.iter().map(|&(from, to, kind)| kind.edge(describer.event(from), describer.event(to))));
 }

@@ -5,10 +5,12 @@ use super::deps::{PROCESS, REALTIME, RW, RWI, WR, WW};
 use super::direct_anomalies::Fault;
 use super::lists::{External, Orders};
 use super::registers::Registers;
+use crate::Anomaly;
 use crate::graph::Arc;
 use crate::history::COMPARED_TWICE;
+use crate::history::Relation;
+use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Mop, NONE, Txns, title};
-use crate::{Anomaly, Edge};
 
 /// Steps of a cycle that a sentence tells; the proof has all.
 const TOLD: usize = 12;
@@ -130,7 +132,7 @@ impl Describer<'_> {
                         format!("{} and {} read it in different orders", self.name(txn), self.name(other))
                     }
                 };
-                let sentence = format!("{object} has two histories: {told}");
+                let sentence = format!("{object} has two histories{Detail}{told}");
                 self.anomaly("incompatible-order", key, sentence, &[txn, other])
             }
             Fault::Reordered { reader, earlier, later } => {
@@ -160,7 +162,7 @@ impl Describer<'_> {
                 let [wrote, read] = [writer, reader].map(|txn| self.txns.history.get(self.event(txn)));
                 let [acknowledged, at] = self.txns.history.moments(wrote.index(), read.index());
                 let sentence = format!(
-                    "{element} is lost: {} appended it and got ok at {acknowledged}; {} then read the key at \
+                    "{element} is lost{Detail}{} appended it and got ok at {acknowledged}; {} then read the key at \
                      {at} without it, as all others did",
                     wrote.actor(),
                     read.actor(),
@@ -168,8 +170,8 @@ impl Describer<'_> {
                 );
                 let mut anomaly =
                     self.anomaly("lost-append", self.key_of(element), sentence, &[writer, reader]);
-                self.edge(&mut anomaly, writer, reader, "real time");
-                self.edge(&mut anomaly, reader, writer, "rw");
+                self.edge(&mut anomaly, writer, reader, Relation::RealTime);
+                self.edge(&mut anomaly, reader, writer, Relation::Rw);
                 anomaly
             }
             Fault::CyclicVersions { key, ref steps } => self.cyclic_versions(key, steps),
@@ -199,8 +201,11 @@ impl Describer<'_> {
             format!("{before} came before {after} for {}", self.name(because))
         };
         let steps: Vec<String> = versions.iter().enumerate().map(step).collect();
-        let sentence =
-            format!("the values of {} come before themselves: {}", self.txns.object(key), steps.join("; "));
+        let sentence = format!(
+            "the values of {} come before themselves{Detail}{}",
+            self.txns.object(key),
+            steps.join("; ")
+        );
         let writers = versions.iter().map(|(element, _)| self.writer(*element));
         let txns: Vec<u32> = versions.iter().map(|(_, because)| *because).chain(writers).collect();
         Anomaly { steps, ..self.anomaly("cyclic-versions", key, sentence, &txns) }
@@ -244,17 +249,17 @@ impl Describer<'_> {
         };
         let story =
             self.stale(cycle).unwrap_or_else(|| format!("{told}{more}; no order satisfies all of this"));
-        let sentence = format!("{}: {story}", title(&cycle.name));
+        let sentence = format!("{}{Detail}{story}", title(&cycle.name));
         let via = cycle.arcs.iter().map(|arc| arc.via).find(|&via| via != NONE).unwrap_or(NONE);
         let mut anomaly = self.anomaly(&cycle.name, via, sentence, &self.committed(txns));
         anomaly.steps = steps;
         for arc in &cycle.arcs {
             let kind = match arc.label {
-                WR => "wr",
-                RW | RWI => "rw",
-                PROCESS => "session order",
-                REALTIME => "real time",
-                _ => "ww",
+                WR => Relation::Wr,
+                RW | RWI => Relation::Rw,
+                PROCESS => Relation::Session,
+                REALTIME => Relation::RealTime,
+                _ => Relation::Ww,
             };
             self.edge(&mut anomaly, arc.from, arc.to, kind);
         }
@@ -389,8 +394,8 @@ impl Describer<'_> {
         }
     }
 
-    fn edge(&self, anomaly: &mut Anomaly, from: u32, to: u32, kind: &str) {
-        anomaly.edges.push(Edge { from: self.event(from), to: self.event(to), kind: kind.to_owned() });
+    fn edge(&self, anomaly: &mut Anomaly, from: u32, to: u32, kind: Relation) {
+        anomaly.edges.push(kind.edge(self.event(from), self.event(to)));
     }
 
     fn event(&self, txn: u32) -> usize {

@@ -4,6 +4,7 @@ use super::consistency::{Consistency, Phenomena, Phenomenon, boundary};
 use super::cycles::Found;
 use super::direct_anomalies::Faults;
 use super::explain::{Describer, Known};
+use crate::history::sentence::plain;
 use crate::transactions::txn::Txns;
 use crate::{Anomaly, Spent, Verdict};
 
@@ -43,7 +44,7 @@ impl Judge<'_> {
             verdict = verdict.stat("not", names(&not)).stat("also_not", names(&also_not));
         }
         if !beside.is_empty() {
-            let notes: Vec<String> = beside.into_iter().map(|anomaly| anomaly.sentence).collect();
+            let notes: Vec<String> = beside.iter().map(|anomaly| plain(&anomaly.sentence)).collect();
             verdict = verdict.stat("also_found", notes);
         }
         verdict

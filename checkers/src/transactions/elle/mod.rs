@@ -70,6 +70,7 @@ pub use consistency::Consistency;
 pub(crate) use entries::CHECKERS;
 
 use crate::checker::without_real_time;
+use crate::history::sentence::plain;
 use crate::prefilled::prefilled_lists;
 use crate::transactions::frame;
 use crate::transactions::txn::{Shape, Txns};
@@ -165,7 +166,7 @@ impl Append {
                 format!(
                     "nobody read what several transactions appended to {}, so that their order is not known: nothing \
                      was found that is wrong in all of them",
-                    txns.object(key)
+plain(txns.object(key))
                 ),
             ),
             None => verdict,
@@ -201,6 +202,7 @@ impl Checker for Append {
                 self.judge(&txns, budget).unwrap_or_else(|spent| judge::spent(&self.name, &txns, spent));
             txns.of_all(monotonic_view::decide(verdict, self.model, &txns, budget))
         })
+        .rendered()
     }
 }
 

@@ -4,6 +4,9 @@ use super::order::{CO, Forced, SO};
 use super::plan::Plan;
 use super::proof::{Proof, path};
 use crate::graph::Arc;
+use crate::history::Relation;
+use crate::history::sentence::Mark::Detail;
+use crate::history::sentence::plain;
 use crate::transactions::txn::{Describer, Mop, NONE, Txns, title};
 use crate::{Anomaly, Edge};
 
@@ -24,11 +27,12 @@ impl<'a> Explainer<'a> {
         let Proof { cycle, forced } = proof;
         let (key, steps, sentence) = if cycle.is_empty() {
             let steps: Vec<String> = forced.iter().map(|edge| self.reason(plan, edge)).collect();
-            let sentence = format!("{}: {}", title(kind), steps.join("; "));
+            let sentence = format!("{}{Detail}{}", title(kind), steps.join("; "));
             (forced.first().map_or(NONE, |edge| edge.key), steps, sentence)
         } else {
             let steps: Vec<String> = cycle.iter().map(|arc| self.step(plan, arc, forced)).collect();
-            let sentence = format!("{}: {}; no order satisfies all of this", title(kind), steps.join("; "));
+            let sentence =
+                format!("{}{Detail}{}; no order satisfies all of this", title(kind), steps.join("; "));
             let drawn = cycle.iter().find(|arc| arc.label == CO).map(|arc| forced[arc.via as usize].key);
             (drawn.unwrap_or(NONE), steps, sentence)
         };
@@ -40,18 +44,18 @@ impl<'a> Explainer<'a> {
 
     fn edge(&self, plan: &Plan, arc: &Arc, forced: &[Forced]) -> Edge {
         let kind = match arc.label {
-            SO => "session order".to_owned(),
+            SO => Relation::Session.name().to_owned(),
             CO => {
                 let Forced { by, key, .. } = forced[arc.via as usize];
                 let (by, key) = (self.describer.name(plan.origin[by as usize]), self.txns.object(key));
                 format!("commit order because {by} read {key} from the later")
             }
-            _ => format!("reads from, {}", self.txns.object(arc.via)),
+            _ => Relation::ReadsFrom.on(&self.txns.object(arc.via)),
         };
         Edge {
             from: self.describer.event(plan.origin[arc.from as usize]),
             to: self.describer.event(plan.origin[arc.to as usize]),
-            kind,
+            kind: plain(kind),
         }
     }
 

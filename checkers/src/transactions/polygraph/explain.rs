@@ -6,8 +6,10 @@ use super::known::{Known, Why};
 use super::problem::{INIT, Problem};
 use super::solver::{Cycle, Found, LITERAL, READ, Solver};
 use super::witness::Witness;
+use crate::history::Relation;
+use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Describer, NONE, title};
-use crate::{Anomaly, Budget, Edge};
+use crate::{Anomaly, Budget};
 
 /// How many cases of a proof are spelt out, and how many reasons.
 const CASES: usize = 6;
@@ -18,7 +20,7 @@ const REASONS: usize = 40;
 struct Arrow {
     from: u32,
     to: u32,
-    kind: &'static str,
+    kind: Relation,
     key: u32,
     text: String,
 }
@@ -51,8 +53,7 @@ pub(super) fn disorder(
             .push("the budget did not suffice to take away every transaction that is not needed".to_owned());
     }
     let event = |txn: u32| describer.event(part.entries[txn as usize].id);
-    let edge =
-        |arrow: &Arrow| Edge { from: event(arrow.from), to: event(arrow.to), kind: arrow.kind.to_owned() };
+    let edge = |arrow: &Arrow| arrow.kind.edge(event(arrow.from), event(arrow.to));
     anomaly.edges = arrows.iter().map(edge).collect();
     anomaly
 }
@@ -92,7 +93,7 @@ impl Proof<'_> {
         let [a, b] = [a, b].map(|read| problem.reads[read as usize].txn);
         let key = problem.versions[version as usize].key;
         let sentence = format!(
-            "{} and {} both read {}, and both overwrote it: one of the two updates is lost",
+            "{} and {} both read {}, and both overwrote it{Detail}one of the two updates is lost",
             self.name(a),
             self.name(b),
             self.version(version)
@@ -100,7 +101,7 @@ impl Proof<'_> {
         let arrow = |from: u32, to: u32| {
             let (reader, writer) = (self.name(from), self.name(to));
             let text = format!("{reader} read {}, which {writer} overwrote", self.version(version));
-            Arrow { from, to, kind: "rw", key, text }
+            Arrow { from, to, kind: Relation::Rw, key, text }
         };
         let arrows = vec![arrow(a, b), arrow(b, a)];
         let steps = arrows.iter().map(|arrow| arrow.text.clone()).collect();
@@ -126,7 +127,8 @@ impl Proof<'_> {
         let arrows = self.arrows(known, &cycle, &|_| unreachable!("nothing is assumed"));
         let kind = class(&arrows, |txn| !self.problem.entries[txn as usize].writes.is_empty());
         let texts: Vec<&str> = arrows.iter().map(|arrow| arrow.text.as_str()).collect();
-        let sentence = format!("{}: {}; no order satisfies all of this", title(&kind), texts.join("; "));
+        let sentence =
+            format!("{}{Detail}{}; no order satisfies all of this", title(&kind), texts.join("; "));
         let mut steps: Vec<String> = arrows.iter().map(|arrow| arrow.text.clone()).collect();
         steps.extend(self.reasons(known, cycle));
         (kind, sentence, arrows, steps)
@@ -164,7 +166,7 @@ impl Proof<'_> {
         keys.dedup();
         let names: Vec<String> = keys.iter().map(|&key| self.object(key)).collect();
         let sentence = format!(
-            "no order of the versions of {} explains what {} transactions read: {}",
+            "no order of the versions of {} explains what {} transactions read{Detail}{}",
             names.join(" and "),
             self.problem.len() - 1,
             steps.first().map_or("", String::as_str)
@@ -220,19 +222,20 @@ impl Proof<'_> {
         let key_of = |version: u32| self.problem.versions[version as usize].key;
         let anti = |version: u32| {
             let text = format!("{a} read {}, which {b} overwrote", self.version(version));
-            made("rw", key_of(version), text)
+            made(Relation::Rw, key_of(version), text)
         };
         if tag & LITERAL != 0 {
             let (first, _) = pair(tag & !LITERAL);
             let common = || self.problem.common(pair(tag & !LITERAL).0, pair(tag & !LITERAL).1);
             if first == from {
                 let key = common().next().map_or(NONE, |(version, _)| key_of(version));
-                return made("ww", key, format!("{a} wrote {} before {b}", self.object(key)));
+                return made(Relation::Ww, key, format!("{a} wrote {} before {b}", self.object(key)));
             }
             let read =
                 |version: u32| self.problem.readers(version).iter().any(|&read| self.reader(read) == from);
             let version = common().map(|(version, _)| version).find(|&version| read(version));
-            return version.map_or_else(|| made("rw", NONE, format!("{a} read before {b} wrote")), anti);
+            return version
+                .map_or_else(|| made(Relation::Rw, NONE, format!("{a} read before {b} wrote")), anti);
         }
         if tag & READ != 0 {
             return anti(version_of(tag & !READ));
@@ -240,7 +243,11 @@ impl Proof<'_> {
         match known.edges[tag as usize].why {
             Why::Read(read) => {
                 let version = version_of(read);
-                made("wr", key_of(version), format!("{b} read {}, which {a} wrote", self.version(version)))
+                made(
+                    Relation::Wr,
+                    key_of(version),
+                    format!("{b} read {}, which {a} wrote", self.version(version)),
+                )
             }
             Why::Overwritten(read) => {
                 let (version, reader) = (version_of(read), self.name(self.reader(read)));
@@ -249,20 +256,20 @@ impl Proof<'_> {
                     self.object(key_of(version)),
                     self.version(version)
                 );
-                made("ww", key_of(version), text)
+                made(Relation::Ww, key_of(version), text)
             }
             Why::Unread(read) => anti(version_of(read)),
             Why::Overlap(version) => {
                 let key = key_of(version);
                 let text =
                     format!("{a} wrote {} before {b}, for it began before {b} committed", self.object(key));
-                made("ww", key, text)
+                made(Relation::Ww, key, text)
             }
             Why::RealTime | Why::Link => {
-                made("real time", NONE, format!("{a} had completed before {b} began"))
+                made(Relation::RealTime, NONE, format!("{a} had completed before {b} began"))
             }
             Why::Own | Why::Session => {
-                made("session order", NONE, format!("{a} came before {b} in the same process"))
+                made(Relation::Session, NONE, format!("{a} came before {b} in the same process"))
             }
         }
     }
@@ -328,24 +335,28 @@ impl Proof<'_> {
 
 /// Names a cycle after the edges that it holds, as Elle does, or after its shape where that has a name.
 fn class(arrows: &[Arrow], writes: impl Fn(u32) -> bool) -> String {
-    let kinds: Vec<&str> = arrows.iter().map(|arrow| arrow.kind).collect();
-    let fork = [["wr", "rw", "wr", "rw"], ["rw", "wr", "rw", "wr"]];
-    if kinds == ["rw", "rw"] && arrows.iter().all(|arrow| writes(arrow.from)) {
+    let kinds: Vec<Relation> = arrows.iter().map(|arrow| arrow.kind).collect();
+    let fork = [
+        [Relation::Wr, Relation::Rw, Relation::Wr, Relation::Rw],
+        [Relation::Rw, Relation::Wr, Relation::Rw, Relation::Wr],
+    ];
+    if kinds == [Relation::Rw, Relation::Rw] && arrows.iter().all(|arrow| writes(arrow.from)) {
         return "write-skew".to_owned();
     }
     if fork.iter().any(|fork| kinds == fork) {
         return "long-fork".to_owned();
     }
-    let count = |kind: &str| kinds.iter().filter(|&&other| other == kind).count();
-    let adjacent = (0..kinds.len()).any(|at| kinds[at] == "rw" && kinds[(at + 1) % kinds.len()] == "rw");
-    let class = match (count("rw"), count("wr")) {
+    let count = |kind: Relation| kinds.iter().filter(|&&other| other == kind).count();
+    let adjacent =
+        (0..kinds.len()).any(|at| kinds[at] == Relation::Rw && kinds[(at + 1) % kinds.len()] == Relation::Rw);
+    let class = match (count(Relation::Rw), count(Relation::Wr)) {
         (0, 0) => "G0",
         (0, _) => "G1c",
         (1, _) => "G-single",
         _ if adjacent => "G2-item",
         _ => "G-nonadjacent",
     };
-    let suffix = match (count("real time"), count("session order")) {
+    let suffix = match (count(Relation::RealTime), count(Relation::Session)) {
         (0, 0) => "",
         (0, _) => "-process",
         _ => "-realtime",

@@ -70,6 +70,7 @@ use reads::collect;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Relation;
 use crate::transactions::frame;
 use crate::transactions::txn::{Describer, Misread, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
@@ -327,7 +328,7 @@ impl Polygraph {
 
     fn invalid(&self, anomalies: Vec<Anomaly>) -> Verdict {
         let by_sessions = !self.real_time
-            && anomalies[0].edges.iter().any(|edge| edge.kind.contains("session") || edge.kind == "process");
+            && anomalies[0].edges.iter().any(|edge| matches!(edge.relation(), Some((Relation::Session, _))));
         let order = if by_sessions { " in the order of sessions" } else { "" };
         let summary = format!("not {}{order}: {}", self.title(), anomalies[0].sentence);
         Verdict::invalid(self.name(), summary, anomalies)

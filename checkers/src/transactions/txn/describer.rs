@@ -2,6 +2,7 @@
 
 use super::{Misread, NONE, Txns};
 use crate::Anomaly;
+use crate::history::sentence::Part;
 
 /// Puts transactions into words.
 #[derive(Clone, Copy)]
@@ -67,9 +68,10 @@ impl Describer<'_> {
     pub(crate) fn name(&self, txn: u32) -> String {
         let event = self.txns.history.get(self.event(txn));
         let (history, index) = (self.txns.history, event.index());
+        let transaction = Part::transaction(event.process());
         match history.has_real_time() && history.is_timed() {
-            true => format!("process {}'s transaction of {}", event.process(), history.own_moment(index)),
-            false => format!("process {}'s transaction at {}", event.process(), event.name()),
+            true => format!("{transaction} of {}", history.own_moment(index)),
+            false => format!("{transaction} at {}", event.name()),
         }
     }
 

@@ -19,6 +19,7 @@ pub(crate) use describer::Describer;
 pub(crate) use reads::{Misread, Replay, Told};
 pub(crate) use title::title;
 
+use crate::history::sentence::Part;
 use crate::intern::Interner;
 use crate::{Anomaly, Budget, History, Lease, Valid, Value, Verdict};
 
@@ -303,7 +304,7 @@ impl<'a> Txns<'a> {
 
     /// `key 2`, or `the register` where operations have no keys.
     pub(crate) fn object(&self, key: u32) -> String {
-        self.key(key).map_or_else(|| "the register".to_owned(), |key| format!("key {key}"))
+        self.key(key).map_or_else(|| "the register".to_owned(), |key| Part::key(&key).to_string())
     }
 
     /// The elements that `txn` wrote to `key`, in order.

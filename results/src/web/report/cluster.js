@@ -1,9 +1,10 @@
 // The cluster at one moment of a replay: its nodes, the links between them, what clients asked and what they heard.
 
 const NODES_SHOWN = 9, NODE_X = 72, TEXT_X = 104;
+const DOWN = "down", PAUSED = "paused";
 /** What a fault makes of a node. Others are called by their names, and those of links are drawn there. */
 const CONDITIONS = {
-  kill: "down", term: "down", power: "down", "crash-loop": "down", replace: "down", restart: "restarting", rolling: "restarting",
+  kill: DOWN, term: DOWN, power: DOWN, "crash-loop": DOWN, replace: DOWN, pause: PAUSED, restart: "restarting", rolling: "restarting",
   partition: "", packets: "", regions: "",
 };
 
@@ -73,8 +74,8 @@ function drawLinks(root, rows, bands) {
 }
 
 function drawNode(root, row, bands, width) {
-  const conditions = bands.filter(band => band.nodes.includes(row.name)).map(band => CONDITIONS[band.fault] ?? (band.fault === "pause" ? "paused" : band.fault));
-  const state = [...new Set(conditions)].filter(Boolean).join(", "), gone = state.includes("down"), still = gone || state.includes("paused");
+  const conditions = bands.filter(band => band.nodes.includes(row.name)).map(band => CONDITIONS[band.fault] ?? band.fault);
+  const state = [...new Set(conditions)].filter(Boolean).join(", "), gone = conditions.includes(DOWN), still = gone || conditions.includes(PAUSED);
   const short = row.name.length <= 3;
   root.append(svg("circle", {
     cx: NODE_X, cy: row.y, r: 16, fill: still ? theme.sunken : theme.card, stroke: gone ? theme.bad : still ? theme.fail : theme.ink, "stroke-width": 1.75,

@@ -37,7 +37,7 @@ function row(run) {
     make("td", {}, choice),
     make("td", {}, word(run.status)),
     make("td", {}, link, " ", ...labels(run), make("a", { className: "id", href: runPath(run.id), textContent: run.id, title: "Notes, files and the command of this run" }),
-      make("span", { className: "narrow" }, ...(run.status === "valid" && !run.summary.startsWith("cut off") ? [] : found(run)))),
+      make("span", { className: "narrow" }, ...(run.status === "valid" && !run.cut_off ? [] : found(run)))),
     make("td", { className: "wide" }, ...found(run)),
     make("td", { className: "wide", textContent: run.nemeses.join(", ") }),
     make("td", { className: "n wide", textContent: totals ? count(totals.ops) : "–" }),
