@@ -166,8 +166,8 @@ impl fmt::Debug for Judge {
 fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec<Verdict> {
     let (is_cut_off, facts) = (history.is_cut_off(), LazyCell::new(|| Facts::of(history)));
     let parts = check_all("", checkers, history.canonical(), budget).parts;
-    let limited = |(checker, part): (&Box<dyn Checker>, Verdict)| {
-        let needs = models::properties(checker.as_ref());
+    let limited = |(checker, part): (&dyn Checker, Verdict)| {
+        let needs = models::properties(checker);
         match part.valid {
             Valid::Unknown => part,
             _ if needs.real_time && !history.has_real_time() => {
@@ -182,7 +182,7 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
             _ => part,
         }
     };
-    checkers.iter().zip(parts).map(limited).collect()
+    checkers.iter().map(Box::as_ref).zip(parts).map(limited).collect()
 }
 
 /// Whether the cluster recovered, if the history says that it had to.
