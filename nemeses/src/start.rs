@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use squall_history::Receipt;
+use squall_history::text::count;
 use squall_targets::{BroughtUp, NodeHandle};
 use tokio::time::Instant;
 
 use crate::nemesis::{Scene, joined};
 use crate::recovery::await_ready;
-use crate::words::count;
 
 /// How long a node may take to answer after it was started. Other nemeses wait meanwhile.
 const ANSWERS: Duration = Duration::from_secs(5);

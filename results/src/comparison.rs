@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use serde::Serialize;
+use squall_history::text::thousands;
 use squall_history::{FaultCount, FaultSummary, faults};
 
-use crate::report::{anomalies_counted, count, span};
+use crate::report::{anomalies_counted, span};
 use crate::stats::activity::step_for;
 use crate::stats::totals::mismatches;
 use crate::{Activity, Figures, Report, Run, RunConfig, RunData, RunStatus, seed_hex};
@@ -95,8 +96,10 @@ fn properties(run: &Run, data: &RunData) -> Properties {
     // Checkers count more anomalies than they explain, and only the explained ones have a kind.
     let counted = verdict.as_ref().map_or(0, anomalies_counted);
     let bound = if counted > kinds.values().sum::<u64>() { "at least " } else { "" };
-    all.push(("result", "anomalies".into(), count(counted)));
-    all.extend(kinds.into_iter().map(|(kind, found)| ("result", kind, format!("{bound}{}", count(found)))));
+    all.push(("result", "anomalies".into(), thousands(counted)));
+    all.extend(
+        kinds.into_iter().map(|(kind, found)| ("result", kind, format!("{bound}{}", thousands(found)))),
+    );
 
     let Figures { totals, p50_ns, p99_ns } =
         run.figures().unwrap_or_else(|| Figures::of(&data.history, &data.faults));
@@ -108,7 +111,7 @@ fn properties(run: &Run, data: &RunData) -> Properties {
         ("refused", totals.fail.saturating_sub(mismatches)),
         ("unknown", totals.info),
     ];
-    all.extend(counts.map(|(name, n)| ("operations", name.into(), count(n))));
+    all.extend(counts.map(|(name, n)| ("operations", name.into(), thousands(n))));
     let spans = [
         ("median latency", p50_ns),
         ("p99 latency", p99_ns),
@@ -126,8 +129,8 @@ fn properties(run: &Run, data: &RunData) -> Properties {
 
 fn confirmed(faults: &FaultCount) -> String {
     match faults.total() - faults.confirmed {
-        0 => format!("{}, all confirmed", count(faults.total())),
-        _ => format!("{}, {} confirmed", count(faults.total()), count(faults.confirmed)),
+        0 => format!("{}, all confirmed", thousands(faults.total())),
+        _ => format!("{}, {} confirmed", thousands(faults.total()), thousands(faults.confirmed)),
     }
 }
 

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::Value;
+use squall_checkers::history::text::count;
 use squall_nemeses::registry::{MEANS, Means};
 use squall_nemeses::{Scene, Schedule, Setting, journal};
 use squall_results::Store;
@@ -26,7 +27,6 @@ use crate::controller::environment::Environment;
 use crate::controller::readiness::start_target;
 use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
-use crate::output::summary::count;
 use crate::signals::Signals;
 use crate::spec::EnvironmentSpec;
 
@@ -141,8 +141,7 @@ fn journals(store: &Store) -> Check {
         match faults {
             0 => Ok("none".to_owned()),
             n => {
-                let what =
-                    format!("{} in the journals of killed runs", count(n, "open fault", "open faults"));
+                let what = format!("{} in the journals of killed runs", count(n, "open fault"));
                 Err(Unavailable::new(what, "squall heal").into())
             }
         }
@@ -235,7 +234,7 @@ impl<'a> Asked<'a> {
                 return checks;
             }
         };
-        let detail = format!("{} up", count(cluster.nodes.len(), "agent", "agents"));
+        let detail = format!("{} up", count(cluster.nodes.len(), "agent"));
         checks.push(Check::of(on, "agents", "", Ok(detail), true));
         for means in &MEANS {
             checks.push(try_means(means, &cluster, on).await);

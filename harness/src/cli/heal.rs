@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
+use squall_checkers::history::text::count;
 use squall_nemeses::journal;
 use squall_results::{Run, RunConfig, Store};
 use squall_targets::cluster::ssh::Access;
@@ -17,7 +18,6 @@ use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
 use crate::output::summary::RESULTS;
-use crate::output::summary::count;
 use crate::spec::{EnvironmentSpec, TestSpec};
 
 /// Cleans up after runs that were killed. Their keys are removed from clusters that they did not start. Faults that
@@ -70,7 +70,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
                 told += 1;
             }
             Ok(Healed::Faults(faults, how)) => {
-                println!("{}: {} {how}", run.id(), count(faults, "fault", "faults"));
+                println!("{}: {} {how}", run.id(), count(faults, "fault"));
                 healed += faults;
             }
             Err(error) => eprintln!("warning  {}: {error:#}", run.id()),
@@ -79,7 +79,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     match (healed, told) {
         (0, 0) if !args.ssh && args.via.is_none() => println!("nothing to heal"),
         (0, _) => {}
-        (n, _) => println!("{} closed in the journals", count(n, "fault", "faults")),
+        (n, _) => println!("{} closed in the journals", count(n, "fault")),
     }
     Ok(exit)
 }

@@ -4,13 +4,13 @@ use std::io::{self, ErrorKind};
 
 use anyhow::Result;
 use serde_json::json;
+use squall_checkers::history::text::count;
 use squall_results::{Comparison, ListedRun, Remarks, RunStatus, Store, Timestamp, Trend};
 use squall_targets::cluster::Unavailable;
 
 use super::args::{DiffArgs, LabelArgs, PruneArgs, RunsCommand};
 use super::export;
 use crate::exit::{BadArgument, Exit, NothingRan};
-use crate::output::summary::count;
 
 /// Results of a test in a line of the trend.
 const MARKS: usize = 30;
@@ -201,7 +201,7 @@ fn prune(store: &Store, args: &PruneArgs, json: bool) -> Result<Exit> {
         println!("{}", json!({ "runs": ids, "bytes": bytes, "deleted": !args.dry_run }));
     } else {
         let what = if args.dry_run { "would be deleted" } else { "deleted" };
-        println!("{} {what}, {:.1} MB", count(old.len(), "run", "runs"), bytes as f64 / 1e6);
+        println!("{} {what}, {:.1} MB", count(old.len(), "run"), bytes as f64 / 1e6);
     }
     Ok(Exit::Valid)
 }

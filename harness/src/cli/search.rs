@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::Valid;
+use squall_checkers::history::text::count;
 use squall_results::{Run, Store, seed_hex};
 use squall_targets::target::TargetOptions;
 
@@ -16,7 +17,6 @@ use crate::controller::environment::Environment;
 use crate::controller::plan::plan;
 use crate::exit::Exit;
 use crate::output::summary;
-use crate::output::summary::count;
 use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally, Trials, Until};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed};
@@ -76,7 +76,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     std::fs::create_dir_all(store.dir())
         .map_err(|error| BadArgument(format!("--results {}: {error}", store.dir().display())))?;
     let more = if grows { " or more" } else { "" };
-    let title = format!("hunting in {name}, {}{more} side by side", count(least, "run", "runs"));
+    let title = format!("hunting in {name}, {}{more} side by side", count(least, "run"));
     let mut table = Table::new(title, max, quiet || json);
     if !quiet && !json {
         eprintln!("seed     {}", seed_hex(seed));
@@ -136,7 +136,7 @@ pub(super) fn rerun(
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh));
     let progress = |trials: &Trials| {
         if !quiet && !json {
-            eprintln!("invalid in {} of {}", trials.hits.len(), count(trials.runs, "run", "runs"));
+            eprintln!("invalid in {} of {}", trials.hits.len(), count(trials.runs, "run"));
         }
     };
     let trials = search::trials(&test, None, until, &mut rng, squall, store, progress);

@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 use squall_checkers::Valid;
 use squall_checkers::history::sentence::{Sentence, Sentences};
+use squall_checkers::history::text::count;
 use squall_results::RunData;
 
 use crate::explain;
@@ -17,11 +18,6 @@ pub(crate) const RESULTS: &str = "results/runs";
 
 /// Faults that are spelled out; the report has them all.
 const FAULTS_MAX: usize = 2;
-
-/// `1 key`, `2 keys`.
-pub(crate) fn count(n: usize, one: &str, many: &str) -> String {
-    format!("{n} {}", if n == 1 { one } else { many })
-}
 
 /// Prints what there is to say of a judged run: text, or one JSON document.
 pub(crate) fn tell(data: &RunData, report: Option<String>, json: bool) -> Result<()> {
@@ -103,11 +99,10 @@ impl TestOutcome {
         }
         let more = self.during.len().saturating_sub(FAULTS_MAX);
         if more > 0 {
-            let _ = write!(text, "\n  and {}", count(more, "more fault", "more faults"));
+            let _ = write!(text, "\n  and {}", count(more, "more fault"));
         }
         if anomalies > 1 {
-            let _ =
-                write!(text, "\n  and at least {}", count(anomalies - 1, "more anomaly", "more anomalies"));
+            let _ = write!(text, "\n  and at least {}", count(anomalies - 1, "more anomaly"));
         }
         let _ = write!(text, "\n  {}", self.coverage);
     }

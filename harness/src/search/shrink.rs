@@ -8,13 +8,13 @@ use anyhow::{Result, bail};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use squall_checkers::Phase;
+use squall_checkers::history::text::count;
 use squall_results::{Run, Store};
 
 use super::candidate::{Candidate, Part};
 use super::trials::{Trials, Until, trials};
 use crate::Squall;
 use crate::output::summary;
-use crate::output::summary::count;
 use crate::runner::ChildRun;
 use crate::spec::Faults;
 
@@ -77,10 +77,7 @@ impl Shrink<'_> {
         let scratch = self.scratch.clone();
         let first = self.trials(&before, judge, (HITS, FIRST_RUNS), &scratch, None).await?;
         if first.hits.is_empty() {
-            bail!(
-                "it was not invalid again in {}: there is nothing to shrink by",
-                count(first.runs, "run", "runs")
-            );
+            bail!("it was not invalid again in {}: there is nothing to shrink by", count(first.runs, "run"));
         }
         let allowed = runs_allowed(first.hits.len(), first.runs);
         let mut signalled = first.signalled;
@@ -213,11 +210,7 @@ impl Candidate {
     fn described(&self) -> String {
         let faults = self.faults();
         let faults = if faults.is_empty() { "no fault".to_owned() } else { faults.join(", ") };
-        format!(
-            "{faults}; {}, {}",
-            count(self.nodes(), "node", "nodes"),
-            count(self.clients(), "client", "clients")
-        )
+        format!("{faults}; {}, {}", count(self.nodes(), "node"), count(self.clients(), "client"))
     }
 }
 
@@ -231,7 +224,7 @@ impl Shrunk {
             let _ = writeln!(text, "  {name:<8} {before:<width$} {after}");
         }
         let hits = &self.trials.hits;
-        let _ = writeln!(text, "INVALID  in {} of {}", hits.len(), count(self.trials.runs, "run", "runs"));
+        let _ = writeln!(text, "INVALID  in {} of {}", hits.len(), count(self.trials.runs, "run"));
         if let Some(shortest) = hits.iter().min_by_key(|hit| hit.totals.duration_ns) {
             let _ = writeln!(text, "  {}", shortest.anomaly().expect("an invalid run").sentence);
             if let Some(likely) = likely_from(hits) {

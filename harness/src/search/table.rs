@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use squall_checkers::history::text::count;
 
 use super::tally::Tally;
-use crate::output::summary::count;
 
 /// How often a search says how far it is where there is no terminal.
 const STILL: Duration = Duration::from_secs(60);
@@ -48,7 +48,7 @@ impl Table {
             format!("  findings    {:>10}", tally.findings.0.len()),
         ];
         let line = |finding: &super::findings::Finding| {
-            format!("    {} ({})", finding.title(), count(finding.runs(), "run", "runs"))
+            format!("    {} ({})", finding.title(), count(finding.runs(), "run"))
         };
         lines.extend(tally.findings.0.iter().map(line));
         self.bar.set_message(lines.join("\n"));
@@ -64,9 +64,7 @@ impl Table {
         if elapsed - self.told_at >= STILL {
             self.told_at = elapsed;
             if !self.quiet {
-                let [runs, findings] =
-                    [(tally.runs, "run", "runs"), (tally.findings.0.len(), "finding", "findings")]
-                        .map(|(n, one, many)| count(n, one, many));
+                let (runs, findings) = (count(tally.runs, "run"), count(tally.findings.0.len(), "finding"));
                 eprintln!("{:>5}  {runs}, {findings}", seconds(elapsed));
             }
         }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use squall_checkers::Valid;
+use squall_checkers::history::text::count;
 use squall_results::shell_quoted;
 
 use super::behaviour::Behaviour;
 use super::findings::{Finding, Findings};
 use crate::TestSpec;
 use crate::output::summary;
-use crate::output::summary::count;
 use crate::runner::{ChildRun, RunError};
 
 /// What came of a search.
@@ -68,7 +68,7 @@ impl Tally {
                 text,
                 "  found after {:.0} s, in {}; the shortest took {seconds:.1} s",
                 finding.after.as_secs_f64(),
-                count(finding.runs(), "run", "runs")
+                count(finding.runs(), "run")
             );
             if let Some(run) = &shortest.run {
                 let _ = writeln!(text, "report   {}#anomaly-1", run.report_path().display());
@@ -81,11 +81,8 @@ impl Tally {
             let _ = writeln!(text, "error    a run without a verdict: {why}\n  {command}");
         }
         if let Some(why) = self.unknown.last() {
-            let _ = writeln!(
-                text,
-                "warning  {} undecided; the last: {why}",
-                count(self.unknown.len(), "run", "runs")
-            );
+            let _ =
+                writeln!(text, "warning  {} undecided; the last: {why}", count(self.unknown.len(), "run"));
         }
         if self.runs == 0 {
             text += "warning  no run came to its end: give the hunt more time with --for\n";
@@ -94,7 +91,7 @@ impl Tally {
         let _ = writeln!(
             text,
             "{word}{}: {} operations, {} faults took effect",
-            count(self.runs, "run", "runs"),
+            count(self.runs, "run"),
             self.ops,
             self.faults
         );

@@ -10,11 +10,11 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use squall_checkers::Valid;
+use squall_checkers::history::text::count;
 use squall_results::{Run, Store, seed_hex};
 
 use super::findings;
 use crate::exit::Exit;
-use crate::output::summary::count;
 use crate::runner::{Caller, ChildRun, Runner};
 use crate::{Squall, TestSpec};
 
@@ -114,7 +114,7 @@ impl Trials {
     pub(crate) fn text(&self, run: &str, was_invalid: bool) -> String {
         let again = if was_invalid { "again " } else { "" };
         let mut text = String::new();
-        let (hits, runs) = (self.hits.len(), count(self.runs, "run", "runs"));
+        let (hits, runs) = (self.hits.len(), count(self.runs, "run"));
         match self.hits.iter().min_by_key(|child| child.totals.duration_ns) {
             Some(shortest) => {
                 let anomaly = shortest.anomaly().expect("an invalid run");

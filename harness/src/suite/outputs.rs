@@ -6,11 +6,11 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
+use squall_checkers::history::text::count;
 use squall_results::{TestRecord, Trend};
 
 use super::{Options, Suite};
 use crate::exit::BadArgument;
-use crate::output::summary::count;
 use crate::output::try_to_write;
 
 /// Under this name GitHub gives the file that a step adds its summary to.
@@ -102,7 +102,7 @@ pub(super) fn write_summary(
     trend: Option<&Trend>,
 ) -> Result<()> {
     let (wrong, not_run) = failures(done);
-    let tests = count(done.len(), "test", "tests");
+    let tests = count(done.len(), "test");
     let mut text = match wrong.len() {
         wrong if not_run > 0 => {
             format!("## {}: interrupted, {not_run} of {tests} not run, {wrong} wrong\n\n", suite.title)

@@ -9,9 +9,10 @@ use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text;
 use squall_targets::agent::{NodeFault, target_pids};
 
-use super::processes::{named, on_a_process, state};
+use super::processes::{on_a_process, state};
 use crate::sys;
 
 /// How much more memory than now a process may take. Text: `16M`, `512K`.
@@ -177,7 +178,7 @@ impl NodeFault for Memory {
             phrases.push(format!("limits in force until now, {} left at least, then lifted", mib(*least)));
         }
         if !ended.is_empty() {
-            phrases.push(format!("{} ended meanwhile", named(&ended)));
+            phrases.push(format!("{} ended meanwhile", text::pids(&ended)));
         }
         let confirmed = lasted && lifted && !limited.is_empty();
         Ok(Receipt { confirmed, ..Receipt::confirmed(phrases.join("; ")) }

@@ -68,17 +68,6 @@ pub(super) fn stat(pid: i32) -> Option<(char, i32)> {
     Some((fields.next()?.chars().next()?, fields.next()?.parse().ok()?))
 }
 
-/// `1 process`, `2 processes`.
-pub(super) fn processes(n: usize) -> String {
-    if n == 1 { "1 process".to_owned() } else { format!("{n} processes") }
-}
-
-/// `pid 7`, `pids 7, 9`.
-pub(super) fn named<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
-    let list: Vec<String> = pids.into_iter().map(i32::to_string).collect();
-    format!("pid{} {}", if list.len() == 1 { "" } else { "s" }, list.join(", "))
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use std::io::{BufRead as _, BufReader};

@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text::count;
 use squall_targets::agent::NodeFault;
 
 use super::listening;
-use super::processes::{hold, on_a_process, processes, release, stat, state};
+use super::processes::{hold, on_a_process, release, stat, state};
 
 const KIND: &str = "signal";
 
@@ -73,7 +74,7 @@ impl NodeFault for Signal {
         settle(&all, |state| state != 'T');
         let mut receipt = describe(&all, "resumed", |state| state != 'T');
         if gone > 0 {
-            receipt.evidence += &format!(", {} killed while paused", processes(gone));
+            receipt.evidence += &format!(", {} killed while paused", count(gone, "process"));
         }
         let resumed = receipt.confirmed || gone == all.len();
         receipt.confirmed = resumed && lasted > 0 && lasted == stopped.len();
@@ -116,7 +117,7 @@ fn describe(pids: &BTreeSet<i32>, done: &str, wished: impl Fn(char) -> bool) -> 
     let list: Vec<String> = states.iter().map(|(pid, state)| format!("{pid} {state}")).collect();
     let evidence = match states.len() {
         0 => "no process lives".to_owned(),
-        n if n == as_wished => format!("{} {done} (pid and state: {})", processes(n), list.join(", ")),
+        n if n == as_wished => format!("{} {done} (pid and state: {})", count(n, "process"), list.join(", ")),
         n => format!("{as_wished} of {n} processes {done} (pid and state: {})", list.join(", ")),
     };
     Receipt { confirmed: !states.is_empty() && as_wished == states.len(), ..Receipt::confirmed(evidence) }

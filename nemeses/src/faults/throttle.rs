@@ -13,9 +13,10 @@ use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text;
 use squall_targets::agent::{NodeFault, target_pids};
 
-use super::processes::{hold, is_held_by_another, named, release, state};
+use super::processes::{hold, is_held_by_another, release, state};
 use super::signal::try_to_stop;
 
 /// One cycle: short enough to look like a slow machine rather than a paused one.
@@ -181,7 +182,7 @@ impl Shared {
             When::Always => stood > (100.0 - self.share.percent) / 2.0,
             When::Used => seen.stops > 0 && used < 2.0 * self.share.percent + 2.0,
         };
-        let who = if pids.is_empty() { "no process lived there".to_owned() } else { named(pids) };
+        let who = if pids.is_empty() { "no process lived there".to_owned() } else { text::pids(pids) };
         let mut evidence = format!(
             "{who}: stopped {stood:.0}% of {:.1} s, got {used:.1}% of a processor",
             seen.lasted.as_secs_f64()

@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use squall_history::Receipt;
+use squall_history::text::count;
 use squall_targets::{Cluster, NodeHandle};
 
 use crate::entry::{Entry, Package, Setting, given_or};
@@ -17,7 +18,6 @@ use crate::grudge::{Grudge, SHAPES, Shape};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined};
 use crate::nodes::with_remark;
-use crate::words::{count, thousands};
 
 /// How `-n` names it.
 pub(crate) const ENTRY: Entry = Entry {
@@ -177,8 +177,7 @@ impl Nemesis for Partition {
         let dropped = sum(&receipts, "dropped");
         let evidence = match dropped {
             0 => "no packet was dropped".to_owned(),
-            1 => "1 packet dropped".to_owned(),
-            _ => format!("{} packets dropped", thousands(dropped)),
+            _ => format!("{} dropped", count(dropped, "packet")),
         };
         Ok(Receipt { confirmed: dropped > 0, ..Receipt::confirmed(evidence) }.with("dropped", dropped))
     }

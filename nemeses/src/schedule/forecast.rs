@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
+use squall_history::text::count;
 use squall_history::{FaultSummary, Op, Process, Type};
 use squall_workloads::generator::{GeneratorExt as _, Reply, Simulation};
 
@@ -15,7 +16,6 @@ use crate::recovery::RECOVER;
 use crate::runner::after::After;
 use crate::runner::roles::FIND_LEADER;
 use crate::runner::together::{TOGETHER, Together};
-use crate::words::count;
 
 /// What a schedule is going to do: the whole of it, found by playing it without a cluster.
 #[derive(Clone, Debug, Serialize)]

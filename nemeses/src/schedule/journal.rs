@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use squall_history::text::count;
 use squall_history::{FaultEvent, Phase};
 
 use super::builder::Builder;
 use super::{Schedule, Step};
 use crate::entry::{Entry, Setting};
 use crate::nemesis::Plan;
-use crate::words::count;
 
 impl Schedule {
     /// The schedule that does exactly what a journal says: at the same times the same faults, on the same nodes, with

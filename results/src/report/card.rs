@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use squall_history::Fault;
+use squall_history::text::{count, thousands};
 
 use super::anomaly::{CARDS, Found};
 use super::blame::When;
@@ -30,8 +31,8 @@ pub(crate) fn section(data: &RunData, ops: &Ops, found: &[Found<'_>], keyed: boo
     html! {
         section #anomalies aria-label="Anomalies" {
             h2 {
-                (units::plural(counted, "anomaly", "anomalies"))
-                @if counted > shown as u64 { " " small { (shown) " of " (units::count(counted)) " shown" } }
+                (count(counted, "anomaly"))
+                @if counted > shown as u64 { " " small { (shown) " of " (thousands(counted)) " shown" } }
             }
             (cards(first, 1))
             @if !rest.is_empty() {
@@ -135,7 +136,7 @@ fn operations(data: &RunData, found: &Found<'_>, words: &Words<'_>, sketched: bo
         @if !found.rows.is_empty() {
             details.operations {
                 summary {
-                    "The " (units::counted(found.rows.len() as u64, "operation")) " of the witness, found by "
+                    "The " (count(found.rows.len() as u64, "operation")) " of the witness, found by "
                     (found.checker)
                 }
                 @if sketched { (in_order(data, found, words)) }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use squall_history::FinalRecovery;
+use squall_history::text::{count, thousands};
 use squall_history::{Fault, FaultSummary, History, Verdict, oks_by_key};
 
 use super::anomaly::Found;
@@ -34,10 +35,10 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
     };
     let mut line = format!(
         "{}{lasted}: {} ok, {} fail, {} info",
-        units::counted(totals.ops, "op"),
-        units::count(totals.ok),
-        units::count(totals.fail),
-        units::count(totals.info)
+        count(totals.ops, "op"),
+        thousands(totals.ok),
+        thousands(totals.fail),
+        thousands(totals.info)
     );
     // Of a history from elsewhere nobody knows its faults.
     if !bands.is_empty() || !data.config.argv.is_empty() {
@@ -52,7 +53,7 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
     }
     let few = if keyed { keys_with_few_ok(&data.history) } else { 0 };
     if few > 0 {
-        line += &format!("; {} had fewer than {FEW} ok ops", units::counted(few, "key"));
+        line += &format!("; {} had fewer than {FEW} ok ops", count(few, "key"));
     }
     line
 }
@@ -153,13 +154,14 @@ pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Ve
     }
     let totals = Totals::of(&data.history, &data.faults);
     if totals.ok * 10 < totals.ops {
-        let usual = data.history.usual_error(|_| true).map_or_else(String::new, |(error, count)| {
-            format!(" {} ended with: {error}", units::count(count))
-        });
+        let usual = data
+            .history
+            .usual_error(|_| true)
+            .map_or_else(String::new, |(error, count)| format!(" {} ended with: {error}", thousands(count)));
         warnings.push(format!(
             "Only {} of {} operations were ok.{usual}",
-            units::count(totals.ok),
-            units::count(totals.ops)
+            thousands(totals.ok),
+            thousands(totals.ops)
         ));
     }
     warnings

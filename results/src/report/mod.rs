@@ -42,7 +42,7 @@ use meta::Meta;
 use ops::Ops;
 pub use score::Losses;
 use score::Scorecard;
-pub(crate) use units::{count, span};
+pub(crate) use units::span;
 
 const PAGE: &str = include_str!("../web/report/report.html");
 const STYLE: &str = include_str!("../web/report/report.css");

@@ -1,6 +1,7 @@
 //! The scorecard's table.
 
 use maud::{Markup, html};
+use squall_history::text::{count, thousands};
 
 use super::score::{Outage, Recovery, Score, Scorecard};
 use super::units;
@@ -51,14 +52,14 @@ fn row(score: &Score, reads: bool, writes: bool) -> Markup {
                 @if score.side.is_none() { i.swatch {} (score.state) } @else { span.side { (score.name()) } }
             }
             td.n { (units::span(score.lasted_ns)) }
-            td.n { (units::count(score.ops)) }
+            td.n { (thousands(score.ops)) }
             td.share {
                 span.meter { i style=(format!("width:{share:.1}%")) {} }
                 (units::percent(score.answered, score.ops))
             }
-            td.n { (units::count(score.ok)) }
-            td.n { (units::count(score.fail)) }
-            td.n { (units::count(score.info)) }
+            td.n { (thousands(score.ok)) }
+            td.n { (thousands(score.fail)) }
+            td.n { (thousands(score.info)) }
             td.n { (span(score.p50_ns)) }
             td.n { (span(score.p99_ns)) }
             @if reads { td.n { (stale(score)) } }
@@ -85,7 +86,7 @@ fn lost(score: &Score) -> String {
     match (score.losses.writes, score.losses.lost) {
         (0, _) => "–".to_owned(),
         (_, 0) => "none".to_owned(),
-        (writes, lost) => format!("{} of {}", units::count(lost), units::count(writes)),
+        (writes, lost) => format!("{} of {}", thousands(lost), thousands(writes)),
     }
 }
 
@@ -112,7 +113,7 @@ fn outages(outages: &[Outage]) -> Markup {
                         " from " (units::moment(outage.start_ns)) ", "
                         @if outage.faults.is_empty() { "no fault in \
                             force" } @else { "during " (outage.faults.join(", ")) }
-                        "; " (units::counted(outage.invoked, "op")) " invoked meanwhile"
+                        "; " (count(outage.invoked, "op")) " invoked meanwhile"
                     }
                 }
             }

@@ -1,32 +1,11 @@
 //! Numbers as people read them.
 
-/// `1,204`.
-pub(crate) fn count(n: u64) -> String {
-    let digits = n.to_string();
-    let mut out = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
-}
-
-/// `1 op`, `2 ops`: the noun takes an s.
-pub(crate) fn counted(n: u64, noun: &str) -> String {
-    plural(n, noun, &format!("{noun}s"))
-}
-
-/// `1 anomaly`, `2 anomalies`.
-pub(crate) fn plural(n: u64, one: &str, many: &str) -> String {
-    format!("{} {}", count(n), if n == 1 { one } else { many })
-}
+use squall_history::text::thousands;
 
 /// A moment in the run to the millisecond: `13.880 s`.
 pub(crate) fn moment(ns: u64) -> String {
     let ms = ns / 1_000_000 + u64::from(ns % 1_000_000 >= 500_000);
-    format!("{}.{:03} s", count(ms / 1_000), ms % 1_000)
+    format!("{}.{:03} s", thousands(ms / 1_000), ms % 1_000)
 }
 
 /// In place of digits, for a history without times, where readers count events.
@@ -40,7 +19,7 @@ pub(crate) fn moment_to(ns: u64, digits: u32) -> String {
     let unit = 10_u64.pow(9 - digits.min(9));
     let rounded = ns / unit + u64::from(ns % unit >= unit.div_ceil(2) && unit > 1);
     let (whole, digits) = (10_u64.pow(digits.min(9)), digits as usize);
-    format!("{}.{:0digits$} s", count(rounded / whole), rounded % whole)
+    format!("{}.{:0digits$} s", thousands(rounded / whole), rounded % whole)
 }
 
 /// The fewest digits after the point, from 3 up, that tell these moments apart.
@@ -61,7 +40,7 @@ pub(crate) fn span(ns: u64) -> String {
         1_000..1_000_000 => three_digits(ns as f64 / 1e3, "µs"),
         1_000_000..1_000_000_000 => three_digits(ns as f64 / 1e6, "ms"),
         1_000_000_000..MINUTE_NS => three_digits(ns as f64 / 1e9, "s"),
-        _ => format!("{} min {} s", count(ns / MINUTE_NS), ns % MINUTE_NS / 1_000_000_000),
+        _ => format!("{} min {} s", thousands(ns / MINUTE_NS), ns % MINUTE_NS / 1_000_000_000),
     }
 }
 
@@ -101,11 +80,6 @@ mod tests {
 
     #[test]
     fn numbers_read_well() {
-        assert_eq!(
-            [count(0), count(999), count(1_204), count(1_000_000)],
-            ["0", "999", "1,204", "1,000,000"]
-        );
-        assert_eq!([counted(1, "op"), counted(2, "op")], ["1 op", "2 ops"]);
         assert_eq!(moment(13_880_000_000), "13.880 s");
         assert_eq!(moment(1_999_500_000), "2.000 s");
         assert_eq!(moment_to(13_880_000_100, 9), "13.880000100 s");

@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid};
 use squall_history::Receipt;
+use squall_history::text;
 
 use super::adopted;
 use super::node::Node;
@@ -46,7 +47,7 @@ impl Node {
         if killed.is_empty() {
             return Ok(Receipt::unconfirmed("no process was running"));
         }
-        let mut evidence = format!("{} gone (SIGKILL)", named(&killed));
+        let mut evidence = format!("{} gone (SIGKILL)", text::pids(&killed));
         for (pid, status) in std::mem::take(&mut self.ended) {
             if killed.contains(&pid) && status.signal() != Some(Signal::SIGKILL as i32) {
                 evidence.push_str(&format!(", pid {pid} before it could ({status})"));
@@ -91,16 +92,16 @@ impl Node {
             .collect();
         if adopted::is_there() && late.len() < asked.len() {
             let ended: Vec<i32> = asked.iter().copied().filter(|pid| !late.contains(pid)).collect();
-            phrases.push(format!("{} ended within {took_ms} ms of being asked to", named(&ended)));
+            phrases.push(format!("{} ended within {took_ms} ms of being asked to", text::pids(&ended)));
         }
         let killed = self.kill_live()?;
         let left: Vec<i32> = killed.iter().copied().filter(|pid| !late.contains(pid)).collect();
         if !late.is_empty() {
             let grace_s = grace.as_secs_f64();
-            phrases.push(format!("{} still there {grace_s} s after SIGTERM and killed", named(&late)));
+            phrases.push(format!("{} still there {grace_s} s after SIGTERM and killed", text::pids(&late)));
         }
         if !left.is_empty() {
-            phrases.push(format!("{} left over and killed", named(&left)));
+            phrases.push(format!("{} left over and killed", text::pids(&left)));
         }
         Ok(Receipt::confirmed(phrases.join(", "))
             .with("pids", asked)
@@ -135,7 +136,7 @@ impl Node {
             }
             if Instant::now() > deadline {
                 let pids: Vec<i32> = remaining.iter().map(|entry: &Entry| entry.pid).collect();
-                bail!("{} still there {} s after SIGKILL", named(&pids), KILL_TIMEOUT.as_secs());
+                bail!("{} still there {} s after SIGKILL", text::pids(&pids), KILL_TIMEOUT.as_secs());
             }
             sleep(POLL);
             self.reap();
@@ -150,10 +151,4 @@ fn signal(pid: i32, signal: Signal) -> Result<bool> {
         Err(Errno::ESRCH) => Ok(false),
         Err(errno) => bail!("sending {signal} to pid {pid}: {}", errno.desc()),
     }
-}
-
-/// `pid 7`, `pids 7, 9`.
-fn named(pids: &[i32]) -> String {
-    let list: Vec<String> = pids.iter().map(i32::to_string).collect();
-    format!("pid{} {}", if pids.len() == 1 { "" } else { "s" }, list.join(", "))
 }

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Error, Result, bail};
 use serde_json::json;
 use squall_checkers::history::intern::FastBuild;
+use squall_checkers::history::text::count;
 use squall_checkers::history::{self, FileFormat, Parsed};
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Budget, History, Judge, Process, Profile, Spent, Type, Valid, Value, Verdict};
@@ -34,7 +35,7 @@ use super::{BadArgument, NothingRan};
 use crate::Squall;
 use crate::exit::Exit;
 use crate::outcome::{CheckDetails, TestOutcome};
-use crate::output::summary::{count, text};
+use crate::output::summary::text;
 use crate::output::try_to_write;
 
 /// How often a wait for input looks whether a signal came.
@@ -412,8 +413,8 @@ fn understood(history: &History, of_transactions: bool) -> String {
         clients.insert(op.process());
         ops += 1;
     }
-    let ops = count(ops, "operation", "operations");
-    let mut said = format!("{ops} of {}", count(clients.len(), "client", "clients"));
+    let ops = count(ops, "operation");
+    let mut said = format!("{ops} of {}", count(clients.len(), "client"));
     if !of_transactions {
         said += if history.is_keyed() { ", values are [key, value]" } else { ", without keys" };
     }

@@ -8,11 +8,11 @@ use std::{fmt, fs};
 
 use nix::libc;
 use nix::time::{ClockId, clock_gettime};
+use squall_history::text::count;
 use squall_targets::agent::calls::{Answer, Answers, Call, Test, Watched};
 
 use super::skew::Skew;
 use crate::sys::CLOCK_STUB_MARK;
-use crate::words::count;
 
 /// CLOCK_REALTIME, REALTIME_COARSE and TAI; CLOCK_MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE and BOOTTIME.
 const KIN: [&[u32]; 2] = [&[0, 5, 11], &[1, 4, 6, 7]];

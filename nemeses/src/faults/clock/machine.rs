@@ -13,12 +13,12 @@ use nix::time::{ClockId, clock_gettime, clock_settime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text::count;
 use squall_targets::Unavailable;
 use squall_targets::agent::NodeFault;
 
 use super::skew::Skew;
 use super::words::{ahead, seconds};
-use crate::words::count;
 
 /// The kind of the fault.
 pub const MACHINE_CLOCK: &str = "machine-clock";

@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text::{count, thousands};
 use squall_targets::Unavailable;
 use squall_targets::agent::{Network, NodeFault};
 
@@ -22,7 +23,6 @@ use self::iptables::Iptables;
 use self::nft::Nft;
 pub use self::options::{CutOptions, Flap};
 use self::placed::{Placed, open_within};
-use crate::words::{count, thousands};
 
 /// Where packets are dropped. Never at the sender: its programs would see `EPERM` at once, and recover unrealistically
 /// fast.

@@ -32,6 +32,7 @@ use nix::unistd::{Pid, getpid, syncfs};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text::{count, thousands};
 use squall_targets::Unavailable;
 use squall_targets::agent::NodeFault;
 use squall_targets::agent::calls::{Answers, Calls};
@@ -41,7 +42,6 @@ use self::fsyncs::Fsyncs;
 pub use self::profile::Profile as DiskProfile;
 use self::server::{Answer, Ask, Server};
 use self::state::Counts;
-use crate::words::{count, thousands};
 
 /// The kind of the fault, as packages ask for it.
 pub const DISK: &str = "disk";

@@ -16,10 +16,10 @@ use rand_chacha::rand_core::SeedableRng as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall_history::Receipt;
+use squall_history::text::{count, thousands};
 use squall_targets::agent::NodeFault;
 
 use self::damage::fits;
-use crate::words::{count, thousands};
 
 /// The kind of the fault.
 pub const FILES: &str = "files";

@@ -28,10 +28,9 @@ use rules::Rules;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text::{count, thousands};
 use squall_targets::agent::NodeFault;
 use wire::Wire;
-
-use crate::words::{count, thousands};
 
 /// The argument of a probe for faults that flip bits; without it, any fault will do.
 pub(crate) const CORRUPT: &str = "corrupt";
