@@ -26,6 +26,13 @@ pub fn count(n: impl Display, noun: &str) -> String {
     }
 }
 
+/// `n1`, `n1 and n2`, `n1, n2 and n3`.
+pub fn list(items: impl IntoIterator<Item = impl Display>) -> String {
+    let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    let last = items.pop().unwrap_or_default();
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+}
+
 /// `pid 7`, `pids 7, 9`.
 pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
     let list: Vec<String> = pids.into_iter().map(i32::to_string).collect();
@@ -43,5 +50,6 @@ mod tests {
         let expected = ["1 anomaly", "0 keys", "2 more anomalies", "2 processes", "1,001 ops"];
         assert_eq!(counted.map(|(n, noun)| count(n, noun)), expected);
         assert_eq!([pids(&[7]), pids(&[7, 9])], ["pid 7", "pids 7, 9"]);
+        assert_eq!([0, 1, 2, 3].map(|n| list(1..=n)), ["", "1", "1 and 2", "1, 2 and 3"]);
     }
 }

@@ -92,14 +92,8 @@ impl Describer<'_> {
             witness.iter().flat_map(|&op| self.proof(op)).map(|op| self.event(op)).collect();
         events.sort_unstable();
         events.dedup();
-        Anomaly {
-            kind: kind.to_owned(),
-            key: self.kv.registers.key(self.kv.ops[op as usize].key),
-            sentence,
-            witness: events,
-            steps: Vec::new(),
-            edges: Vec::new(),
-        }
+        let key = self.kv.registers.key(self.kv.ops[op as usize].key);
+        Anomaly { key, ..Anomaly::new(kind, sentence, events) }
     }
 
     /// The operation, and where its outcome is unknown the reads by which it is known to have taken effect.

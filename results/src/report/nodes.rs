@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use squall_history::sentence::{Part, Sentences};
+use squall_history::text::list;
 use squall_history::{Anomaly, History, OpRef, Type, Value, Verdict};
 
 use crate::compat;
@@ -79,15 +80,6 @@ fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<S
         (_, 0) => have,
         _ => format!("{have}, {lack}"),
     })
-}
-
-/// `n1, n2 and n3`.
-fn list(names: &[&str]) -> String {
-    match names {
-        [] => String::new(),
-        [one] => (*one).to_owned(),
-        [first @ .., last] => format!("{} and {last}", first.join(", ")),
-    }
 }
 
 #[cfg(test)]

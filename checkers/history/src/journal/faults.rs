@@ -175,16 +175,13 @@ impl FaultSummary {
             "slow" => "slow node",
             "cpu" => "processor quota",
             "memory" => "memory limit",
-            "flags" => "restart with other flags",
+            "flags" => return crate::text::count(count, "restart") + " with other flags",
             "leader" => "leadership transfer",
             "replace" => "replacement",
             "regions" => "region map",
             fault => fault,
         };
-        match noun.split_once(" with ") {
-            Some((noun, rest)) => format!("{} with {rest}", crate::text::count(count, noun)),
-            None => crate::text::count(count, noun),
-        }
+        crate::text::count(count, noun)
     }
 
     /// How many took effect.

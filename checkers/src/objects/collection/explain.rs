@@ -8,6 +8,7 @@ use super::object::{Act, NEVER, Object, Op};
 use super::witness::Core;
 use crate::history::sentence::Mark::{Detail, Operation};
 use crate::history::sentence::Part;
+use crate::history::text::list;
 use crate::history::{Pairs, Raw};
 use crate::model::{Outcome, RawCall};
 use crate::operations::operation;
@@ -235,14 +236,6 @@ fn is_of_value(op: &Op) -> bool {
 
 fn past(verb: &str) -> String {
     format!("{verb}{}", if verb.ends_with('e') { "d" } else { "ed" })
-}
-
-fn list(items: impl Iterator<Item = String>) -> String {
-    let mut items: Vec<String> = items.collect();
-    match items.pop() {
-        Some(last) if !items.is_empty() => format!("{} and {last}", items.join(", ")),
-        last => last.unwrap_or_default(),
-    }
 }
 
 /// The key of an object as a value.

@@ -90,14 +90,9 @@ impl Explainer<'_> {
         };
         let mut witness: Vec<usize> = entries.iter().flat_map(|entry| self.events(entry)).collect();
         witness.sort_unstable();
-        Anomaly {
-            kind: kind.into(),
-            key: part.key.clone(),
-            sentence: format!("{} is not linearizable{}{finding}", subject(part), Mark::Finding),
-            witness,
-            steps: self.steps(part, report, &shown, &core),
-            edges: Vec::new(),
-        }
+        let sentence = format!("{} is not linearizable{}{finding}", subject(part), Mark::Finding);
+        let steps = self.steps(part, report, &shown, &core);
+        Anomaly { key: part.key.clone(), steps, ..Anomaly::new(kind, sentence, witness) }
     }
 
     /// Why a key is undecided, and how much of it is decided.

@@ -384,14 +384,7 @@ impl Describer<'_> {
             txns.iter().filter(|&&txn| txn != NONE).map(|&txn| self.event(txn)).collect();
         witness.sort_unstable();
         witness.dedup();
-        Anomaly {
-            kind: kind.to_owned(),
-            key: self.txns.key(key),
-            sentence,
-            witness,
-            steps: Vec::new(),
-            edges: Vec::new(),
-        }
+        Anomaly { key: self.txns.key(key), ..Anomaly::new(kind, sentence, witness) }
     }
 
     fn edge(&self, anomaly: &mut Anomaly, from: u32, to: u32, kind: Relation) {
