@@ -1,5 +1,5 @@
-//! Support for earlier releases: exhaustive types that forward to today's, and the parser of sentences that come without
-//! their parts.
+//! Support for earlier releases: exhaustive types that forward to today's, and the parser of sentences that come
+//! without their parts.
 #![expect(deprecated, missing_docs)]
 
 use std::fmt;

@@ -226,6 +226,13 @@ impl Verdict {
         verdict.stat(Verdict::SENTENCES, json!(Vec::from_iter(sentences.0.values())))
     }
 
+    /// The verdict as JSON output shows it: without the stored sentences, which only repeat its texts.
+    #[doc(hidden)]
+    pub fn without_sentences(mut self) -> Verdict {
+        self.stats.remove(Verdict::SENTENCES);
+        Verdict { parts: self.parts.into_iter().map(Verdict::without_sentences).collect(), ..self }
+    }
+
     /// Restores the markup of a rendered verdict, so that another checker can build on its sentences.
     #[doc(hidden)]
     pub fn with_markup(mut self) -> Verdict {

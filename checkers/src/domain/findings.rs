@@ -126,8 +126,8 @@ fn anomaly(
     Anomaly { kind: kind.into(), key: key.cloned(), sentence, witness, steps, edges: Vec::new() }
 }
 
-/// As [`judged`](super::calls::judged), where no operation can be left out of a witness without its kind of anomaly going: unless they are
-/// large. For checkers whose operations may show several anomalies of one kind.
+/// As `calls::judged`, where no operation can be left out of a witness without its kind of anomaly
+/// going: unless they are large. For checkers whose operations may show several anomalies of one kind.
 pub(super) fn judged_minimal(
     name: &str,
     order: Order,

@@ -108,8 +108,8 @@ impl<'a> Pass<'a> for Computed<'a> {
             self.found.add(NAME, None, |calls| {
                 let within = event.time_ns().saturating_sub(calls.call(first).invoke().time_ns());
                 let sentence = format!(
-                    "the value was computed {} times within {}, though a copy is good for {lifetime}{Detail}{} returned \
-                     {before}, and {} returned {count}",
+                    "the value was computed {} times within {}, though a copy is good for {lifetime}{Detail}{} \
+                     returned {before}, and {} returned {count}",
                     count - before,
                     time(within),
                     calls.did(first),

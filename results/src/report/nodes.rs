@@ -24,11 +24,10 @@ impl RunData {
         let mut verdict = self.verdict.clone()?;
         let (stored, mut named) = (Sentences::of(&verdict), Sentences::default());
         self.name_nodes(&mut verdict, &stored, &mut named);
-        Some((verdict, named))
+        Some((verdict.without_sentences(), named))
     }
 
     fn name_nodes(&self, verdict: &mut Verdict, stored: &Sentences, named: &mut Sentences) {
-        verdict.stats.remove(Verdict::SENTENCES);
         for text in verdict.texts_mut() {
             let sentence = stored.get(text).cloned().unwrap_or_else(|| compat::parse_sentence(text));
             *text = named.insert(sentence.with_nodes(|process| self.config.node_of(process)));

@@ -4,8 +4,7 @@ use squall_history::text::thousands;
 
 /// A moment in the run to the millisecond: `13.880 s`.
 pub(crate) fn moment(ns: u64) -> String {
-    let ms = ns / 1_000_000 + u64::from(ns % 1_000_000 >= 500_000);
-    format!("{}.{:03} s", thousands(ms / 1_000), ms % 1_000)
+    moment_to(ns, 3)
 }
 
 /// In place of digits, for a history without times, where readers count events.

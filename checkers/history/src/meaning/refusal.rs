@@ -25,8 +25,8 @@ pub enum Refusal {
 impl Refusal {
     /// Classifies a client's error. This is the only rule for it.
     ///
-    /// The whole error must be a known phrase, apart from case, punctuation and the object's name. A word inside another
-    /// message ("connection pool exhausted") is not enough: a wrong guess would make a correct system look invalid.
+    /// The whole error must be a known phrase, apart from case, punctuation and the object's name. A word inside
+    /// another message ("connection pool exhausted") is not enough: a wrong guess would cause a false alarm.
     pub fn of(error: &str) -> Option<Refusal> {
         const OBJECT: [&str; 8] = ["the", "cas", "value", "queue", "stack", "is", "was", "old"];
         const PHRASES: [(&str, Refusal); 6] = [

@@ -33,7 +33,8 @@ pub(super) fn document(judged: &Judged, profile: &Profile) -> Value {
         .zip(rows(judged, profile))
         .map(|(level, (word, model, why))| {
             json!({
-                "model": model, "word": word, "why": why, "follows_from": level.follows_from, "verdict": level.verdict
+                "model": model, "word": word, "why": why, "follows_from": level.follows_from,
+                "verdict": level.verdict.clone().without_sentences()
             })
         })
         .collect();
