@@ -57,6 +57,8 @@ pub mod model;
 mod models;
 mod objects;
 mod operations;
+#[doc(hidden)]
+pub mod parallel;
 mod prefilled;
 mod recovered;
 mod registers;

@@ -7,19 +7,12 @@ use crate::history::sentence::Part;
 use crate::history::{Kind, OpRef, Raw};
 use crate::intern::Interner;
 use crate::model;
+pub(crate) use crate::operations::Outcome;
 use crate::operations::operation;
 use crate::{Budget, History, Lease, Process, Type, Value};
 
 /// Events between two looks at the budget.
 const STRIDE: usize = 1 << 16;
-
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Ok,
-    Failed,
-    Unknown,
-}
 
 /// A read, write or cas.
 #[derive(Clone, Copy, Debug)]

@@ -31,10 +31,6 @@ mod witness;
 mod zones;
 
 use std::fmt;
-use std::num::NonZero;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::thread;
 
 use begun::Begun;
 use explain::Explainer;
@@ -50,6 +46,7 @@ use crate::entry::{CheckerEntry, Facts, Object, Order};
 use crate::history::text::count;
 use crate::model::{self, Counter, Kv, Model, MultiRegister, Register, Semaphore, Values};
 use crate::operations::excuse_phantoms;
+use crate::parallel::in_parallel;
 use crate::{Anomaly, Budget, History, Spent, Verdict};
 
 /// Configurations that a key may cost, where nothing else is said.
@@ -315,35 +312,4 @@ fn with_stats(verdict: Verdict, keys: usize, ops: usize, reports: &[Report]) -> 
         .stat("keys_unknown", number(|found| matches!(found, Found::Exhausted(_))))
         .stat("configurations", reports.iter().map(|report| report.steps).sum::<u64>())
         .stat("search_bytes_max", reports.iter().map(|report| report.memory_bytes).max().unwrap_or(0))
-}
-
-/// How many of so many items are worked on at once.
-fn threads(items: usize) -> usize {
-    thread::available_parallelism().map_or(1, NonZero::get).min(items)
-}
-
-/// The results of `work` on every item, in order, on all cores.
-fn in_parallel<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let threads = threads(items.len());
-    if threads <= 1 {
-        return items.iter().map(work).collect();
-    }
-    let next = AtomicUsize::new(0);
-    let done: Vec<Mutex<Option<R>>> = items.iter().map(|_| Mutex::new(None)).collect();
-    thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                loop {
-                    let at = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(item) = items.get(at) else { break };
-                    let result = work(item);
-                    *done[at].lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
-                }
-            });
-        }
-    });
-    done.into_iter()
-        .map(|slot| slot.into_inner().unwrap_or_else(PoisonError::into_inner))
-        .map(|result| result.expect("a worker that panics is re-raised by the scope"))
-        .collect()
 }

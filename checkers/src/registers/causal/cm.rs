@@ -20,7 +20,6 @@
 //! saw.
 
 use std::collections::BTreeMap;
-use std::num::NonZero;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -59,7 +58,7 @@ pub(crate) enum Past<'a> {
 /// Those sessions are decided, from the first on, whose work is at most `cap` steps in all; what is found in others
 /// does not count. So the result does not depend on how many threads there are, nor on which of them is the faster.
 pub(crate) fn memory(kv: &Sessions, past: Past, cap: u64, budget: &Budget) -> Memory {
-    let threads = thread::available_parallelism().map_or(1, NonZero::get).min(kv.sessions().max(1));
+    let threads = crate::parallel::threads(kv.sessions().max(1));
     let threads = if kv.ops.len() < 1_000 { 1 } else { threads };
     memory_by(kv, past, cap, threads, budget)
 }

@@ -21,6 +21,7 @@ pub(crate) use title::title;
 
 use crate::history::sentence::Part;
 use crate::intern::Interner;
+pub(crate) use crate::operations::Outcome;
 use crate::{Anomaly, Budget, History, Lease, Valid, Value, Verdict};
 
 /// No transaction, no element, no position.
@@ -60,14 +61,6 @@ pub(crate) enum Shape {
     Lists,
     /// Registers: `["w", key, value]` and `["r", key, value]`, where null is the initial value.
     Registers,
-}
-
-/// How a transaction ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Ok,
-    Failed,
-    Unknown,
 }
 
 /// A transaction; [`Txns::mops`] gives what it did.

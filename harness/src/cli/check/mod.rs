@@ -11,11 +11,8 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Read};
-use std::num::NonZero;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
@@ -23,6 +20,7 @@ use serde_json::json;
 use squall_checkers::history::intern::FastBuild;
 use squall_checkers::history::text::count;
 use squall_checkers::history::{self, FileFormat, Parsed};
+use squall_checkers::parallel::{in_parallel, threads};
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Budget, History, Judge, Process, Profile, Spent, Type, Valid, Value, Verdict};
 use squall_results::{Figures, Report, Run, RunConfig, RunData, Store};
@@ -46,17 +44,16 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     if args.histories.iter().filter(|name| *name == "-").count() > 1 {
         bail!(BadArgument("`-` (standard input) can be given only once".to_owned()));
     }
-    let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(args.histories.len());
     let checking = Checking {
         args,
         store,
         choice: Choice::new(squall, args)?,
         interrupt: Interrupt::listen()?,
-        memory_bytes: args.memory_cap.map(|bytes| bytes / threads),
+        memory_bytes: args.memory_cap.map(|bytes| bytes / threads(args.histories.len())),
     };
     let witness = Place::of(args, store, json)?;
     check_report(args, store)?;
-    let mut judged = in_parallel(&args.histories, threads, |name| checking.history(name));
+    let mut judged = in_parallel(&args.histories, |name| checking.history(name));
     if let (Some(path), [Ok(judged)]) = (&args.report, &mut judged[..]) {
         // A report that cannot be written changes no verdict.
         match Report::new(&judged.data).save(path) {
@@ -446,26 +443,4 @@ fn document_of(judged: &Judged) -> Result<Value> {
     let check =
         Some(CheckDetails { format, checkers: judged.checkers().into_iter().map(String::from).collect() });
     Ok(serde_json::to_value(TestOutcome { check, ..TestOutcome::of(&judged.data, judged.report.clone())? })?)
-}
-
-/// The results of `work` on every item, in order, by so many threads.
-fn in_parallel<T: Sync, R: Send>(items: &[T], threads: usize, work: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let next = AtomicUsize::new(0);
-    let done: Vec<Mutex<Option<R>>> = items.iter().map(|_| Mutex::new(None)).collect();
-    let worker = || {
-        while let Some((item, slot)) = next_of(items, &done, &next) {
-            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(work(item));
-        }
-    };
-    std::thread::scope(|scope| {
-        (1..threads).for_each(|_| drop(scope.spawn(worker)));
-        worker();
-    });
-    let results = done.into_iter().map(|slot| slot.into_inner().unwrap_or_else(PoisonError::into_inner));
-    results.map(|result| result.expect("a worker that panics is re-raised by the scope")).collect()
-}
-
-fn next_of<'a, T, S>(items: &'a [T], slots: &'a [S], next: &AtomicUsize) -> Option<(&'a T, &'a S)> {
-    let at = next.fetch_add(1, Ordering::Relaxed);
-    Some((items.get(at)?, &slots[at]))
 }
