@@ -57,6 +57,7 @@ pub mod model;
 mod models;
 mod objects;
 mod operations;
+mod outcome;
 #[doc(hidden)]
 pub mod parallel;
 mod prefilled;
@@ -66,6 +67,7 @@ pub mod registry;
 mod rows;
 mod shrink;
 mod stats;
+mod stop;
 #[cfg(test)]
 mod testing;
 mod transactions;

@@ -9,14 +9,6 @@ use crate::history::{OpRef, Raw, adds, split_input, split_output};
 use crate::model::{Outcome, RawCall};
 use crate::{Anomaly, History, Type, Valid, Verdict};
 
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Ok,
-    Failed,
-    Unknown,
-}
-
 /// Whether a function puts in the value which it is given. An `add` may be one to a number, which returns the sum.
 #[inline]
 fn puts(f: &str) -> bool {

@@ -91,7 +91,7 @@ impl Bank {
                 r#"the initial value of a bank is its balances, such as {{"0":50,"1":50}}, not {initial}"#
             )
         };
-        let total = self.total.or_else(sum).ok_or_else(|| Stop::Shape(why()))?;
+        let total = self.total.or_else(sum).ok_or_else(|| Stop::Unfit(why()))?;
         let accounts = self
             .accounts
             .clone()

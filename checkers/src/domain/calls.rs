@@ -7,6 +7,7 @@ use crate::entry::Order;
 use crate::history::{OpRef, Pairs, Raw};
 use crate::model::{Outcome, RawCall};
 use crate::operations::{excuse_phantoms, operation, operation_on_elements};
+pub(crate) use crate::stop::Stop;
 use crate::{Budget, History, Type, Verdict};
 use crate::{Lease, Spent};
 
@@ -144,39 +145,21 @@ pub(super) trait Pass<'a> {
     fn bytes(&self) -> usize;
 }
 
-/// Why a pass ended early.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Stop {
-    /// The budget is spent.
-    Spent(Spent),
-    /// The history is not of the kind that is checked.
-    Shape(String),
-}
-
 impl Stop {
     /// The event holds something else than `expected`.
     #[cold]
     pub(super) fn shape(op: OpRef<'_>, expected: &str) -> Stop {
-        Stop::Shape(format!("{}: {expected}, not {}", op.name(), brief(op.raw())))
+        Stop::Unfit(format!("{}: {expected}, not {}", op.name(), brief(op.raw())))
     }
 
     /// There is no such function here.
     #[cold]
     pub(super) fn function(op: OpRef<'_>, expected: &str) -> Stop {
-        Stop::Shape(format!("{}: there is no `{}` here: {expected}", op.name(), op.f()))
+        Stop::Unfit(format!("{}: there is no `{}` here: {expected}", op.name(), op.f()))
     }
 
     fn verdict(self, checker: &str) -> Verdict {
-        match self {
-            Stop::Spent(spent) => Verdict::unknown(checker, spent.to_string()),
-            Stop::Shape(why) => Verdict::unknown(checker, why),
-        }
-    }
-}
-
-impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Stop {
-        Stop::Spent(spent)
+        Verdict::unknown(checker, self.to_string())
     }
 }
 
@@ -220,7 +203,7 @@ impl<'a> Calls<'a> {
             if event.index() % PACE == PACE - 1 {
                 let spent = |spent: Spent| {
                     let (at, all) = (event.index(), self.history.len());
-                    Stop::Shape(format!("after {at} of {all} events {spent}"))
+                    Stop::Unfit(format!("after {at} of {all} events {spent}"))
                 };
                 self.budget.ask().map_err(spent)?;
                 held.resize(pass.bytes()).map_err(spent)?;

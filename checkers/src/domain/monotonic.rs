@@ -76,7 +76,7 @@ impl Monotonic {
 
     fn judge(self, calls: &Calls<'_>) -> Result<Verdict, Stop> {
         if let Some(initial) = calls.history.initial().filter(|initial| !initial.is_i64()) {
-            return Err(Stop::Shape(format!("the initial value must be an integer, not {initial}")));
+            return Err(Stop::Unfit(format!("the initial value must be an integer, not {initial}")));
         }
         let mut pass = Values {
             options: self,

@@ -32,34 +32,11 @@ pub(crate) use resolve::{Kv, KvOp, Sessions, Source, resolve};
 
 use crate::implied::linearizability;
 use crate::operations::excuse_phantoms;
-use crate::{Budget, Checker, History, Spent, Valid, Verdict};
+pub(crate) use crate::stop::Stop;
+use crate::{Budget, Checker, History, Valid, Verdict};
 
 /// No operation, no value.
 pub(crate) const NONE: u32 = u32::MAX;
-
-/// Why nothing can be said.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
-    /// The history is not one of registers, or does not say enough.
-    Unfit(String),
-    /// The budget is spent.
-    Spent(Spent),
-}
-
-impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Stop {
-        Stop::Spent(spent)
-    }
-}
-
-impl std::fmt::Display for Stop {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Stop::Unfit(reason) => f.write_str(reason),
-            Stop::Spent(spent) => spent.fmt(f),
-        }
-    }
-}
 
 /// Resolves a history and judges it; `unknown` where that cannot be done. Where a failed operation was seen and all
 /// would be well had it been recorded as `info`, the anomaly says so.

@@ -7,8 +7,8 @@ use crate::history::sentence::Part;
 use crate::history::{Kind, OpRef, Raw};
 use crate::intern::Interner;
 use crate::model;
-pub(crate) use crate::operations::Outcome;
 use crate::operations::operation;
+pub(crate) use crate::outcome::Outcome;
 use crate::{Budget, History, Lease, Process, Type, Value};
 
 /// Events between two looks at the budget.

@@ -173,7 +173,7 @@ impl Watches {
         }
         let (whole, half) = (self.event(change), self.event(value));
         match (self.written(whole), self.written(half)) {
-            (Some(_), Some(_)) => Err(Stop::Shape(format!(
+            (Some(_), Some(_)) => Err(Stop::Unfit(format!(
                 "the change {} may be that value, or {} at revision {revision}: both were written",
                 brief(change),
                 brief(value)

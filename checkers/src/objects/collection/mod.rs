@@ -211,7 +211,7 @@ impl Checker for Collection {
         prefilled(self.name, (self.kind.words().0, self.independent), history, budget, |history| {
             match self.judge(history, budget) {
                 Ok(tally) => tally.verdict(self.name).rendered(),
-                Err(Stop::Bad(why)) => Verdict::unknown(self.name, why),
+                Err(Stop::Unfit(why)) => Verdict::unknown(self.name, why),
                 Err(Stop::Spent(spent)) => {
                     Verdict::unknown(self.name, format!("{spent}; nothing is decided"))
                 }

@@ -9,7 +9,8 @@ use crate::model::container::priority;
 use crate::model::set::RawSetOp;
 use crate::model::{ContainerOp, RawCall};
 use crate::operations::operation;
-use crate::{Budget, History, Spent, Type};
+pub(crate) use crate::stop::Stop;
+use crate::{Budget, History, Type};
 
 /// The end of an operation that never returned.
 pub(crate) const NEVER: u32 = u32::MAX;
@@ -106,19 +107,6 @@ impl Object {
     }
 }
 
-/// Why a history cannot be taken apart.
-pub(crate) enum Stop {
-    /// It holds an operation that the collection does not have.
-    Bad(String),
-    Spent(Spent),
-}
-
-impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Stop {
-        Stop::Spent(spent)
-    }
-}
-
 /// The collections of a history, and the numbers of their keys.
 ///
 /// # Errors
@@ -147,12 +135,12 @@ pub(crate) fn objects(
         match (event.kind(), completion) {
             (Type::Invoke, _) => {}
             (Type::Ok, None) => {
-                return Err(Stop::Bad(format!("{} completes what was never invoked", event.name())));
+                return Err(Stop::Unfit(format!("{} completes what was never invoked", event.name())));
             }
             _ => continue,
         }
         let (key, call) = operation(independent, event, completion);
-        let bad = |why: String| Stop::Bad(format!("{}: {why}", event.name()));
+        let bad = |why: String| Stop::Unfit(format!("{}: {why}", event.name()));
         let Some((act, value)) = kind.decode(&call).map_err(bad)? else { continue };
         let at = if independent { keys.intern_raw(key.unwrap_or(Raw::Null)) as usize } else { 0 };
         if at == objects.len() {

@@ -37,7 +37,7 @@ use explain::Explainer;
 use meter::{Limit, Limits};
 use search::engine::{Found, Report};
 pub(super) use split::Keys;
-use split::{Objects, Part, Refusal};
+use split::{Objects, Part};
 
 use serde_json::Value;
 
@@ -47,6 +47,7 @@ use crate::history::text::count;
 use crate::model::{self, Counter, Kv, Model, MultiRegister, Register, Semaphore, Values};
 use crate::operations::excuse_phantoms;
 use crate::parallel::in_parallel;
+use crate::stop::Stop;
 use crate::{Anomaly, Budget, History, Spent, Verdict};
 
 /// Configurations that a key may cost, where nothing else is said.
@@ -214,8 +215,8 @@ impl<M: Model> Linearizable<M> {
         let wanted = |object| !decided(object);
         let split = match split::split(&model, self.keys, history, values, wanted, &mut objects, budget) {
             Ok(split) => split,
-            Err(Refusal::Malformed(why)) => return Verdict::unknown(&self.name, why),
-            Err(Refusal::Spent(spent)) => return nothing(&spent),
+            Err(Stop::Unfit(why)) => return Verdict::unknown(&self.name, why),
+            Err(Stop::Spent(spent)) => return nothing(&spent),
         };
         let reports = judge(&split.parts, self.steps_max, budget);
         let searched: usize = split.parts.iter().map(|part| part.problem.entries.len()).sum();

@@ -7,7 +7,8 @@ use crate::history::{Kind, OpRef, Pairs, Raw};
 use crate::intern::Interner;
 use crate::model::{Model, Operation, Outcome, RawCall, Values};
 use crate::operations::operation;
-use crate::{Budget, History, Lease, Spent, Type};
+use crate::stop::Stop;
+use crate::{Budget, History, Lease, Type};
 
 /// Whether operations carry an independent key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,19 +45,6 @@ impl Objects {
     }
 }
 
-/// Why a history was not split.
-pub(crate) enum Refusal {
-    /// An operation that the model does not have, with its event's index.
-    Malformed(String),
-    Spent(Spent),
-}
-
-impl From<Spent> for Refusal {
-    fn from(spent: Spent) -> Refusal {
-        Refusal::Spent(spent)
-    }
-}
-
 /// The objects of a history.
 pub(crate) struct Split<'m, 'b> {
     pub(crate) parts: Vec<Part<'m>>,
@@ -73,17 +61,17 @@ pub(crate) fn split<'m, 'b, M: Model>(
     wanted: impl Fn(usize) -> bool,
     objects: &mut Objects,
     budget: &'b Budget,
-) -> Result<Split<'m, 'b>, Refusal> {
+) -> Result<Split<'m, 'b>, Stop> {
     if keys == Keys::Independent
         && let Some(clash) = history.keying().clash(history)
     {
-        return Err(Refusal::Malformed(clash));
+        return Err(Stop::Unfit(clash));
     }
     let mut splitter = Splitter { model, values, drafts: Vec::new(), ops: 0, heap_bytes: 0 };
     let mut lease = budget.lease(history.len() * size_of::<u32>())?;
     let (pairs, mut batch) = (history.pairs(), Vec::new());
     for event in history.iter().filter(|event| event.is_client()) {
-        let completion = completion(history, &pairs, event).map_err(Refusal::Malformed)?;
+        let completion = completion(history, &pairs, event).map_err(Stop::Unfit)?;
         let Some(completion) = completion else { continue };
         let (key, call) = operation(keys == Keys::Independent, event, completion);
         if key.is_none() && keys == Keys::Independent && says_nothing(&call) {
@@ -158,12 +146,11 @@ impl<'m, M: Model> Splitter<'m, M> {
         objects: &Objects,
         lease: &mut Lease<'_>,
         budget: &Budget,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Stop> {
         batch.sort_by_cached_key(|op| op.object as u32);
         for op in &*batch {
-            self.take(op).map_err(|why| {
-                Refusal::Malformed(format!("{}: {why}", history.event_name(op.invoke as usize)))
-            })?;
+            self.take(op)
+                .map_err(|why| Stop::Unfit(format!("{}: {why}", history.event_name(op.invoke as usize))))?;
             if self.ops.is_multiple_of(1024) {
                 let bytes = self.memory_bytes()
                     + objects.memory_bytes()

@@ -21,7 +21,7 @@ pub(crate) use title::title;
 
 use crate::history::sentence::Part;
 use crate::intern::Interner;
-pub(crate) use crate::operations::Outcome;
+pub(crate) use crate::outcome::Outcome;
 use crate::{Anomaly, Budget, History, Lease, Valid, Value, Verdict};
 
 /// No transaction, no element, no position.

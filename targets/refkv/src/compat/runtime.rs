@@ -38,7 +38,6 @@ pub mod wal {
 #[deprecated(note = "use `runtime::peer`")]
 pub mod peer {
     use crate::compat::raft::Message;
-    use crate::designs::raft::driven;
     use crate::runtime::peer::read_frames;
     pub use crate::runtime::peer::{Hello, LinkStats, Links};
 
@@ -46,7 +45,7 @@ pub mod peer {
         #[doc(hidden)]
         #[inline]
         pub fn send(&self, message: Message) {
-            self.send_to(&message.to, driven::json(&message));
+            self.send_to(&message.to, crate::parts::node::json(&message));
         }
     }
 

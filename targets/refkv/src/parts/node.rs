@@ -141,7 +141,7 @@ impl Core {
 }
 
 /// Nothing that nodes keep or say can fail to be written: their maps have text for keys.
-fn json(value: &impl Serialize) -> Vec<u8> {
+pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("JSON of a message or record")
 }
 

@@ -4,9 +4,9 @@ use super::client::{self, Request};
 use super::message::{Durable, Proposal, Refusal};
 use super::node::{self, Config, Node};
 use crate::error::{self, ErrorCode};
+use crate::parts::node::json;
 use crate::protocol::{Answer, Input, Milestone, Now, Op, Output, Protocol, REMEDY, Record, Status};
 use anyhow::{Result, bail};
-use serde::Serialize;
 
 /// A node of Raft, driven through [`Protocol`].
 #[derive(Debug)]
@@ -124,11 +124,6 @@ impl From<node::Status> for Status {
 /// A record as the log stores it.
 pub(crate) fn record(record: &super::Record) -> Record {
     Record { replaces_all: matches!(record, super::Record::Checkpoint(_)), json: json(record) }
-}
-
-/// Nothing that Raft keeps or says can fail to be written: its maps have text for keys.
-pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("JSON of a message or record")
 }
 
 impl From<Op> for client::Op {
