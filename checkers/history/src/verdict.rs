@@ -6,6 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::Relation::{Causal, Conflict, ReadsFrom, RealTime, Rw, Session, Wr, Ww};
+
 /// Whether a history satisfies a property. Ordered by severity, so that the verdict of several checkers is the maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Valid {
@@ -120,21 +122,11 @@ pub enum Relation {
 }
 
 impl Relation {
-    /// These names are part of the format of `verdict.json`.
-    const NAMES: [(Relation, &str); 8] = [
-        (Relation::Ww, "ww"),
-        (Relation::Wr, "wr"),
-        (Relation::Rw, "rw"),
-        (Relation::RealTime, "real time"),
-        (Relation::Session, "session order"),
-        (Relation::ReadsFrom, "reads from"),
-        (Relation::Conflict, "conflict"),
-        (Relation::Causal, "causal"),
-    ];
+    const ALL: [Relation; 8] = [Ww, Wr, Rw, RealTime, Session, ReadsFrom, Conflict, Causal];
 
-    /// The stored name.
+    /// The name, which is part of the format of `verdict.json`.
     pub fn name(self) -> &'static str {
-        Relation::NAMES.iter().find(|(relation, _)| *relation == self).map_or("", |(_, name)| name)
+        ["ww", "wr", "rw", "real time", "session order", "reads from", "conflict", "causal"][self as usize]
     }
 
     /// The stored name with the object that the ordering concerns: `reads from, key 2`.
@@ -153,7 +145,7 @@ impl Edge {
     #[doc(hidden)]
     pub fn relation(&self) -> Option<(Relation, &str)> {
         let (name, object) = self.kind.split_once(", ").unwrap_or((&self.kind, ""));
-        Relation::NAMES.iter().find(|(_, known)| *known == name).map(|&(relation, _)| (relation, object))
+        Some((Relation::ALL.into_iter().find(|relation| relation.name() == name)?, object))
     }
 }
 
@@ -315,5 +307,26 @@ mod tests {
             assert_eq!(serde_json::from_str::<Valid>(text).unwrap(), valid);
         }
         assert!(serde_json::from_str::<Valid>("\"maybe\"").is_err());
+    }
+
+    #[test]
+    fn the_kinds_of_edges_keep_their_stored_names() {
+        let names = [
+            (Ww, "ww"),
+            (Wr, "wr"),
+            (Rw, "rw"),
+            (RealTime, "real time"),
+            (Session, "session order"),
+            (ReadsFrom, "reads from"),
+            (Conflict, "conflict"),
+            (Causal, "causal"),
+        ];
+        for (relation, name) in names {
+            let edge = relation.edge(0, 1);
+            assert_eq!((edge.kind.as_str(), edge.relation()), (name, Some((relation, ""))));
+        }
+        let edge = |kind: &str| Edge { from: 0, to: 1, kind: kind.into() };
+        assert_eq!(edge(&ReadsFrom.on("key 2")).relation(), Some((ReadsFrom, "key 2")));
+        assert_eq!(edge("happens before").relation(), None);
     }
 }

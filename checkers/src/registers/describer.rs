@@ -17,14 +17,10 @@ impl Describer<'_> {
     /// The first read of a value that was never written, or only by a failed operation.
     pub(crate) fn unwritten_read(&self) -> Option<Anomaly> {
         for (id, op) in (0..).zip(&self.kv.ops) {
-            let did = || self.did_read(id);
             match op.source {
-                Source::ThinAir => {
-                    let sentence = format!("{}, a value that was never written", did());
-                    return Some(self.anomaly("thin-air-read", id, sentence, &[id]));
-                }
+                Source::ThinAir => return Some(self.thin_air(id)),
                 Source::Aborted(event) => {
-                    let sentence = format!("{}, which only a failed operation wrote", did());
+                    let sentence = format!("{}, which only a failed operation wrote", self.did_read(id));
                     let mut anomaly = self.anomaly("aborted-read", id, sentence, &[id]);
                     anomaly.witness.insert(0, event as usize);
                     return Some(anomaly);
@@ -33,6 +29,12 @@ impl Describer<'_> {
             }
         }
         None
+    }
+
+    /// A read of a value that was never written.
+    pub(crate) fn thin_air(&self, read: u32) -> Anomaly {
+        let sentence = format!("{}, a value that was never written", self.did_read(read));
+        self.anomaly("thin-air-read", read, sentence, &[read])
     }
 
     pub(crate) fn event(&self, op: u32) -> usize {

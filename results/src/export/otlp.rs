@@ -80,9 +80,9 @@ impl Writer<'_> {
             ("squall.command", config.again().into()),
         ]);
         let name = format!("test {} {}", config.target, config.workload);
+        let end_ns = self.data.history.end_ns();
         let end_ns =
-            faults(&self.data.faults, self.data.history.end_ns()).iter().map(|fault| fault.end_ns).max();
-        let end_ns = end_ns.unwrap_or(0).max(self.data.history.end_ns());
+            faults(&self.data.faults, end_ns).iter().map(|fault| fault.end_ns).fold(end_ns, u64::max);
         let mut span = self.span(1, name.trim_end(), INTERNAL, (0, end_ns), about);
         let Some(verdict) = verdict else { return span };
         let anomalies = verdict.all_anomalies().into_iter().map(|anomaly| {

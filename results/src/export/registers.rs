@@ -15,11 +15,8 @@ pub(super) fn without_deletes(history: &History) -> History {
         same.set_initial(initial.clone());
     }
     for event in history.iter() {
-        let mut op = event.to_op();
-        if event.is_client() && op.f == "delete" {
-            op.f = "write".into();
-        }
-        same.push(&op);
+        let is_delete = event.is_client() && event.f() == "delete";
+        same.push(&if is_delete { Op { f: "write".into(), ..event.to_op() } } else { event.to_op() });
     }
     same
 }

@@ -86,11 +86,7 @@ pub(crate) fn find<'a>(
 
 /// A verdict, then its parts and theirs, in order.
 pub(crate) fn with_parts(verdict: &Verdict) -> Vec<&Verdict> {
-    let mut all = vec![verdict];
-    for part in &verdict.parts {
-        all.extend(with_parts(part));
-    }
-    all
+    [verdict].into_iter().chain(verdict.parts.iter().flat_map(with_parts)).collect()
 }
 
 /// How many anomalies the checkers counted: at least those that they explain.

@@ -1,7 +1,6 @@
 //! Which faults an anomaly is told with: those that its operations met, or else the nearest one.
 
-use squall_history::OpRef;
-use squall_history::{Fault, History, Process, Type};
+use squall_history::{Fault, History, OpRef, Process, Type};
 
 use super::ops::{OpRow, Outcome};
 use super::units;

@@ -7,8 +7,7 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 use serde_json::Value;
-use squall_history::OpRef;
-use squall_history::{History, Process, Type};
+use squall_history::{History, OpRef, Process, Type};
 
 use super::html::shortened;
 use super::ops::{OpRow, Ops, split};
@@ -76,16 +75,16 @@ struct Texts {
 }
 
 impl Texts {
-    fn intern(&mut self, text: String) -> u64 {
+    fn intern(&mut self, text: &str) -> u64 {
         let chars = if self.bytes < TEXTS_BYTES { TEXT_CHARS } else { TEXT_CHARS_FULL };
-        let text = if text.len() > chars { shortened(&text, chars) } else { text };
-        if let Some(&number) = self.number.get(&text) {
+        let text = if text.len() > chars { &shortened(text, chars) } else { text };
+        if let Some(&number) = self.number.get(text) {
             return number;
         }
         let number = self.texts.len() as u64;
         self.bytes += text.len();
-        self.number.insert(text.clone(), number);
-        self.texts.push(text);
+        self.number.insert(text.to_owned(), number);
+        self.texts.push(text.to_owned());
         number
     }
 }
@@ -93,8 +92,7 @@ impl Texts {
 #[derive(Default)]
 struct Encoder {
     keyed: bool,
-    functions: Vec<String>,
-    function_number: HashMap<String, u64>,
+    functions: Texts,
     keys: Texts,
     texts: Texts,
     starts: Vec<u8>,
@@ -127,25 +125,15 @@ impl Encoder {
         };
         push_unsigned(&mut self.processes, process);
         let alone = if first.kind() == Type::Invoke { 0 } else { ALONE };
-        let function = self.function(first.f());
+        let function = self.functions.intern(first.f());
         push_unsigned(&mut self.kinds, function << 3 | alone | row.outcome as u64);
         self.push_values(first, (row.first != row.last).then_some(last));
         let error = last.error().or(first.error());
         if let Some(error) = error {
             *self.tags.last_mut().expect("push_values pushes a tag") |= HAS_ERROR;
-            let number = self.texts.intern(Value::from(error).to_string());
+            let number = self.texts.intern(&Value::from(error).to_string());
             push_unsigned(&mut self.errors, number);
         }
-    }
-
-    fn function(&mut self, name: &str) -> u64 {
-        if let Some(&number) = self.function_number.get(name) {
-            return number;
-        }
-        let number = self.functions.len() as u64;
-        self.functions.push(name.to_owned());
-        self.function_number.insert(name.to_owned(), number);
-        number
     }
 
     fn push_values(&mut self, first: OpRef<'_>, last: Option<OpRef<'_>>) {
@@ -160,7 +148,7 @@ impl Encoder {
             (Some(a), Some(b)) if a != b => None,
             (a, b) => a.or(b),
         };
-        let number = key.map_or(0, |key| 1 + self.keys.intern(key.to_string()));
+        let number = key.map_or(0, |key| 1 + self.keys.intern(&key.to_string()));
         push_unsigned(&mut self.key_numbers, number);
         let slot = number as usize;
         self.near.resize(self.near.len().max(slot + 1), 0);
@@ -196,7 +184,7 @@ impl Encoder {
                     PAIR
                 }
                 _ => {
-                    let number = self.texts.intern(value.to_string());
+                    let number = self.texts.intern(&value.to_string());
                     push_unsigned(&mut self.values, number);
                     TEXT
                 }
@@ -221,7 +209,7 @@ impl Encoder {
             ops,
             events,
             columns: columns.iter().map(Vec::len).collect(),
-            functions: self.functions,
+            functions: self.functions.texts,
             keyed: self.keyed,
             keys: self.keys.texts.len(),
         };

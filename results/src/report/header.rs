@@ -1,9 +1,8 @@
 //! The top of the report: the verdict and what it covered. And how the run was made, which comes later.
 
 use maud::{Markup, html};
-use squall_history::FinalRecovery;
 use squall_history::text::{count, thousands};
-use squall_history::{Fault, FaultSummary, History, Verdict, oks_by_key};
+use squall_history::{Fault, FaultSummary, FinalRecovery, History, Verdict, oks_by_key};
 
 use super::anomaly::Found;
 

@@ -27,7 +27,6 @@ mod words;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
 use serde::Serialize;
 use squall_history::{Fault, FinalRecovery, faults};
 
@@ -190,7 +189,6 @@ impl<'a> Report<'a> {
     /// It cannot be written.
     pub fn save(&self, path: &Path) -> anyhow::Result<()> {
         files::replace(path, |out| self.write(out))
-            .with_context(|| format!("cannot write {}", path.display()))
     }
 
     /// Writes the page.

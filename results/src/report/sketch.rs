@@ -4,8 +4,8 @@
 //! further left, and a millisecond a minute after another is still visible.
 
 use maud::{Markup, html};
-use squall_history::OpRef;
-use squall_history::{Fault, History, Process};
+use squall_history::sentence::Part;
+use squall_history::{Fault, History, OpRef, Process};
 
 use super::html::shortened;
 use super::ops::{OpRow, Outcome};
@@ -59,10 +59,7 @@ pub(crate) fn draw(history: &History, rows: &[OpRow], faults: &[&Fault], words: 
 }
 
 fn who(process: Process) -> String {
-    match process {
-        Process::Nemesis => "nemesis".to_owned(),
-        Process::Client(id) => format!("process {id}"),
-    }
+    if process == Process::Nemesis { process.to_string() } else { Part::process(process).text }
 }
 
 /// The fewest digits that tell all beginnings and ends apart.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Site, answer, blocking, files};
 use crate::stats::activity::step_for;
-use crate::{Activity, Comparison, Figures, ListedRun, Remarks, Run, Store, export};
+use crate::{Activity, Comparison, Figures, ListedRun, Remarks, Run, RunFile, Store, export};
 
 /// A page shows the files of a run; the rest is in its folder.
 const FILES_MAX: usize = 500;
@@ -25,19 +25,13 @@ struct Details {
     /// The command that repeats it.
     again: String,
     notes: Vec<String>,
-    files: Vec<File>,
+    files: Vec<RunFile>,
     totals: Figures,
     /// Compare-and-sets among the failed operations that found another value.
     mismatches: u64,
     activity: Activity,
     /// The run of the same test before this one.
     before: Option<String>,
-}
-
-#[derive(Serialize)]
-struct File {
-    path: String,
-    bytes: u64,
 }
 
 pub(super) async fn list(State(site): State<Arc<Site>>) -> Response {
@@ -62,10 +56,10 @@ pub(super) async fn details(State(site): State<Arc<Site>>, Path(id): Path<String
 impl Details {
     fn of(run: &Run, summary: ListedRun, before: Option<String>) -> Result<Details> {
         let data = run.load()?;
-        let files = data.files.iter().take(FILES_MAX);
+
         Ok(Details {
             again: data.config.again(),
-            files: files.map(|file| File { path: file.path.clone(), bytes: file.bytes }).collect(),
+            files: data.files.iter().take(FILES_MAX).cloned().collect(),
             totals: run.figures().unwrap_or_else(|| Figures::of(&data.history, &data.faults)),
             mismatches: crate::stats::totals::mismatches(&data.history),
             activity: Activity::of(&data.history, &data.faults, step_for(data.history.end_ns())),

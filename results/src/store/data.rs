@@ -26,7 +26,7 @@ pub struct RunData {
 }
 
 /// A file that a run left.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct RunFile {
     /// Path below the run's directory, with `/`: `nodes/n1/server.log`.
     pub path: String,

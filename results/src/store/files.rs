@@ -5,8 +5,11 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use anyhow::{Context as _, Result};
+use serde::Serialize;
+
 /// Writes `path` through a neighbour and a rename. The neighbour's name is unlike any other writer's.
-pub(crate) fn replace(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<()> {
     static WRITES: AtomicU64 = AtomicU64::new(0);
     let nth = WRITES.fetch_add(1, Ordering::Relaxed);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -21,7 +24,12 @@ pub(crate) fn replace(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Res
         // Best effort: the first error is the one to report.
         let _ = fs::remove_file(&temporary);
     }
-    written
+    written.with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Replaces `path` with indented JSON.
+pub(crate) fn replace_json(path: &Path, value: &impl Serialize) -> Result<()> {
+    replace(path, |out| writeln!(out, "{}", serde_json::to_string_pretty(value)?))
 }
 
 #[cfg(test)]
@@ -37,7 +45,10 @@ mod tests {
             out.write_all(b"half")?;
             Err(io::Error::other("disk full"))
         });
-        assert_eq!(failed.unwrap_err().to_string(), "disk full");
+        assert_eq!(
+            format!("{:#}", failed.unwrap_err()),
+            format!("cannot write {}: disk full", path.display())
+        );
         assert_eq!(fs::read(&path).unwrap(), b"old");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
+
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -79,9 +79,7 @@ impl Index {
             return;
         }
         let stored = Stored { format: FORMAT, runs: self.fresh };
-        let _ = files::replace(&self.path, |out| {
-            Ok(serde_json::to_writer(&mut *out as &mut dyn Write, &stored)?)
-        });
+        let _ = files::replace(&self.path, |out| Ok(serde_json::to_writer(out, &stored)?));
     }
 }
 

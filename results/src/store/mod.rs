@@ -51,7 +51,7 @@ const LISTED: usize = 8;
 
 impl fmt::Display for FindError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (ids, total) = match self {
+        let ids = match self {
             FindError::Empty { store } => {
                 return write!(f, "there are no runs in {}; `squall test` makes one", store.display());
             }
@@ -65,18 +65,18 @@ impl fmt::Display for FindError {
             }
             FindError::Unmatched { wanted, newest } => {
                 write!(f, "no run matches {wanted:?}; the newest are:")?;
-                (newest, newest.len())
+                newest
             }
             FindError::Ambiguous { wanted, candidates } => {
                 write!(f, "{wanted:?} matches {} runs:", candidates.len())?;
-                (candidates, candidates.len())
+                candidates
             }
         };
         for id in ids.iter().take(LISTED) {
             write!(f, "\n  {id}")?;
         }
-        if total > LISTED {
-            write!(f, "\n  and {} more", total - LISTED)?;
+        if ids.len() > LISTED {
+            write!(f, "\n  and {} more", ids.len() - LISTED)?;
         }
         Ok(())
     }

@@ -60,7 +60,6 @@ impl Remarks {
         }
         let text = toml::to_string(&tidy)?;
         files::replace(&path, |out| out.write_all(text.as_bytes()))
-            .with_context(|| format!("cannot write {}", path.display()))
     }
 
     fn tidy(&self) -> Result<Remarks> {

@@ -104,17 +104,17 @@ impl Run {
 
     /// Reads `run.toml`.
     pub fn config(&self) -> Result<RunConfig> {
-        let path = self.config_path();
-        let read = || anyhow::Ok(toml::from_str(&fs::read_to_string(&path)?)?);
-        read().with_context(|| format!("cannot read {}", path.display()))
+        self.read_config().with_context(|| format!("cannot read {}", self.config_path().display()))
+    }
+
+    fn read_config(&self) -> Result<RunConfig> {
+        Ok(toml::from_str(&fs::read_to_string(self.config_path())?)?)
     }
 
     /// Replaces `run.toml` in one step.
     pub fn write_config(&self, config: &RunConfig) -> Result<()> {
         let text = toml::to_string(config).context("the run's configuration does not fit TOML")?;
-        let path = self.config_path();
-        files::replace(&path, |out| out.write_all(text.as_bytes()))
-            .with_context(|| format!("cannot write {}", path.display()))
+        files::replace(&self.config_path(), |out| out.write_all(text.as_bytes()))
     }
 
     /// Replaces `verdict.json` in one step. From here on the run is no longer incomplete.
@@ -128,12 +128,7 @@ impl Run {
     /// `verdict.json` cannot be written.
     pub fn write_verdict_with(&self, verdict: &Verdict, figures: Figures) -> Result<()> {
         let judged = JudgedRun { verdict: verdict.clone(), totals: Some(figures) };
-        let path = self.verdict_path();
-        files::replace(&path, |out| {
-            serde_json::to_writer_pretty(&mut *out, &judged)?;
-            out.write_all(b"\n")
-        })
-        .with_context(|| format!("cannot write {}", path.display()))
+        files::replace_json(&self.verdict_path(), &judged)
     }
 
     /// Writes down why the run never began.
@@ -189,8 +184,12 @@ impl Run {
 
     /// The same with latencies.
     pub fn figures(&self) -> Option<Figures> {
-        let judged: JudgedRun = serde_json::from_slice(&fs::read(self.verdict_path()).ok()?).ok()?;
-        judged.totals
+        self.judged()?.totals
+    }
+
+    /// The contents of `verdict.json`, if it can be read.
+    pub(crate) fn judged(&self) -> Option<JudgedRun> {
+        serde_json::from_slice(&fs::read(self.verdict_path()).ok()?).ok()
     }
 
     /// Reads the directory. What is missing or torn becomes a note; only a directory that cannot be read is an error.
@@ -230,12 +229,8 @@ impl Run {
     pub fn load_without_history(&self) -> Result<RunData> {
         fs::read_dir(&self.dir).with_context(|| format!("cannot read the run {}", self.dir.display()))?;
         let mut data = RunData { id: self.id.clone(), ..RunData::default() };
-        match fs::read_to_string(self.config_path()).map(|text| toml::from_str(&text)) {
-            Ok(Ok(config)) => {
-                data.config = config;
-                data.notes.clone_from(&data.config.notes);
-            }
-            Ok(Err(error)) => data.notes.push(format!("run.toml: {error}")),
+        match self.read_config() {
+            Ok(config) => (data.notes, data.config) = (config.notes.clone(), config),
             Err(error) => data.notes.push(format!("run.toml: {error}")),
         }
         match fs::read(self.verdict_path()).map(|json| serde_json::from_slice::<JudgedRun>(&json)) {
@@ -254,14 +249,10 @@ impl Run {
     /// The lines of a file that need not be there.
     fn load_lines<T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Vec<T> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let bytes = match fs::read(path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
-            Err(error) => {
-                notes.push(format!("{name}: {error}"));
-                return Vec::new();
-            }
-        };
+        let bytes = fs::read(path).unwrap_or_else(|error| {
+            notes.extend((error.kind() != io::ErrorKind::NotFound).then(|| format!("{name}: {error}")));
+            Vec::new()
+        });
         let mut lines = Vec::new();
         for (nth, line) in bytes.split(|&byte| byte == b'\n').enumerate().filter(|(_, line)| !line.is_empty())
         {

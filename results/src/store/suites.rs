@@ -114,12 +114,7 @@ impl Store {
         let dir = self.dir().join(DIR);
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let name = format!("{}-{}.json", record.ended.compact(), super::config::slug(&record.suite));
-        let path = dir.join(name);
-        files::replace(&path, |out| {
-            serde_json::to_writer_pretty(&mut *out, record)?;
-            out.write_all(b"\n")
-        })
-        .with_context(|| format!("cannot write {}", path.display()))
+        files::replace_json(&dir.join(name), record)
     }
 
     /// The results of suites, oldest first. Files that are none are left out.

@@ -1,7 +1,6 @@
 //! The status and summary of a run, as lists show them.
 
 use std::fmt;
-use std::fs;
 
 use serde::{Deserialize, Serialize};
 use squall_history::{Valid, Verdict};
@@ -98,9 +97,7 @@ pub struct ListedRun {
 impl ListedRun {
     /// Reads the line of a run. Never fails: a missing or torn file is shown as such.
     pub fn read(run: &Run) -> ListedRun {
-        let config = fs::read_to_string(run.config_path()).ok().and_then(|text| toml::from_str(&text).ok());
-        let judged = fs::read(run.verdict_path()).ok().and_then(|json| serde_json::from_slice(&json).ok());
-        let mut summary = ListedRun::new(run.id(), config, judged);
+        let mut summary = ListedRun::new(run.id(), run.config().ok(), run.judged());
         summary.refresh(run);
         summary
     }

@@ -11,7 +11,7 @@ use crate::registers::{Describer, Kv};
 pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
     let describer = &Describer { kv, within: None };
     match *pattern {
-        Pattern::ThinAirRead { read } => thin_air(describer, read),
+        Pattern::ThinAirRead { read } => describer.thin_air(read),
         Pattern::AbortedRead { event, read } => aborted(describer, event, read),
         Pattern::WriteCoRead { old, new, read } => overwritten(describer, old, new, read),
         Pattern::WriteCoInitRead { write, read } => initial(describer, "write-co-init-read", write, read),
@@ -42,11 +42,6 @@ pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
             cycle(describer, "cyclic-hb", "no one order of the writes fits all that the session read", steps)
         }
     }
-}
-
-fn thin_air(describer: &Describer, read: u32) -> Anomaly {
-    let sentence = format!("{}, a value that was never written", describer.did_read(read));
-    describer.anomaly("thin-air-read", read, sentence, &[read])
 }
 
 fn aborted(describer: &Describer, event: u32, read: u32) -> Anomaly {
