@@ -3,6 +3,16 @@
 /// The DER of the object identifier of a common name, without tag and length.
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 
+/// The same for the extensions that say what a certificate is for, and for the purpose of authenticating a server.
+const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
+const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
+const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
+const SERVER_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
+
+/// Bits of a key usage: signing certificates; and a digital signature, key encipherment or key agreement.
+const CERT_SIGN: u8 = 0x04;
+const HANDSHAKE: u8 = 0xa8;
+
 /// A certificate of any version. Names and algorithms are DER without the outer tag and length, as in webpki.
 pub(super) struct Certificate<'a> {
     /// The bytes that the signature covers.
@@ -15,6 +25,8 @@ pub(super) struct Certificate<'a> {
     pub(super) validity: [Vec<u8>; 2],
     /// The whole `SubjectPublicKeyInfo`.
     pub(super) public_key: &'a [u8],
+    /// The list of extensions; empty in version 1.
+    extensions: &'a [u8],
 }
 
 impl<'a> Certificate<'a> {
@@ -35,7 +47,34 @@ impl<'a> Certificate<'a> {
         });
         let [algorithm, issuer, subject] = [algorithm, issuer, subject].map(content);
         let signature = content(signature).strip_prefix(&[0])?;
-        Some(Certificate { signed, algorithm, signature, issuer, subject, validity, public_key })
+        let extensions = fields.iter().find(|field| field[0] == 0xa3).map_or(&[][..], |field| content(field));
+        Some(Certificate { signed, algorithm, signature, issuer, subject, validity, public_key, extensions })
+    }
+
+    /// Whether it may sign other certificates. An authority of version 1 has no extension that says so.
+    pub(super) fn is_authority(&self) -> bool {
+        let is_marked = match self.extension(BASIC_CONSTRAINTS) {
+            Some(constraints) => matches!(content(constraints), [0x01, 0x01, 1..=0xff, ..]),
+            None => self.extensions.is_empty() || self.extension(KEY_USAGE).is_some(),
+        };
+        is_marked && self.allows(CERT_SIGN)
+    }
+
+    /// Whether it may authenticate a server.
+    pub(super) fn is_for_servers(&self) -> bool {
+        let has_purpose = |list| children(list).into_iter().any(|purpose| content(purpose) == SERVER_AUTH);
+        self.allows(HANDSHAKE) && self.extension(EXTENDED_KEY_USAGE).is_none_or(has_purpose)
+    }
+
+    /// Whether the key usage has one of these bits, or is absent.
+    fn allows(&self, bits: u8) -> bool {
+        self.extension(KEY_USAGE).is_none_or(|usage| content(usage).get(1).is_some_and(|set| set & bits != 0))
+    }
+
+    /// The DER of the value of an extension.
+    fn extension(&self, id: &[u8]) -> Option<&'a [u8]> {
+        let mut all = children(self.extensions).into_iter().map(children);
+        all.find(|parts| parts.first().is_some_and(|first| content(first) == id))?.pop().map(content)
     }
 
     /// Whether a common name of the subject is `host`, or a wildcard for its first label.

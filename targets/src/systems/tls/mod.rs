@@ -15,7 +15,7 @@ use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, Error, RootCertStore};
+use rustls::{ClientConfig, Error};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -31,17 +31,16 @@ impl Tls {
     /// Trusts the authorities in the file `ca`, or else those of the machine. `identity` names the files with the
     /// client's certificate and its key.
     pub(super) fn new(ca: Option<&Path>, identity: Option<(&Path, &Path)>) -> Result<Tls> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match ca {
+        let trusted = match ca {
             Some(path) => certificates(path)?,
             None => rustls_native_certs::load_native_certs().certs,
-        });
+        };
         #[expect(
             deprecated,
             reason = "ring has no post-quantum key exchange, but aws-lc takes far longer to build"
         )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = Arc::new(Verifier { roots, algorithms: provider.signature_verification_algorithms });
+        let verifier = Arc::new(Verifier { trusted, algorithms: provider.signature_verification_algorithms });
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match identity {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ServerConfig, SupportedProtocolVersion};
+use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -34,6 +34,13 @@ const CERTIFICATES: &str = r#"set -e
     issue client localhost ca extendedKeyUsage=clientAuth
     issue middle middle ca basicConstraints=CA:TRUE
     issue deep deep middle subjectAltName=DNS:localhost
+    own leaf localhost $ec -addext basicConstraints=critical,CA:FALSE -config /dev/null
+    issue by-leaf db leaf subjectAltName=DNS:db
+    issue old-ca old ca basicConstraints=CA:TRUE -days -1
+    issue by-old localhost old-ca subjectAltName=DNS:localhost
+    issue ca-client localhost ca 'basicConstraints=CA:TRUE\nextendedKeyUsage=clientAuth'
+    issue lists localhost ca keyUsage=cRLSign
+    issue server localhost ca 'keyUsage=digitalSignature\nextendedKeyUsage=clientAuth,serverAuth'
     cat middle.pem >> deep.pem
     openssl x509 -in client.pem -outform der -out binary.pem
     openssl pkey -in client.key -outform der -out binary.key"#;
@@ -126,7 +133,13 @@ async fn server_certificates_are_judged_as_openssl_judges_them() {
         ("twin", "ca", "authority", Some("self-signed certificate (option ca")),
         ("forged", "ca", "localhost", Some("certificate")),
         ("expired", "ca", "localhost", Some("certificate has expired")),
-        ("client", "ca", "localhost", Some("invalid certificate")),
+        ("client", "ca", "localhost", Some("unsuitable certificate purpose")),
+        ("ca-client", "ca", "localhost", Some("unsuitable certificate purpose")),
+        ("lists", "ca", "localhost", Some("unsuitable certificate purpose")),
+        ("server", "ca", "localhost", None),
+        ("leaf", "leaf", "localhost", None),
+        ("by-leaf", "leaf", "db", Some("invalid CA certificate")),
+        ("by-old", "old-ca", "localhost", Some("invalid CA certificate")),
     ] {
         for version in [&TLS12, &TLS13] {
             let (client, server) =

@@ -7,15 +7,16 @@
 //! - a server certificate with `CA:TRUE`, which `openssl req -x509` writes;
 //! - a host name in the common name only.
 //!
-//! The first two are accepted if a trusted authority signed them directly; their extensions other than names are not
-//! checked. Errors have the wording of OpenSSL, which users can search for.
+//! The first two are accepted if a trusted authority signed them directly. webpki checks neither the
+//! trusted authority itself nor key usages, so this module does. Errors have the wording of OpenSSL, which users can
+//! search for.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
 
 use super::certificate::{Certificate, sequence};
@@ -23,18 +24,15 @@ use super::certificate::{Certificate, sequence};
 /// Reports a rejected certificate as [`Error::General`] with the reason.
 #[derive(Debug)]
 pub(super) struct Verifier {
-    pub(super) roots: RootCertStore,
+    pub(super) trusted: Vec<CertificateDer<'static>>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    fn is_signed_by_root(&self, cert: &Certificate<'_>) -> bool {
+    fn is_signed_by(&self, roots: &[TrustAnchor<'_>], cert: &Certificate<'_>) -> bool {
         let algorithms = || self.algorithms.all.iter().filter(|it| *it.signature_alg_id() == *cert.algorithm);
-        let mut issuers = self
-            .roots
-            .roots
-            .iter()
-            .filter(|root| *root.subject == *cert.issuer && root.name_constraints.is_none());
+        let mut issuers =
+            roots.iter().filter(|root| *root.subject == *cert.issuer && root.name_constraints.is_none());
         issuers.any(|root| {
             verifies(&sequence(&root.subject_public_key_info), algorithms(), cert.signed, cert.signature)
         })
@@ -53,24 +51,38 @@ impl ServerCertVerifier for Verifier {
         use webpki::Error::{CaUsedAsEndEntity, UnknownIssuer, UnsupportedCertVersion};
 
         let (cert, modern) = (parse(der)?, EndEntityCert::try_from(der));
+        let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs()));
+        let today = today.to_string().replace(['-', 'T', ':'], "").into_bytes();
+        // A trusted certificate that is no authority vouches only for itself.
+        let can_sign =
+            |it: Certificate<'_>| it.is_authority() && it.validity[0] <= today && today <= it.validity[1];
+        let (roots, unfit): (Vec<_>, Vec<_>) = self
+            .trusted
+            .iter()
+            .partition(|root| root[..] == der[..] || Certificate::parse(root).is_some_and(can_sign));
+        let roots: Vec<_> = roots.into_iter().flat_map(webpki::anchor_from_trusted_cert).collect();
         let path = modern.as_ref().map_err(Clone::clone).and_then(|it| {
-            let (all, roots) = (self.algorithms.all, &self.roots.roots);
-            it.verify_for_usage(all, roots, chain, now, KeyUsage::server_auth(), None, None).map(drop)
+            it.verify_for_usage(self.algorithms.all, &roots, chain, now, KeyUsage::server_auth(), None, None)
+                .map(drop)
         });
-        let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs()));
-        let now = now.to_string().replace(['-', 'T', ':'], "").into_bytes();
         let has_name = modern.as_ref().is_ok_and(|it| it.verify_is_valid_for_subject_name(name).is_ok());
         let has_dns_names = modern.as_ref().is_ok_and(|it| it.valid_dns_names().next().is_some());
         let is_self_signed = |der| Certificate::parse(der).is_some_and(|it| it.issuer == it.subject);
 
         let path = path.or_else(|error| match error {
-            UnsupportedCertVersion | CaUsedAsEndEntity if self.is_signed_by_root(&cert) => Ok(()),
+            UnsupportedCertVersion | CaUsedAsEndEntity if self.is_signed_by(&roots, &cert) => Ok(()),
             UnsupportedCertVersion | CaUsedAsEndEntity => Err(UnknownIssuer),
             other => Err(other),
         });
         let reason = match (path, name) {
-            _ if now < cert.validity[0] => "certificate is not yet valid",
-            _ if now > cert.validity[1] => "certificate has expired",
+            _ if today < cert.validity[0] => "certificate is not yet valid",
+            _ if today > cert.validity[1] => "certificate has expired",
+            _ if !cert.is_for_servers() => "unsuitable certificate purpose",
+            (Err(UnknownIssuer), _)
+                if unfit.iter().flat_map(|it| parse(it)).any(|it| it.subject == cert.issuer) =>
+            {
+                "invalid CA certificate: it has expired, or may not sign certificates"
+            }
             (Err(UnknownIssuer), _) if is_self_signed(der) => "self-signed certificate",
             (Err(UnknownIssuer), _) if chain.iter().any(|it| is_self_signed(it)) => {
                 "self-signed certificate in certificate chain"
