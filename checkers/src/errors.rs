@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::json;
 
+use crate::history::text::count;
 use crate::{Budget, Checker, History, Type, Verdict};
 
 /// Groups operations that failed or are of unknown outcome by their error, the commonest first.
@@ -30,8 +31,9 @@ impl Checker for UnhandledErrors {
         let total: usize = groups.iter().map(|(_, (count, _))| count).sum();
         let summary = match groups.first() {
             None => "no errors".to_owned(),
-            Some(((error, ..), (count, _))) => {
-                format!("{total} errors of {} kinds, most often {error} ({count} times)", groups.len())
+            Some(((error, ..), (times, _))) => {
+                let (total, kinds) = (count(total, "error"), count(groups.len(), "kind"));
+                format!("{total} of {kinds}, most often {error} ({})", count(times, "time"))
             }
         };
         let list: Vec<_> = groups

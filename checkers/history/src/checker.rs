@@ -15,7 +15,7 @@ pub trait Checker: Send + Sync {
     /// The verdict, for no more than the default budget. Unknown where none of the operations is one that it judges,
     /// or none was acknowledged.
     fn check(&self, history: &History) -> Verdict {
-        seen(judged(self.check_within(history, &Budget::default()), history), history)
+        finished(self.check_within(history, &Budget::default()), history)
     }
 
     /// Whether a violation in the beginning of a history is also one of the whole history, so that a run can end at its
@@ -93,6 +93,12 @@ pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     let reason = "the history has no real-time order: its format tells what each session did, not when; check a model \
                   that does without, such as serializable or causal";
     (!history.has_real_time()).then(|| Verdict::unknown(name, reason))
+}
+
+/// A checker's verdict as callers get it. A checker from another crate may have put markup into its sentences.
+fn finished(mut verdict: Verdict, history: &History) -> Verdict {
+    let has_markup = verdict.texts_mut().any(|text| text.contains(crate::sentence::OPEN));
+    seen(judged(if has_markup { verdict.rendered() } else { verdict }, history), history)
 }
 
 /// A verdict as it is, unless it is valid although there were acknowledged operations, and it judged none of them.
@@ -179,7 +185,7 @@ pub fn check_all(name: &str, checkers: &[Box<dyn Checker>], history: &History, b
 }
 
 fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget) -> Verdict {
-    let check = || seen(judged(checker.check_within(history, budget), history), history);
+    let check = || finished(checker.check_within(history, budget), history);
     catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|panic| {
         let what = panic
             .downcast_ref::<&str>()
@@ -193,6 +199,15 @@ fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget) -> V
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn markup_in_the_sentences_of_any_checker_is_rendered() {
+        let history = History::from_iter([crate::Op::new("read")]);
+        let checker =
+            from_fn("own", |history| Verdict::unknown("own", format!("{} waits", history.get(0).actor())));
+        assert_eq!(checker.check(&history).summary, "process 0 waits");
+        assert_eq!(check_all("all", &[checker], &history, &Budget::default()).summary, "process 0 waits");
+    }
 
     #[test]
     fn a_panicking_checker_is_unknown_and_hides_nothing() {

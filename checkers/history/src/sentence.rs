@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::{Process, Verdict};
 
 /// In markup, these two characters enclose the JSON of a [`Part`]. JSON text never contains them unescaped.
-const OPEN: char = '\u{1}';
+pub(crate) const OPEN: char = '\u{1}';
 const CLOSE: char = '\u{2}';
 
 /// A piece of a sentence. It displays as markup.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, judged_nothing, without_real_time};
+use crate::history::text::count;
 use crate::registry::{self, Facts, ModelName};
 use crate::{Budget, Checker, History, Recovered, Type, UnhandledErrors, Valid, Verdict, models};
 
@@ -194,7 +195,10 @@ fn recovery(history: &History) -> Option<Verdict> {
 fn too_few(history: &History) -> Option<Verdict> {
     let acknowledged = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok);
     let ok = history.is_of_run().then(|| acknowledged.take(OK_MIN).count()).filter(|&ok| ok < OK_MIN)?;
-    Some(Verdict::unknown("coverage", format!("only {ok} operations took effect: too few to say anything")))
+    Some(Verdict::unknown(
+        "coverage",
+        format!("only {} took effect: too few to say anything", count(ok, "operation")),
+    ))
 }
 
 /// The models that hold, are refuted and are undecided, in one line. Models that these verdicts decide are not checked

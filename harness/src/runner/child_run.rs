@@ -35,7 +35,7 @@ impl fmt::Display for RunError {
             RunError::Killed(signal) => {
                 write!(f, "killed by {}", Signal::try_from(*signal).map_or("a signal", Signal::as_str))
             }
-            RunError::TimedOut(limit) => write!(f, "it was still running after {} s", limit.as_secs()),
+            RunError::TimedOut(limit) => write!(f, "it was still running after {} s", limit.as_secs_f64()),
             RunError::Stopped => f.write_str("it was stopped"),
         }
     }

@@ -90,10 +90,10 @@ impl Tally {
         let word = if self.findings.is_empty() { "nothing found in " } else { "" };
         let _ = writeln!(
             text,
-            "{word}{}: {} operations, {} faults took effect",
+            "{word}{}: {}, {} took effect",
             count(self.runs, "run"),
-            self.ops,
-            self.faults
+            count(self.ops, "operation"),
+            count(self.faults, "fault")
         );
         text
     }

@@ -37,11 +37,12 @@ impl Refusal {
             ("empty", Refusal::Empty),
             ("exhausted", Refusal::Empty),
         ];
-        // Details may follow our own error: `cas-mismatch: found 3`.
-        if error.strip_prefix(CAS_MISMATCH).is_some_and(|details| !details.starts_with(char::is_alphanumeric))
-        {
-            return Some(Refusal::Mismatch);
-        }
+        // Details may follow the two errors that the manual recommends: `cas-mismatch: found 3`, `empty: no messages`.
+        let error = error
+            .split_once(':')
+            .map(|(head, _)| head)
+            .filter(|head| [CAS_MISMATCH, "empty"].contains(head))
+            .unwrap_or(error);
         let error = error.to_lowercase();
         let words = error
             .split(|c: char| !c.is_alphanumeric())
@@ -103,7 +104,15 @@ mod tests {
 
     #[test]
     fn known_phrases_prove_an_empty_container_or_another_value() {
-        for error in ["empty", ":exhausted", "Queue is empty.", "empty-queue", "EMPTY", "[\"empty\"]"] {
+        for error in [
+            "empty",
+            ":exhausted",
+            "Queue is empty.",
+            "empty-queue",
+            "EMPTY",
+            "[\"empty\"]",
+            "empty: no messages",
+        ] {
             assert_eq!(Refusal::of(error), Some(Refusal::Empty), "{error}");
         }
         for error in
@@ -124,6 +133,7 @@ mod tests {
             "queue is not empty",
             "IP address mismatch",
             "version mismatch",
+            "cas-mismatch-unknown",
             "no matching host",
             "match",
             "queue",

@@ -122,7 +122,7 @@ struct Judged {
     format: Option<FileFormat>,
     /// Whether its operations are transactions, whose parts name their keys.
     of_transactions: bool,
-    /// How its checkers came to be chosen, where nobody named them.
+    /// Its checkers and how they were chosen, if the user did not name them.
     why: Option<String>,
     report: Option<String>,
     /// All models, where they were asked for.
@@ -233,6 +233,8 @@ impl Checking<'_> {
             None => self.choice.of_operations(&facts)?,
         };
         let Chosen { judge, why } = chosen;
+        let names: Vec<&str> = judge.checkers().iter().map(|checker| checker.name()).collect();
+        let why = why.map(|why| format!("{}, {why}", names.join(", ")));
         let mut data = RunData { id: name.to_owned(), history, notes: parsed.warnings, ..RunData::default() };
         let (mut verdict, profile) = self.judge(&judge, &mut data.history, &self.budget(begun))?;
         if profile.is_none() {
@@ -395,7 +397,7 @@ fn text_of(judged: &Judged) -> Result<String> {
         writeln!(said, "format   {format}, {}", understood(&judged.data.history, judged.of_transactions))?;
     }
     if let Some(why) = &judged.why {
-        writeln!(said, "checker  {}, {why}", judged.checkers().join(", "))?;
+        writeln!(said, "checker  {why}")?;
     }
     for part in &judged.verdict().parts {
         writeln!(said, "  {:<8} {:<24} {}", part.valid.word().to_lowercase(), part.checker, part.summary)?;
