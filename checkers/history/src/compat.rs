@@ -73,13 +73,3 @@ impl fmt::Display for Format {
         self.today().fmt(f)
     }
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `read_in`")]
-pub fn read_as(
-    source: impl std::io::Read,
-    name: &str,
-    format: Option<Format>,
-) -> Result<crate::Parsed, crate::ReadError> {
-    crate::read_in(source, name, format.map(Format::today))
-}

@@ -49,8 +49,6 @@ use std::sync::OnceLock;
 
 pub use budget::{Budget, Lease, Spent};
 pub use checker::{Checker, Properties, from_fn};
-#[expect(deprecated)]
-pub use compat::{Format, read_as};
 pub use format::FileFormat;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
@@ -90,6 +88,8 @@ pub use verdict::Relation;
 pub use verdict::{Anomaly, Edge, Valid, Verdict};
 pub use write::edn::write_edn;
 pub use write::jsonl::{JsonlWriter, write_jsonl};
+#[expect(deprecated)]
+pub use {compat::Format, read::read_as};
 
 /// A completion that never came.
 const NONE: u32 = u32::MAX;

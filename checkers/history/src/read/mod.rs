@@ -138,6 +138,13 @@ pub fn read_in(mut source: impl Read, name: &str, format: Option<FileFormat>) ->
     })
 }
 
+#[doc(hidden)]
+#[deprecated(note = "use `read_in`")]
+#[expect(deprecated)]
+pub fn read_as(source: impl Read, name: &str, format: Option<super::Format>) -> Result<Parsed, ReadError> {
+    read_in(source, name, format.map(super::Format::today))
+}
+
 fn stream(format: FileFormat, mut text: impl Read, name: &str, loader: &mut Loader) -> Result<(), ReadError> {
     let end = |end: Parse<()>| end.map_err(|misread| misread.locate(name, b"", 1));
     match format {
