@@ -108,14 +108,19 @@ impl Sequential {
             return anomaly;
         }
         let fails = |ops: &[u32]| {
-            let cut = kv.cut(&kv.with_sources(ops));
-            self.decide(&cut, budget).is_ok_and(|outcome| outcome.found == Found::None)
+            // Once the budget is spent, `true` ends the shrinking at once, and its result is discarded.
+            budget.ask().is_err() || {
+                let cut = kv.cut(&kv.with_sources(ops));
+                self.decide(&cut, budget).is_ok_and(|outcome| outcome.found == Found::None)
+            }
         };
         let mut ops: Vec<u32> = (0..kv.ops.len() as u32).collect();
-        let small = ops.len().saturating_mul(kv.sessions()) <= CUT_MAX;
-        if small {
-            // In the order of events, so that the first operations that fail are found.
-            ops = kv.with_sources(&minimal(&kv.by_event(), fails));
+        let can_be_cut = ops.len().saturating_mul(kv.sessions()) <= CUT_MAX;
+        // In the order of events, so that the first operations that fail are found.
+        let cut = can_be_cut.then(|| minimal(&kv.by_event(), fails)).filter(|_| budget.ask().is_ok());
+        let small = cut.is_some();
+        if let Some(cut) = cut {
+            ops = kv.with_sources(&cut);
         }
         let names: Vec<String> = ops.iter().take(20).map(|&op| describer.name(op)).collect();
         let sentence = if small {

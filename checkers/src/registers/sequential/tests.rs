@@ -99,3 +99,18 @@ fn what_is_linearizable_on_each_key_needs_no_search() {
     let verdict = Sequential::default().steps_max(0).check(&history);
     assert_eq!((verdict.valid, verdict.stats["steps"].as_u64()), (Valid::True, Some(0)));
 }
+
+/// With its time used up, the search for a small witness went on, one operation at a time: the profile of a run of
+/// 12,000 operations took minutes instead of its one second.
+#[test]
+fn a_witness_is_not_shrunk_once_the_budget_is_spent() {
+    let text = "[0 :ok :write 1] [0 :ok :write 2] [1 :ok :read 2] [1 :ok :read 1] [2 :ok :write 3]";
+    let history = crate::history::read(text.as_bytes(), "history").unwrap().history;
+    let (plenty, spent) =
+        (crate::Budget::default(), crate::Budget::default().time(std::time::Duration::ZERO));
+    let kv = crate::registers::resolve(&history, true, &plenty).ok().unwrap();
+    let explained = |budget| crate::Sequential::default().explain(&kv, budget);
+    let (small, whole) = (explained(&plenty), explained(&spent));
+    assert!(whole.sentence.ends_with("fits the 5 operations"), "{}", whole.sentence);
+    assert!(small.witness.len() < whole.witness.len(), "{small:?}");
+}
