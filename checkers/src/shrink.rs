@@ -26,7 +26,7 @@ pub(crate) fn minimal(items: &[u32], mut fails: impl FnMut(&[u32]) -> bool) -> V
     needed
 }
 
-/// What is left of `items`, which fail, without each piece that they can do without: first halves, then ever smaller
+/// Shrinks the failing `items` by removing each piece that the failure does not need: first halves, then ever smaller
 /// pieces, down to single items (after Zeller and Hildebrandt, *Simplifying and isolating failure-inducing input*, TSE
 /// 2002). For failures that more items may mend. `fails` ends it with `None`.
 pub(crate) fn without_pieces<T: Copy>(

@@ -423,7 +423,7 @@ impl<'a> OpRef<'a> {
         self.history.event_name(self.index)
     }
 
-    /// Who did it, as the markup of a [`sentence`]: `process 3`.
+    /// The process of the event, as the markup of a [`sentence`]: `process 3`.
     #[doc(hidden)]
     pub fn actor(self) -> String {
         if self.index < self.history.about.synthetic {

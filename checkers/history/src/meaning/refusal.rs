@@ -7,12 +7,12 @@ use crate::{History, OpRef, Type};
 /// The error of a failed cas that proves a different value.
 pub const CAS_MISMATCH: &str = "cas-mismatch";
 
-/// What is known of a cas that was refused with [`CAS_MISMATCH`] and took effect all the same.
+/// The explanation for a cas that was refused with [`CAS_MISMATCH`] and took effect all the same.
 #[doc(hidden)]
 pub const COMPARED_TWICE: &str =
     "it was compared twice, with different results: on two replicas, or because it was sent again";
 
-/// What the error of a failed operation proves about the object. Most errors prove nothing.
+/// The fact about the object that the error of a failed operation proves. Most errors prove nothing.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
@@ -58,7 +58,7 @@ impl OpRef<'_> {
         self.f() == "cas" && self.refusal() == Some(Refusal::Mismatch)
     }
 
-    /// What this event proves, if it is a failure.
+    /// The fact that this event proves, if it is a failure.
     #[doc(hidden)]
     pub fn refusal(&self) -> Option<Refusal> {
         self.error().filter(|_| self.kind() == Type::Fail).and_then(Refusal::of)
@@ -75,7 +75,7 @@ impl History {
         errors.into_iter().max_by_key(|&(error, count)| (count, std::cmp::Reverse(error)))
     }
 
-    /// What is to be said where a read in this witness saw what a failed operation wrote, and the history would be
+    /// The advice to give if a read in this witness saw what a failed operation wrote, and the history would be
     /// valid had that operation been recorded as `info`. A cas that was compared is no mistake of the client.
     #[doc(hidden)]
     pub fn blame(&self, witness: &[usize]) -> String {

@@ -259,7 +259,7 @@ impl<'a> Iterator for Items<'a> {
     }
 }
 
-/// What `of` makes of the item at the start of a text, and what comes after the item: a comma, a bracket or nothing.
+/// The result of `of` for the item at the start of a text, and the byte after it: a comma, a bracket or nothing.
 /// Most items are integers or pairs of them: for these `of` is compiled by itself, so that they do not go through
 /// memory.
 #[inline]

@@ -317,8 +317,8 @@ fn a_subscriber_may_be_moved_and_another_may_not() {
     assert_eq!((subscribed.valid, &subscribed.stats["subscribed_polls"]), (Valid::True, &json!(1)));
 }
 
-/// What was polled of unknown outcome, or by an operation that failed, was skipped: the next poll of the process went
-/// on behind it, and a process that goes on under its name was told to have lost messages.
+/// Messages from a poll that failed or had an unknown outcome were skipped: the next poll of the process continued
+/// after them, and a process that continues under its name was reported to have lost messages.
 #[test]
 fn a_poll_that_did_not_succeed_may_have_got_what_the_next_one_lacks() {
     let sends = (0..4).map(|at| send(json!(at), 10 + at));

@@ -55,8 +55,8 @@ pub(crate) enum Past<'a> {
 /// Finds the bad patterns of each session. For CM, a history that is CC has none exactly if it is CM (POPL 2017, lemma
 /// 6).
 ///
-/// Those sessions are decided, from the first on, whose work is at most `cap` steps in all; what is found in others
-/// does not count. So the result does not depend on how many threads there are, nor on which of them is the faster.
+/// Sessions are decided in order, as long as their total work is at most `cap` steps; violations in later sessions
+/// do not count. So the result does not depend on how many threads there are, nor on which of them is the faster.
 pub(crate) fn memory(kv: &Sessions, past: Past, cap: u64, budget: &Budget) -> Memory {
     let threads = crate::parallel::threads(kv.sessions().max(1));
     let threads = if kv.ops.len() < 1_000 { 1 } else { threads };

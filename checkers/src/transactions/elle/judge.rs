@@ -64,8 +64,8 @@ impl Judge<'_> {
         self.model.forbids(found) || self.sessions && unordered()
     }
 
-    /// What may be held against a model. The version order of registers rests on that nobody installs a version before
-    /// the one that he had read; only read committed rules that out.
+    /// The findings that count against a model. The version order of registers assumes that no transaction installs a
+    /// version before the one that it read; only read committed rules that out.
     fn sure(&self, mut found: Phenomena) -> Phenomena {
         const DIRTY: [(Phenomenon, Phenomenon); 4] = [
             (Phenomenon::CyclicVersions, Phenomenon::G1c),

@@ -56,7 +56,7 @@ pub(super) struct Orders<'a> {
     updaters: Vec<(u32, u32)>,
 }
 
-/// What a transaction saw of a key before it appended to it: the lengths of versions, and how many own appends came
+/// A transaction's view of a key before it appended to it: the lengths of versions, and how many own appends came
 /// before.
 #[derive(Clone, Copy, Debug)]
 struct Seen {

@@ -282,8 +282,8 @@ impl RwRegister {
         Ok(judge.verdict(&registers.faults, &found, deps.graph.edges()))
     }
 
-    /// What is wrong with a part of a history in which `anomaly` was found. What is read there from nowhere may come
-    /// from elsewhere, unless that is what was found.
+    /// The anomalies of a part of a history in which `anomaly` was found. A value without a writer in that part may
+    /// come from the rest of the history, unless that read is the anomaly.
     fn anomalies(
         &self,
         anomaly: &Anomaly,
