@@ -1,11 +1,16 @@
 //! Chooses and finds the mechanism that makes network faults between local nodes. Shared with `squall`; not stable.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use serde_json::Value;
 use squall_history::text::count;
 use squall_targets::{Cluster, NodeHandle};
 
 use crate::faults::{KERNEL, SWITCH};
+
+/// How often a run checks that the switch still forwards.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Makes nftables, iptables and tc the mechanisms of a local cluster. Call it before any network fault is probed.
 pub async fn use_kernel(cluster: &Cluster) -> Result<()> {
@@ -27,6 +32,20 @@ pub(crate) async fn switch(cluster: &Cluster) -> Option<&NodeHandle> {
     use_switch(cluster).await.ok()?;
     // Other environments have an agent in this place too, and it may agree to any probe.
     counters(cluster).await.and(cluster.switch.as_ref())
+}
+
+/// Waits until a switch that forwards now has failed, and returns the error. Its nodes are then cut off from each other.
+/// If the kernel forwards, this waits for ever.
+pub async fn switch_failure(cluster: Cluster) -> anyhow::Error {
+    let Some(agent) = counters(&cluster).await.and(cluster.switch) else {
+        return std::future::pending().await;
+    };
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        if let Err(error) = agent.observe(SWITCH).await {
+            return error.context("the network between the nodes has failed");
+        }
+    }
 }
 
 /// A warning if the switch lost packets that no fault was meant to drop.

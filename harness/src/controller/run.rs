@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use squall_checkers::{FaultEvent, History, Judge, Op, Type};
-use squall_nemeses::{Chaos, Composition, Journal, RECOVER, Scene, Schedule, forgotten};
+use squall_nemeses::{Chaos, Composition, Journal, RECOVER, Scene, Schedule, forgotten, network};
 use squall_results::{Run, RunConfig};
 use squall_targets::systems::file::StartTimeout;
 use squall_targets::systems::running::somebody_accepts;
@@ -17,6 +17,7 @@ use squall_workloads::{Client, Workload};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::ending::Ending;
 use super::environment::Environment;
 use super::key_cleanup::{self, KeysFile, OwnKeys};
 use super::live_check::LiveCheck;
@@ -113,15 +114,16 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     };
     let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
     let mut log = RunLog::create(&run.log_path())?;
-    let ending = Ending::new(stop);
+    let mut ending = Ending::new(stop, network::switch_failure(cluster.clone()));
     let mut live_check = if plan.keep_going { None } else { LiveCheck::new(&plan.judge, ending.now.clone()) };
     let mut sinks = All(vec![&mut recorder, &mut log, &mut display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
     let (target, op_set) = (plan.target.clone(), plan.workload.op_set.clone());
     let ended = stage.perform(plan, run, &cluster, client, &ending, &mut sinks).await;
     stage.notes.extend(target.warnings());
-    stage.notes.extend(squall_nemeses::network::warning(&cluster).await);
-    let is_cut_off = ending.is_stopped() || ended.is_err();
+    stage.notes.extend(network::warning(&cluster).await);
+    let failure = ending.failure();
+    let is_cut_off = ending.is_stopped() || failure.is_some() || ended.is_err();
     if is_cut_off {
         stage.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
     }
@@ -135,7 +137,7 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     display.finish();
     let recorded = recorder.finish(is_cut_off)?;
     // A verdict on what nobody can look at again is worth little.
-    let broken = ended.err().or(recorded.on_disk.err());
+    let broken = failure.or(ended.err()).or(recorded.on_disk.err());
     let Stage { faults, notes, lacking } = stage;
     Ok(Ran { history: recorded.history, faults, notes, lacking, broken })
 }
@@ -229,37 +231,6 @@ async fn set_up(client: &dyn Client, cluster: &Cluster) -> Result<()> {
     client.setup().await.context("the setup of the workload failed")?;
     client.close().await;
     Ok(())
-}
-
-/// Why the main phase ends before its time.
-struct Ending {
-    /// Turns true when the run is told to stop.
-    stop: watch::Receiver<bool>,
-    /// Turns true when the run is told to stop, or at its first violation.
-    now: watch::Sender<bool>,
-    /// Dropping it ends the task that passes the one on to the other.
-    _forward: JoinSet<()>,
-}
-
-impl Ending {
-    fn new(stop: watch::Receiver<bool>) -> Ending {
-        let (now, mut forward, mut stopped) = (watch::Sender::new(false), JoinSet::new(), stop.clone());
-        let end = now.clone();
-        forward.spawn(async move {
-            if stopped.wait_for(|&stop| stop).await.is_ok() {
-                end.send_replace(true);
-            }
-        });
-        Ending { stop, now, _forward: forward }
-    }
-
-    fn is_stopped(&self) -> bool {
-        *self.stop.borrow()
-    }
-
-    fn is_violated(&self) -> bool {
-        !self.is_stopped() && *self.now.borrow()
-    }
 }
 
 /// What is learned on the way, whether or not the run comes to its end.

@@ -90,6 +90,21 @@ fn is_readable(folder: &Folder, run: &RunDir) {
     assert!(!checked.stderr.contains("faults.jsonl, line"), "healing damaged the journal: {checked:#?}");
 }
 
+/// The nodes were cut off from each other for the rest of the run, and it ended with exit code 0.
+#[test]
+fn a_run_whose_switch_is_killed_stops_and_blames_no_node() {
+    let running = Running::start("--time-limit 10m -w set -n partition --interval 300ms --op-timeout 1s");
+    running.folder.run_with("faults.jsonl", "injected");
+    let is_switch = |(pid, _): &(i32, String)| {
+        fs::read_link(format!("/proc/{pid}/fd/2")).is_ok_and(|log| log.ends_with("switch/agent.log"))
+    };
+    let (switch, _) = marked(&running.marker.0).into_iter().find(is_switch).expect("the agent of the switch");
+    kill(Pid::from_raw(switch), Signal::SIGKILL).unwrap();
+    let (folder, said) = running.end();
+    assert!(said.code(255).stderr.contains("the network between the nodes has failed"));
+    assert!(folder.run().history().is_cut_off());
+}
+
 #[test]
 fn a_signal_heals_keeps_and_judges() {
     for (signal, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143), (Signal::SIGHUP, 143)] {

@@ -1,0 +1,48 @@
+//! The reasons for which a run ends before its time limit.
+
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+
+/// Ends a run at a signal, at a failure of squall's own machinery, or at the first violation.
+pub(super) struct Ending {
+    /// Turns true at a signal or a failure.
+    pub(super) stop: watch::Receiver<bool>,
+    /// Turns true with `stop`, or at the first violation.
+    pub(super) now: watch::Sender<bool>,
+    failure: oneshot::Receiver<anyhow::Error>,
+    /// Dropping it ends the task that waits for the signal and the failure.
+    _waiting: JoinSet<()>,
+}
+
+impl Ending {
+    pub(super) fn new(
+        mut signal: watch::Receiver<bool>,
+        failure: impl Future<Output = anyhow::Error> + Send + 'static,
+    ) -> Ending {
+        let (stopped, stop) = watch::channel(*signal.borrow());
+        let (now, (failed, reason)) = (watch::Sender::new(false), oneshot::channel());
+        let (end, mut waiting) = (now.clone(), JoinSet::new());
+        waiting.spawn(async move {
+            tokio::select! {
+                Ok(_) = signal.wait_for(|&signal| signal) => {}
+                error = failure => drop(failed.send(error)),
+            }
+            stopped.send_replace(true);
+            end.send_replace(true);
+        });
+        Ending { stop, now, failure: reason, _waiting: waiting }
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
+    }
+
+    pub(super) fn is_violated(&self) -> bool {
+        !self.is_stopped() && *self.now.borrow()
+    }
+
+    /// The failure that stopped the run, if one did. Call it before the cluster is closed.
+    pub(super) fn failure(&mut self) -> Option<anyhow::Error> {
+        self.failure.try_recv().ok()
+    }
+}
