@@ -15,7 +15,7 @@ use super::packets::Flows;
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::faults::{Profile, settings};
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::nodes::{known, names};
+use crate::nodes::{expanded, known, names};
 use crate::{network, words};
 
 /// How `-n` names it.
@@ -140,8 +140,8 @@ impl FromStr for Map {
                 }
                 (None, nodes) => {
                     map.name(name)?;
-                    for node in nodes.split('/') {
-                        let before = map.placed.insert(node.to_owned(), name.to_owned());
+                    for node in nodes.split('/').flat_map(expanded) {
+                        let before = map.placed.insert(node.clone(), name.to_owned());
                         ensure!(before.is_none(), "{node} is in two regions");
                     }
                 }
@@ -305,12 +305,15 @@ mod tests {
             ("a-b=80ms+c-a=5ms", "how far is b from c? b-c=80ms"),
             ("us", "one region is near to itself"),
             ("us=n1+eu=n1", "n1 is in two regions"),
+            ("us=n1..n4+eu=n4..n6", "n4 is in two regions"),
             ("a-b=1ms+b-a=2ms", "b-a is there twice"),
         ] {
             let error = format!("{:#}", text.parse::<Map>().unwrap_err());
             assert!(error.contains(part), "{text}: {error}");
         }
         assert!("us+eu=n9".parse::<Map>().unwrap().checked(3).is_err());
+        let backwards = "us+eu=n3..n1".parse::<Map>().unwrap().checked(3).unwrap_err();
+        assert!(backwards.to_string().contains("lowest node first"), "{backwards}");
         assert!("us+eu".parse::<Map>().unwrap().checked(1).is_err());
     }
 }
