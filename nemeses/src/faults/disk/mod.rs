@@ -149,7 +149,9 @@ impl NodeFault for Disk {
         if let Some(means) = &self.means {
             return means.suffice(args);
         }
-        let place = std::env::temp_dir().join(format!("squall-fuse-{}", std::process::id()));
+        // Not the pid: agents in containers can have the same pid and the same /tmp.
+        let unique = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
+        let place = std::env::temp_dir().join(format!("squall-fuse-{unique:x}"));
         std::fs::create_dir_all(&place).with_context(|| format!("making {}", place.display()))?;
         let tried = Means::find(&place).and_then(|means| means.suffice(args));
         std::fs::remove_dir(&place).with_context(|| format!("removing {}", place.display()))?;

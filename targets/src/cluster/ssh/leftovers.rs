@@ -101,7 +101,8 @@ done
         )),
         device = act(r#"ip link del "$l""#),
         service = act(r#"setsid sh "$r/service-is-down" > /dev/null 2>&1 < /dev/null"#),
-        files = act(r#"umount -R "$r/data" 2> /dev/null; rm -rf "$r"; rmdir "${r%/*}" 2> /dev/null"#),
+        // The folder of the run stays while another node of this machine has its files there.
+        files = act(r#"umount -R "$r/data" 2> /dev/null; rm -rf "$r"; rmdir "${r%/*}" 2> /dev/null || :"#),
     );
     // As root, but in the directory of the user that logs in.
     let sudo = remote.sudo();
