@@ -35,6 +35,7 @@ pub fn main<T>(
     let mut failed = 0;
     for (name, test) in selected {
         *CURRENT.lock().unwrap() = Some(name.clone());
+        println!("running 1 test");
         match run(test) {
             Ok(()) => println!("test {name} ... ok"),
             Err(why) => {

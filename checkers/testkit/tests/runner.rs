@@ -8,7 +8,7 @@ use squall_testkit::{harness, has, is_child, skip};
 /// With this variable the binary holds the sample tests.
 const SAMPLES: &str = "SQUALL_TEST_SAMPLES";
 
-const SAMPLE_TESTS: [(&str, fn()); 7] = [
+const SAMPLE_TESTS: [(&str, fn()); 8] = [
     ("passes", || assert!(has(&["sh"]))),
     ("passes_too", || println!("the word skipped in the output is no skip")),
     ("lacks_a_program", || assert!(!has(&["sh", "no-such-program"]))),
@@ -20,15 +20,17 @@ const SAMPLE_TESTS: [(&str, fn()); 7] = [
         assert!(child.args(["--exact", "lacks_a_program"]).status().unwrap().success());
     }),
     ("is_a_child_entry", || assert!(!is_child("SQUALL_TEST_NEVER_SET"))),
+    ("exits_early", || std::process::exit(0)),
     ("fails_after_a_skip", || {
         skip("a reason that must not hide the failure");
         panic!("the message of the failure");
     }),
 ];
 
-const TESTS: [(&str, fn()); 3] = [
+const TESTS: [(&str, fn()); 4] = [
     ("a_skipped_test_is_listed_and_never_counted_as_passed", skipped_tests),
     ("a_failure_is_shown_at_the_end_and_fails_the_run", a_failure),
+    ("a_test_that_exits_before_its_end_has_failed", || assert_eq!(run_samples(&["exits_early"]).0, 1)),
     ("a_filter_that_matches_nothing_is_an_error", || assert_eq!(run_samples(&["no-such-test"]).0, 2)),
 ];
 
@@ -71,7 +73,7 @@ not installed: no-such-program
 }
 
 fn a_failure() {
-    let (code, output) = run_samples(&[]);
+    let (code, output) = run_samples(&["passes", "lacks", "skip"]);
     let end = "== failed tests\n    testkit/samples fails_after_a_skip\n\n2 passed, 1 failed, 3 skipped in ";
     assert!(code == 1 && output.contains(end), "{code}: {output}");
     assert!(output.contains("the message of the failure"), "{output}");

@@ -60,7 +60,9 @@ impl Report {
         } else if results.into_iter().any(|(_, result)| result.starts_with("ignored")) {
             reasons.insert("marked as ignored");
         }
-        if !ended.status.success() {
+        // A test that calls `exit(0)` has not come to its last assertion.
+        let has_begun = ended.output.lines().any(|line| line == "running 1 test");
+        if !ended.status.success() || has_begun && !ended.output.contains("test result: ok") {
             show("FAILED");
             // The reason at once, for a run that is interrupted before its summary.
             let panic = ended.output.lines().skip_while(|line| !line.contains("panicked at"));
