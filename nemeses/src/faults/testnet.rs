@@ -7,7 +7,8 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use nix::sched::{CloneFlags, setns};
+use nix::sched::{CloneFlags, CpuSet, sched_getcpu, sched_setaffinity, setns};
+use nix::unistd::Pid;
 
 use squall_targets::agent::NodeFault as _;
 use squall_testkit::again;
@@ -110,6 +111,10 @@ impl TestNet {
 
     /// With the bridge forwarding. Ports and addresses are those of a local cluster.
     pub(crate) fn new(n: usize) -> TestNet {
+        // Each core queues the packets that are sent on it, so a sender that changes cores can overtake its own packets.
+        let mut one_core = CpuSet::new();
+        one_core.set(sched_getcpu().unwrap()).unwrap();
+        sched_setaffinity(Pid::from_raw(0), &one_core).unwrap();
         let mut script = "set -e; mount -t tmpfs none /run; ip link set lo up; ip link add br0 type bridge; \
             ip link set br0 up\n"
             .to_owned();

@@ -62,7 +62,6 @@ struct Stage {
 }
 
 /// What a cell might leave behind on the machine.
-#[derive(Debug, PartialEq)]
 struct Host {
     interfaces: BTreeSet<String>,
     mounts: BTreeSet<String>,
@@ -75,6 +74,17 @@ impl Host {
             .map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mounts = fs::read_to_string("/proc/self/mountinfo")?;
         Ok(Host { interfaces: names.collect(), mounts: mounts.lines().map(str::to_owned).collect() })
+    }
+
+    /// The interfaces and mounts that the machine has now and did not have then.
+    fn added(&self) -> Result<Vec<String>> {
+        let now = Host::look()?;
+        Ok(now
+            .interfaces
+            .difference(&self.interfaces)
+            .chain(now.mounts.difference(&self.mounts))
+            .cloned()
+            .collect())
     }
 }
 
@@ -143,17 +153,17 @@ impl Stage {
 
     /// Waits until no process of the test lives, then looks at what else could be left.
     fn nothing_is_left(&self) -> Result<()> {
+        // Other tests make and remove interfaces and mounts of their own in the meantime.
         for _ in 0..6000 {
-            if self.processes()?.is_empty() {
+            if self.processes()?.is_empty() && self.before.added()?.is_empty() {
                 break;
             }
             sleep(Duration::from_millis(10));
         }
         let left = self.processes()?;
         ensure!(left.is_empty(), "processes are left: {left:?}");
-        let after = Host::look()?;
-        ensure!(after.interfaces == self.before.interfaces, "interfaces: {:?}", after.interfaces);
-        ensure!(after.mounts == self.before.mounts, "mounts: {:?}", after.mounts);
+        let added = self.before.added()?;
+        ensure!(added.is_empty(), "interfaces or mounts are left: {added:?}");
         ensure!(
             fs::read_dir(self.directory.path().join("tmp"))?.next().is_none(),
             "files are left in the tmp directory"
