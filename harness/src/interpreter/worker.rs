@@ -138,6 +138,6 @@ fn completed(op: Op, completion: Completion) -> Op {
         kind = Type::Info;
         error = Some("mistake in the client: a completion is ok, fail or info, not invoke".to_owned());
     }
-    debug_assert!(kind != Type::Ok || op.process != Process::Nemesis);
+    assert!(kind != Type::Ok || op.process != Process::Nemesis);
     Op { kind, value: value.unwrap_or(op.value), error, ..op }
 }

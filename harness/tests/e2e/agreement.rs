@@ -44,7 +44,8 @@ fn every_design_keeps_its_promise_and_gets_the_same_verdict_in_every_way() {
     let tests: Vec<Vec<String>> = plan.lines().map(|line| shell_words(line).split_off(2)).collect();
     assert_eq!(tests.len(), squall_refkv::catalog::DESIGNS.len(), "{plan}");
     let run = |words: &Vec<String>| {
-        let (folder, args) = (Folder::new(), words.join(" ").replace("--time-limit 5s", "--time-limit 3s"));
+        let (folder, args) =
+            (Folder::new(), words.join(" ").replace("--time-limit 5s", "--time-limit 3s --rate 100"));
         let has_fault = |_: &Said| faults(&folder.run().faults(), 0).iter().any(|fault| fault.confirmed);
         let said = folder.squall_until(&args, has_fault).code(0);
         assert!(has_fault(&said), "{said:#?}");

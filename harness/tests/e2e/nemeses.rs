@@ -15,7 +15,8 @@ fn bites(nemesis: &str, seed: u64) -> usize {
         (Folder::new(), Machine::now(), format!("{nemesis}-{}", std::process::id()));
     let seconds = 3 << seed;
     let args = format!(
-        "test -q -n {nemesis} --nodes 5 --time-limit {seconds}s --interval 1s --op-timeout 1s --seed {seed}"
+        "test -q -n {nemesis} --nodes 5 --rate 100 --time-limit {seconds}s --interval 1s --op-timeout 1s \
+         --seed {seed}"
     );
     let run = |args: &str| ended(folder.command(SQUALL).args(args.split(' ')).env(MARKER, &marker));
     let said = folder.repeated(&args, |_| true, run).code(0);

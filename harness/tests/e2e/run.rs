@@ -57,7 +57,7 @@ fn passes(entry: &Entry) {
     let design = squall_refkv::catalog::DESIGNS.iter().find(serves);
     let design = design.unwrap_or_else(|| panic!("{workload}: no design serves {}", entry.op_set)).name;
     let folder = Folder::new();
-    let said = folder.squall(&format!("{SHORT} -w {workload} -o design={design}")).code(0);
+    let said = folder.squall(&format!("{SHORT} --rate 100 -w {workload} -o design={design}")).code(0);
     assert!(said.stdout.starts_with(&format!("VALID  {}: ", workload)), "{said:#?}");
     let run = folder.run();
     stands_alone(&run, workload);

@@ -155,7 +155,7 @@ impl UniqueWrites {
             let (Step::Call(at) | Step::Crash(at) | Step::Return(at)) = *step;
             let entry = problem.entries[at as usize];
             let returns = matches!(step, Step::Return(_));
-            debug_assert!(!returns || entry.complete != NEVER, "what returns has a completion");
+            assert!(!returns || entry.complete != NEVER, "what returns has a completion");
             match self.ops[at as usize] {
                 Role::Read(value) if returns => {
                     let cluster = way.get(&at).copied().unwrap_or(value);

@@ -219,6 +219,6 @@ fn name(cycle: &[Arc]) -> String {
         () if holds(PROCESS) => "-process",
         () => "",
     };
-    debug_assert!(!holds(LINK));
+    assert!(!holds(LINK));
     format!("{class}{suffix}")
 }

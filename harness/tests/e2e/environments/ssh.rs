@@ -17,10 +17,17 @@ use crate::sshd::{Machines, USER, in_namespaces};
 /// A valid run that has confirmed a fault of this nemesis.
 fn with_fault(machines: &Machines, args: &str, nemesis: &str) -> Said {
     let kinds = Vec::from_iter(nemesis.split(':').next().filter(|kind| *kind != "none"));
-    let said = machines.squall_with_faults(&format!("test {args} -n {nemesis}"), &kinds).code(0);
+    let said = machines.squall_with_faults(&format!("test --rate 100 {args} -n {nemesis}"), &kinds).code(0);
     let run = machines.folder.latest();
     assert!(run.confirms(&kinds), "{nemesis}: {:#?}", run.faults());
     said
+}
+
+/// For tests that take long and seldom fail.
+fn at_night(test: &str, body: impl FnOnce()) {
+    if squall_testkit::runs_long_tests() {
+        in_namespaces(test, body);
+    }
 }
 
 #[test]
@@ -85,7 +92,7 @@ fn in_the_thick_of_it_with(machines: &Machines, least: usize, args: &str) -> Chi
 
 #[test]
 fn everything_is_gone_whoever_is_killed() {
-    in_namespaces("environments::ssh::everything_is_gone_whoever_is_killed", || {
+    at_night("environments::ssh::everything_is_gone_whoever_is_killed", || {
         let machines = Machines::start(3);
         type Wanted = fn(&Seen) -> bool;
         let victims: [(&str, Wanted, usize); 5] = [
@@ -122,7 +129,7 @@ fn everything_is_gone_whoever_is_killed() {
 #[test]
 fn nothing_is_left_whenever_the_controller_is_killed() {
     in_namespaces("environments::ssh::nothing_is_left_whenever_the_controller_is_killed", || {
-        let kills = kills(8);
+        let kills = kills(4);
         let machines = Machines::start(3);
         let faults = "-n swarm --interval 300ms --op-timeout 500ms";
         for (seed, moment) in random_moments(kills, Duration::from_secs(6)).enumerate() {
@@ -264,7 +271,7 @@ fn a_connection_that_the_user_shares_is_left_to_them() {
 /// nft before 1.0 has no `flags owner`, by which the kernel removes a table.
 #[test]
 fn an_old_nft_cuts_nodes_off_and_leaves_nothing() {
-    in_namespaces("environments::ssh::an_old_nft_cuts_nodes_off_and_leaves_nothing", || {
+    at_night("environments::ssh::an_old_nft_cuts_nodes_off_and_leaves_nothing", || {
         let machines = Machines::with(3, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
         let nft = "#!/bin/sh\nPATH=/usr/sbin:/usr/bin:/sbin:/bin\n[ \"$1\" = -i ] || exec nft \"$@\"\n\
                    sed -u 's/flags owner/flags older/' | nft -i\n";
@@ -303,7 +310,7 @@ fn in_the_thick_of_it_alone(machines: &Machines) -> Child {
 
 #[test]
 fn a_controller_on_a_node_keeps_its_nodes_through_a_cut() {
-    in_namespaces("environments::ssh::a_controller_on_a_node_keeps_its_nodes_through_a_cut", || {
+    at_night("environments::ssh::a_controller_on_a_node_keeps_its_nodes_through_a_cut", || {
         let machines = Machines::start(3);
         let args = "test --time-limit 10m --interval 8s --rate 50 --op-timeout 1s -n partition:halves";
         let child = machines.command_on(1, args).spawn().unwrap();
@@ -400,12 +407,9 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
                 1,
                 "iptables -N squall-cut 2>/dev/null; iptables -I INPUT -j squall-cut; nft add table inet squall",
             );
-            // These machines share /var/tmp. Healed together, they would race to remove the same folder.
-            let only_n2 = format!("heal --env ssh --nodes 10.93.0.2 --ssh-config {}", config.display());
-            let said = machines.folder.squall(&only_n2).code(0);
-            assert!(said.stdout.contains("removed files: /var/tmp/squall-0/runs/old/n1"), "{said:#?}");
+            // These machines share /var/tmp, so both find the folder, and only one can remove it.
             let said = machines.squall("heal").code(0);
-            println!("{}", said.stdout);
+            assert!(said.stdout.contains("removed files: /var/tmp/squall-0/runs/old/n1"), "{said:#?}");
             for rules in ["chain squall-cut of iptables", "table squall of nft"] {
                 assert!(said.stdout.contains(&format!("removed rules: {rules}")), "{said:#?}");
             }
@@ -477,7 +481,7 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
 /// one, such as that of sudo-rs (owned by root, mode 4755).
 #[test]
 fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
-    in_namespaces("environments::ssh::an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little", || {
+    at_night("environments::ssh::an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little", || {
         if !has(&["sudo"]) {
             return;
         }

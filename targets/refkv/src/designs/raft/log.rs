@@ -62,7 +62,7 @@ impl Log {
 
     /// Adds an entry at the end.
     pub fn push(&mut self, entry: Entry) {
-        debug_assert_eq!(entry.pos.index, self.last().index + 1, "the log has no gap");
+        assert_eq!(entry.pos.index, self.last().index + 1, "the log has no gap");
         self.entries.push(entry);
     }
 
