@@ -34,8 +34,8 @@ pub(crate) async fn switch(cluster: &Cluster) -> Option<&NodeHandle> {
     counters(cluster).await.and(cluster.switch.as_ref())
 }
 
-/// Waits until a switch that forwards now has failed, and returns the error. Its nodes are then cut off from each other.
-/// If the kernel forwards, this waits for ever.
+/// Waits until a switch that forwards now has failed, and returns the error. Its nodes are then cut off from each
+/// other. If the kernel forwards, this waits for ever.
 pub async fn switch_failure(cluster: Cluster) -> anyhow::Error {
     let Some(agent) = counters(&cluster).await.and(cluster.switch) else {
         return std::future::pending().await;

@@ -111,7 +111,7 @@ impl TestNet {
 
     /// With the bridge forwarding. Ports and addresses are those of a local cluster.
     pub(crate) fn new(n: usize) -> TestNet {
-        // Each core queues the packets that are sent on it, so a sender that changes cores can overtake its own packets.
+        // Each core queues the packets that are sent on it, so packets can overtake each other between cores.
         let mut one_core = CpuSet::new();
         one_core.set(sched_getcpu().unwrap()).unwrap();
         sched_setaffinity(Pid::from_raw(0), &one_core).unwrap();
