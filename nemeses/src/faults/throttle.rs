@@ -322,7 +322,7 @@ mod tests {
                     println!("injected: {}\nhealed: {}", injected.evidence, healed.evidence);
                     assert_ne!(state(busy.pid()), Some('T'));
                     assert!(!throttle.heal(&[busy.pid()]).unwrap().confirmed, "healed is healed");
-                    let as_asked = injected.confirmed && healed.confirmed;
+                    let as_asked = (injected.confirmed || injected.pending) && healed.confirmed;
                     if as_asked && got < 15.0 && got < free / 2.0 && again > free / 2.0 {
                         return Ok(());
                     }

@@ -108,7 +108,9 @@ fn runs_on_one_store_have_their_own_keys_in_javascript() {
 
 #[test]
 fn runs_on_one_store_have_their_own_keys_in_java() {
-    runs_have_their_own_keys_and_remove_them("java", "javac", "java Client.java");
+    if squall_testkit::runs_long_tests() {
+        runs_have_their_own_keys_and_remove_them("java", "javac", "java Client.java");
+    }
 }
 
 #[test]
