@@ -211,7 +211,11 @@ impl Protocol for RabbitMq {
 
     async fn set_up(&self, connection: &mut Connection) -> Result<()> {
         let kind = if self.0.option("queue") == "mirrored" { "classic" } else { "quorum" };
-        let arguments = [short("x-queue-type"), vec![b'S'], long(kind.as_bytes())].concat();
+        let mut arguments = [short("x-queue-type"), vec![b'S'], long(kind.as_bytes())].concat();
+        if kind == "quorum" {
+            // RabbitMQ 4 drops a message after 20 deliveries by default. Version 3 has no value for "no limit".
+            arguments.extend([&short("x-delivery-limit")[..], b"I", &i32::MAX.to_be_bytes()].concat());
+        }
         const DURABLE: u8 = 2;
         let declare = [&[0, 0][..], &short(&self.queue()), &[DURABLE], &long(&arguments)].concat();
         connection.call(1, DECLARE, &declare, DECLARE_OK).await?;

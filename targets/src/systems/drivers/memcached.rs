@@ -93,8 +93,8 @@ impl Protocol for Memcached {
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));
         let login = &self.0.login;
-        if login.password.is_some() {
-            // The first thing that is stored is no value, but who the client is.
+        // The login is a `set`, which a server without authentication would store, password and all.
+        if login.password.is_some() && connection.say("version\r\n").await?.starts_with("CLIENT_ERROR") {
             let who = format!("{} {}", login.user_or("squall"), login.password());
             let said = connection.say(&format!("set login 0 0 {}\r\n{who}\r\n", who.len())).await?;
             ensure!(said == "STORED", "memcached says {said}");

@@ -7,9 +7,10 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::time::timeout;
 
-use super::Purpose;
 use super::connecting::{Connecting, Protocol};
+use super::{Purpose, TIMEOUT};
 use crate::systems::stream::Stream;
 
 pub(super) const PORT: u16 = 1883;
@@ -20,12 +21,16 @@ const CONNECT: u8 = 0x10;
 const CONNACK: u8 = 0x20;
 /// With an acknowledgement, to be retained.
 const PUBLISH: u8 = 0x33;
+/// Without an acknowledgement, and not to be retained.
+const PUBLISH_PLAIN: u8 = 0x30;
 const PUBACK: u8 = 0x40;
 const SUBSCRIBE: u8 = 0x82;
+const SUBACK: u8 = 0x90;
 const UNSUBSCRIBE: u8 = 0xa2;
 const UNSUBACK: u8 = 0xb0;
-const PING: u8 = 0xc0;
-const PONG: u8 = 0xd0;
+
+/// The flag of a message that the broker had retained.
+const RETAINED: u8 = 1;
 
 /// The number of every packet: there is never more than one under way.
 const NUMBER: [u8; 2] = [0, 1];
@@ -75,38 +80,44 @@ impl Connection {
         Ok((kind, body))
     }
 
-    /// Waits for a packet of this kind, and returns the messages that come before it.
-    async fn until(&mut self, wanted: u8) -> Result<Vec<Message>> {
-        let mut messages = Vec::new();
+    /// Waits for a packet of this kind, and returns its body. Messages that arrive are added to the list.
+    async fn until(&mut self, wanted: u8, messages: &mut Vec<Message>) -> Result<Vec<u8>> {
         loop {
-            let (kind, mut body) = self.packet().await?;
-            if kind == wanted {
-                return Ok(messages);
+            let (kind, body) = self.packet().await?;
+            if kind & 0xf0 == PUBLISH_PLAIN {
+                messages.push(Message::parse(kind, &body));
             }
-            if kind & 0xf0 == PUBLISH & 0xf0 {
-                let length = body.get(..2).map_or(0, |length| u16::from_be_bytes([length[0], length[1]]));
-                let payload = body.split_off(body.len().min(2 + usize::from(length)));
-                messages.push(Message { topic: body.split_off(2.min(body.len())), payload });
+            if kind == wanted {
+                return Ok(body);
             }
         }
     }
 
-    /// The retained messages of the topics that match.
-    async fn retained(&mut self, topics: &str) -> Result<Vec<Message>> {
-        let topics = text(topics);
-        self.send(SUBSCRIBE, &[&NUMBER[..], &topics, &[0]].concat()).await?;
-        // What is retained comes before the answer to this.
-        self.send(PING, &[]).await?;
-        let messages = self.until(PONG).await?;
-        self.send(UNSUBSCRIBE, &[&NUMBER[..], &topics].concat()).await?;
-        self.until(UNSUBACK).await?;
+    /// The retained messages of the topics that match a filter. `topic` is one that matches.
+    ///
+    /// Nothing in MQTT says that no message is retained. But the messages of one topic arrive in order (section 4.6),
+    /// so this publishes a marker after the subscription and collects what comes before it.
+    async fn retained(&mut self, filter: &str, topic: &str) -> Result<Vec<Message>> {
+        static MARKERS: AtomicU64 = AtomicU64::new(0);
+        let marker = format!("marker-{}-{}", std::process::id(), MARKERS.fetch_add(1, Ordering::Relaxed));
+        let mut messages = Vec::new();
+        self.send(SUBSCRIBE, &[&NUMBER[..], &text(filter), &[0]].concat()).await?;
+        let granted = self.until(SUBACK, &mut messages).await?;
+        ensure!(granted.last() == Some(&0), "the broker refuses a subscription to {filter}");
+        self.send(PUBLISH_PLAIN, &[&text(topic)[..], marker.as_bytes()].concat()).await?;
+        while messages.last().is_none_or(|message| message.payload != marker.as_bytes()) {
+            self.until(PUBLISH_PLAIN, &mut messages).await?;
+        }
+        self.send(UNSUBSCRIBE, &[&NUMBER[..], &text(filter)].concat()).await?;
+        self.until(UNSUBACK, &mut Vec::new()).await?;
+        messages.retain(|message| message.is_retained);
         Ok(messages)
     }
 
     /// Has the broker retain a message, in place of the one before. An empty one takes its place and is not retained.
     async fn retain(&mut self, topic: &str, payload: &[u8]) -> Result<()> {
         self.send(PUBLISH, &[&text(topic)[..], &NUMBER, payload].concat()).await?;
-        self.until(PUBACK).await.map(drop)
+        self.until(PUBACK, &mut Vec::new()).await.map(drop)
     }
 }
 
@@ -114,6 +125,16 @@ impl Connection {
 struct Message {
     topic: Vec<u8>,
     payload: Vec<u8>,
+    is_retained: bool,
+}
+
+impl Message {
+    fn parse(kind: u8, body: &[u8]) -> Message {
+        let length = body.get(..2).map_or(0, |length| u16::from_be_bytes([length[0], length[1]]));
+        let (topic, payload) = body.split_at(body.len().min(2 + usize::from(length)));
+        let topic = topic.get(2..).unwrap_or_default().to_vec();
+        Message { topic, payload: payload.to_vec(), is_retained: kind & RETAINED != 0 }
+    }
 }
 
 #[async_trait]
@@ -144,9 +165,22 @@ impl Protocol for Mqtt {
         Ok(connection)
     }
 
+    /// A broker may acknowledge a message that the user is not allowed to publish, and drop it (MQTT-3.3.5-2).
+    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
+        let topic = self.0.key("probe");
+        connection.retain(&topic, b"1").await?;
+        let found = timeout(TIMEOUT, connection.retained(&topic, &topic)).await.unwrap_or(Ok(Vec::new()))?;
+        ensure!(
+            !found.is_empty(),
+            "the broker did not return a retained message: it must retain messages, and let this user publish and \
+             subscribe below squall/"
+        );
+        connection.retain(&topic, b"").await
+    }
+
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {
         let own = self.0.prefix();
-        for message in connection.retained(&format!("{own}#")).await? {
+        for message in connection.retained(&format!("{own}#"), &self.0.key("probe")).await? {
             let topic = String::from_utf8(message.topic)?;
             ensure!(topic.starts_with(&own), "the broker sent {topic}, which nobody asked for");
             connection.retain(&topic, b"").await?;
@@ -161,7 +195,7 @@ impl Protocol for Mqtt {
         let topic = self.0.key_of(key);
         match &*op.f {
             "read" => {
-                let found = connection.retained(&topic).await?;
+                let found = connection.retained(&topic, &topic).await?;
                 let value: Value = match found.last() {
                     Some(message) => serde_json::from_slice(&message.payload)?,
                     None => Value::Null,

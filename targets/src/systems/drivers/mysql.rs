@@ -25,6 +25,20 @@ const CAPABILITIES: u32 = 0x0200 | 0x2000 | 0x8000 | 0x0008 | 0x0008_0000;
 /// And encrypted from then on.
 const ENCRYPTED: u32 = 0x0800;
 
+/// Errors after which a statement had no effect, by the "Server Error Message Reference" of MySQL and "MariaDB Error
+/// Codes". After any other error the outcome is unknown.
+const DEFINITE: [u16; 13] = [
+    1213, // deadlock, or a failed certification in Galera: the transaction was rolled back
+    1205, // lock wait timeout: the statement was rolled back
+    1020, // the record has changed since it was read (snapshot isolation)
+    3101, // group replication rolled the transaction back
+    1047, // unknown command: a Galera node outside the primary component
+    1062, // duplicate key
+    1290, 1792, 1836, // the server or the transaction is read-only
+    1044, 1142, // access denied
+    1064, 1146, // bad syntax; no such table
+];
+
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(MySql(purpose))))
 }
@@ -32,7 +46,10 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 struct MySql(Purpose);
 
 /// A connection on which the server waits for a query.
-struct Connection(BufReader<Stream>);
+struct Connection {
+    stream: BufReader<Stream>,
+    is_discarded: bool,
+}
 
 /// A packet that is read from its beginning.
 struct Packet(VecDeque<u8>);
@@ -86,6 +103,13 @@ impl Packet {
         (number, format!("{number} {}", String::from_utf8_lossy(self.0.make_contiguous())))
     }
 
+    fn failure(&mut self) -> Failure {
+        match self.error() {
+            (number, why) if DEFINITE.contains(&number) => Failure::Refused(why),
+            (_, why) => anyhow::anyhow!(why).into(),
+        }
+    }
+
     /// Whether it ends a list of columns or rows.
     fn is_end(&self) -> bool {
         self.first() == 0xfe && self.0.len() < 9
@@ -94,11 +118,11 @@ impl Packet {
 
 impl Connection {
     async fn packet(&mut self) -> std::io::Result<Packet> {
-        Ok(read(&mut self.0).await?.1)
+        Ok(read(&mut self.stream).await?.1)
     }
 
     async fn send(&mut self, number: u8, body: &[u8]) -> std::io::Result<()> {
-        self.0.write_all(&framed(number, body)).await
+        self.stream.write_all(&framed(number, body)).await
     }
 
     /// Connects to a server that has this host in its certificate, and logs in.
@@ -121,7 +145,8 @@ impl Connection {
             stream.write_all(&framed(number, &answer)).await?;
             number += 1;
         }
-        let mut connection = Connection(BufReader::new(login.secure(stream, host).await?));
+        let mut connection =
+            Connection { stream: BufReader::new(login.secure(stream, host).await?), is_discarded: false };
         let (user, password) = (login.user_or(USER), login.password());
         answer.extend(user.bytes().chain([0]));
         let proven = proof(NATIVE, password, &salt)?;
@@ -131,7 +156,7 @@ impl Connection {
         answer.extend(format!("{database}\0{NATIVE}\0").bytes());
         connection.send(number, &answer).await?;
         loop {
-            let (number, mut reply) = read(&mut connection.0).await?;
+            let (number, mut reply) = read(&mut connection.stream).await?;
             let answer = match reply.first() {
                 0 => return Ok(connection),
                 0xff => bail!("{}", reply.error().1),
@@ -185,19 +210,17 @@ async fn read(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<(u8, Pac
 impl Session for Connection {
     const IS_MYSQL: bool = true;
 
+    fn discard(&mut self) {
+        self.is_discarded = true;
+    }
+
     async fn query(&mut self, statement: &str) -> Result<Answer, Failure> {
         let mut query = vec![3];
         query.extend(statement.bytes());
         self.send(0, &query).await?;
         let mut head = self.packet().await?;
         match head.first() {
-            0xff => {
-                return Err(match head.error() {
-                    // The server ends, or does not know what became of it.
-                    (1053 | 1180 | 1317 | 1927, why) => anyhow::anyhow!(why).into(),
-                    (_, why) => Failure::Refused(why),
-                });
-            }
+            0xff => return Err(head.failure()),
             0 => {
                 head.bytes(1);
                 return Ok(Answer { changed: head.length().unwrap_or(0), ..Answer::default() });
@@ -213,7 +236,7 @@ impl Session for Connection {
                 return Ok(answer);
             }
             if row.first() == 0xff {
-                return Err(Failure::Refused(row.error().1));
+                return Err(row.failure());
             }
             let mut value = || {
                 let length = row.length()?;
@@ -231,7 +254,8 @@ impl Protocol for MySql {
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let (address, host) = (self.0.address(node, PORT), self.0.endpoints.host(node));
         let mut connection = Connection::open(address, &host, &self.0.login).await?;
-        let mut settings = Vec::new();
+        // Without autocommit the answer to a single write would acknowledge nothing.
+        let mut settings = vec!["SET autocommit = 1".to_owned()];
         let isolation = self.0.option("isolation").replace('-', " ");
         if !isolation.is_empty() {
             settings.push(format!("SET SESSION TRANSACTION ISOLATION LEVEL {isolation}"));
@@ -241,9 +265,7 @@ impl Protocol for MySql {
             settings.push(format!("SET SESSION wsrep_sync_wait = {waits}"));
         }
         for setting in settings {
-            if let Err(Failure::Refused(why)) = connection.query(&setting).await {
-                bail!("{setting}: {why}");
-            }
+            sql::must(&mut connection, &setting).await?;
         }
         Ok(connection)
     }
@@ -258,5 +280,9 @@ impl Protocol for MySql {
 
     async fn perform(&self, connection: &mut Connection, op: &Op) -> Result<Completion> {
         sql::perform(connection, &self.0, op).await
+    }
+
+    fn is_usable(&self, connection: &Connection) -> bool {
+        !connection.is_discarded
     }
 }

@@ -48,6 +48,7 @@ struct Connection {
     stream: BufReader<Stream>,
     /// Whether the server turned out to be a replica.
     is_replica: bool,
+    is_discarded: bool,
 }
 
 /// A message of the server: its kind and what it says.
@@ -72,7 +73,7 @@ impl Connection {
             ensure!(stream.read_u8().await? == b'S', "the server does not encrypt: leave tls and ca out");
         }
         let stream = BufReader::new(login.secure(stream, host).await?);
-        let mut connection = Connection { stream, is_replica: false };
+        let mut connection = Connection { stream, is_replica: false, is_discarded: false };
         let user = login.user_or(USER);
         let parameters = format!("user\0{user}\0database\0{}\0\0", login.database.as_deref().unwrap_or(USER));
         let mut hello = (parameters.len() as u32 + 8).to_be_bytes().to_vec();
@@ -117,6 +118,19 @@ impl Connection {
     }
 }
 
+/// The SQLSTATE codes and classes after which a statement had no effect, by appendix A of the PostgreSQL manual. After
+/// any other error the outcome is unknown: 40003 and 08007 say so by name, and 57P01 may interrupt a commit.
+const DEFINITE: [&str; 8] = [
+    "40001", // serialization_failure
+    "40P01", // deadlock_detected
+    "55P03", // lock_not_available
+    "25006", // read_only_sql_transaction
+    "25P02", // in_failed_sql_transaction
+    "22",    // data exception
+    "23",    // integrity constraint violation
+    "42",    // syntax error or access rule violation
+];
+
 /// The code and the text of an error.
 fn said(body: &[u8]) -> String {
     let fields: Vec<&[u8]> = body.split(|&byte| byte == 0).collect();
@@ -150,6 +164,10 @@ fn row(mut body: &[u8]) -> Option<Vec<Option<String>>> {
 impl Session for Connection {
     const IS_MYSQL: bool = false;
 
+    fn discard(&mut self) {
+        self.is_discarded = true;
+    }
+
     async fn query(&mut self, statement: &str) -> Result<Answer, Failure> {
         let mut query = vec![b'Q'];
         query.extend((statement.len() as u32 + 5).to_be_bytes());
@@ -165,11 +183,10 @@ impl Session for Connection {
                     let last = tag.trim_end_matches('\0').rsplit(' ').next();
                     answer.changed = last.and_then(|number| number.parse().ok()).unwrap_or(0);
                 }
-                // The server ends, perhaps in the middle of a commit.
-                (b'E', body) if said(&body).starts_with("57P") => {
-                    return Err(anyhow::anyhow!(said(&body)).into());
-                }
-                (b'E', body) => refusal = Some(said(&body)),
+                (b'E', body) => match said(&body) {
+                    why if DEFINITE.iter().any(|code| why.starts_with(code)) => refusal = Some(why),
+                    why => return Err(anyhow::anyhow!(why).into()),
+                },
                 (b'Z', _) => break,
                 _ => {}
             }
@@ -208,9 +225,7 @@ impl Protocol for Postgres {
         let isolation = self.purpose.option("isolation").replace('-', " ");
         if !isolation.is_empty() {
             let set = format!("SET default_transaction_isolation = '{isolation}'");
-            if let Err(Failure::Refused(why)) = connection.query(&set).await {
-                bail!("{set}: {why}");
-            }
+            sql::must(&mut connection, &set).await?;
         }
         Ok(connection)
     }
@@ -231,6 +246,6 @@ impl Protocol for Postgres {
 
     /// A client that asks Patroni does so again when its primary is none any more.
     fn is_usable(&self, connection: &Connection) -> bool {
-        self.patroni.is_none() || !connection.is_replica
+        !connection.is_discarded && (self.patroni.is_none() || !connection.is_replica)
     }
 }

@@ -33,6 +33,16 @@ pub(super) const OP_SETS: &[&str] = &[
     "monotonic",
 ];
 
+/// The error codes with which Redis rejects a command before it runs (the Redis Cluster specification, and the manual's
+/// pages on replication, ACLs and transactions). Any other error, `ERR` too, may come from a proxy that gave up on the
+/// server.
+const DEFINITE: &str = "MOVED ASK TRYAGAIN CLUSTERDOWN CROSSSLOT READONLY MASTERDOWN NOREPLICAS LOADING BUSY OOM \
+                        MISCONF NOAUTH NOPERM WRONGTYPE EXECABORT";
+
+fn is_definite(error: &str) -> bool {
+    DEFINITE.split(' ').any(|code| error.split(' ').next() == Some(code))
+}
+
 /// Sets a key if it has the old value; a key that is not there has the value null.
 const CAS: &str = "if (redis.call('GET', KEYS[1]) or 'null') == ARGV[1] then \
                    redis.call('SET', KEYS[1], ARGV[2]) return 1 end return 0";
@@ -193,8 +203,7 @@ impl Redis {
     /// What the last reply says of the operation.
     fn completion(&self, op: &Op, reply: &Reply) -> Result<Completion> {
         Ok(match (&*op.f, &op.value, reply) {
-            // `ERR` alone may also come from a proxy that gave up on the server.
-            (f, _, Reply::Error(error)) if f != "read" && error.starts_with("ERR ") => {
+            (f, _, Reply::Error(error)) if f != "read" && !is_definite(error) => {
                 Completion::info(error.as_str())
             }
             (_, _, Reply::Error(error)) => Completion::fail(error.as_str()),
@@ -347,7 +356,9 @@ mod tests {
         let refused =
             answered("register", &write, "-READONLY You can't write against a read only replica.\r\n");
         assert_eq!(refused.await.kind, Type::Fail);
-        assert_eq!(answered("register", &write, "-ERR upstream timed out\r\n").await.kind, Type::Info);
+        for error in ["-ERR upstream timed out\r\n", "-upstream failure\r\n"] {
+            assert_eq!(answered("register", &write, error).await.kind, Type::Info);
+        }
     }
 
     /// An append that was refused within a transaction passed for done, and was then lost.
@@ -359,6 +370,8 @@ mod tests {
         assert_eq!(done, Completion::value(json!([["append", 1, 5], ["r", 1, [5]]])));
         let refused = answered("txn", &txn, &format!("{queued}*2\r\n-NOPERM no\r\n*0\r\n")).await;
         assert_eq!(refused.kind, Type::Info);
+        let one_by_one = answered("txn", &txn, "-NOPERM multi\r\n:1\r\n*0\r\n-NOPERM exec\r\n").await;
+        assert_eq!(one_by_one.kind, Type::Info);
     }
 
     /// On a cluster that outlives runs, the second read what the first had written.

@@ -43,8 +43,13 @@ impl Server {
         let bytes: Vec<u8> = commands.iter().flat_map(|words| command(words)).collect();
         self.0.write_all(&bytes).await?;
         let (mut last, mut refusal) = (Reply::Nothing, None);
-        for _ in commands {
+        for words in commands {
             last = reply(&mut self.0).await?;
+            if let Reply::Error(error) = &last
+                && words[0] == "MULTI"
+            {
+                bail!("MULTI was refused, so the commands after it ran one by one: {error}");
+            }
             let is_error = matches!(last, Reply::Error(_));
             refusal = refusal.or_else(|| is_error.then(|| last.clone()));
         }

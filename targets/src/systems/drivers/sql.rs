@@ -45,7 +45,7 @@ impl Answer {
 
 /// Why a statement brought nothing.
 pub(super) enum Failure {
-    /// The server refused it, and undoes the transaction.
+    /// The server refused it with an error that its manual makes definite: the statement had no effect.
     Refused(String),
     /// Nobody knows.
     Unknown(anyhow::Error),
@@ -64,6 +64,18 @@ pub(super) trait Session: Send + Sync {
     const IS_MYSQL: bool;
 
     async fn query(&mut self, statement: &str) -> Result<Answer, Failure>;
+
+    /// Marks the connection as unusable. The server rolls back an open transaction when it is closed.
+    fn discard(&mut self);
+}
+
+/// Runs a statement that must succeed.
+pub(super) async fn must<S: Session>(session: &mut S, statement: &str) -> Result<()> {
+    match session.query(statement).await {
+        Ok(_) => Ok(()),
+        Err(Failure::Refused(why)) => bail!("{statement}: {why}"),
+        Err(Failure::Unknown(error)) => Err(error.context(statement.to_owned())),
+    }
 }
 
 /// Makes the table, and the accounts of a bank.
@@ -78,12 +90,7 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
         statements.extend(accounts);
     }
     for statement in statements {
-        if let Err(failure) = session.query(&statement).await {
-            match failure {
-                Failure::Refused(why) => bail!("{statement}: {why}"),
-                Failure::Unknown(error) => return Err(error.context(statement)),
-            }
-        }
+        must(session, &statement).await?;
     }
     Ok(())
 }
@@ -113,7 +120,12 @@ pub(super) async fn perform<S: Session>(session: &mut S, purpose: &Purpose, op: 
         Err(Failure::Unknown(error)) => Err(error),
         Err(Failure::Refused(why)) => match session.query("ROLLBACK").await {
             Err(Failure::Unknown(error)) => Err(error.context(why)),
-            _ => Ok(Completion::fail(why)),
+            // The transaction is still open, and in MySQL the next BEGIN would commit it.
+            Err(Failure::Refused(_)) => {
+                session.discard();
+                Ok(Completion::fail(why))
+            }
+            Ok(_) => Ok(Completion::fail(why)),
         },
     }
 }

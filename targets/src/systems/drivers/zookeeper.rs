@@ -47,8 +47,9 @@ const AUTH_NUMBER: i32 = -4;
 const NO_NODE: i32 = -101;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
-/// The server gave up on the request, or on the session: nobody knows what became of it.
-const UNKNOWN: [i32; 3] = [-4, -7, -112];
+/// The codes of `KeeperException` after which a request had no effect: these three, BadArguments, NoAuth, NotEmpty,
+/// InvalidACL and NotReadOnly. After any other, such as ConnectionLoss, the outcome is unknown.
+const DEFINITE: [i32; 8] = [NO_NODE, BAD_VERSION, NODE_EXISTS, -8, -102, -111, -114, -119];
 
 struct Session {
     stream: BufReader<Stream>,
@@ -130,7 +131,7 @@ impl Session {
             body.take(8)?;
             let refusal = body.int()?;
             match number == self.asked {
-                _ if UNKNOWN.contains(&refusal) => bail!("the server gave up ({refusal})"),
+                _ if refusal != 0 && !DEFINITE.contains(&refusal) => bail!("the server gave up ({refusal})"),
                 true if refusal == 0 => return Ok(Ok(body)),
                 true => return Ok(Err(refusal)),
                 false => {}
@@ -262,8 +263,10 @@ impl ZooKeeper {
                 Err(NO_NODE) => Completion::value(json!([pair[0], null])),
                 Err(refusal) => refused(refusal),
             },
-            ("write", value) => {
-                let data = value.to_string();
+            // A delete writes null. A znode that is made again counts its versions anew, so a slow cas could match one
+            // of its next life.
+            ("write" | "delete", value) => {
+                let data = if f == "delete" { Value::Null.to_string() } else { value.to_string() };
                 let mut done = session.set(path, &data, -1).await?;
                 if matches!(done, Err(NO_NODE)) {
                     done = session.create(path, &data).await?;
@@ -273,10 +276,6 @@ impl ZooKeeper {
                 }
                 done.map_or_else(refused, |_| Completion::ok())
             }
-            ("delete", _) => match session.ask(Ask::Delete, path, &(-1_i32).to_be_bytes()).await? {
-                Ok(_) | Err(NO_NODE) => Completion::ok(),
-                Err(refusal) => refused(refusal),
-            },
             ("cas", Value::Array(values)) if values.len() == 2 => {
                 let (old, new) = (&values[0], values[1].to_string());
                 let done = match session.get(path, syncs).await? {

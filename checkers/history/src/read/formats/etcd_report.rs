@@ -4,7 +4,8 @@
 //! Each becomes a transaction on registers. A condition that held is a read of what was written at that revision, and a
 //! range reads null of the keys in it that it did not return. A delete writes a value of its own; that such a key was
 //! not there is not judged, for it may have been so before it was written or after any delete. Left out are reads of
-//! the past, which ask for a revision, and keys that ever had a lease: they go away by themselves.
+//! the past, which ask for a revision, listings of keys only, and keys that ever had a lease: they go away by
+//! themselves.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -204,6 +205,10 @@ fn steps(asked: &Value, told: &Value) -> Option<Vec<Step>> {
 
 /// The keys read of a range, if it was answered. It ends behind the last key in the response where a limit cut it off.
 fn range(asked: &Value, told: &Value) -> Option<Step> {
+    // A listing of keys has no values to judge.
+    if asked["KeysOnly"] == true {
+        return None;
+    }
     let from = asked["Start"].as_str()?.to_owned();
     let answer = told["KVs"].as_array()?;
     let found: Vec<Found> = answer.iter().filter_map(found).collect();
@@ -295,6 +300,9 @@ mod tests {
             "Call":1,"Output":
              {"Range":{"KVs":[{"Key":"a","Value":{"Value":"1"},"ModRevision":2}],"Count":1},
             "Revision":2,"Error":""},"Return":2}
+            {"ClientId":2,"Input":{"Type":"range","Range":{"Start":"a","End":"c","KeysOnly":true,"Revision":0}},
+            "Call":3,"Output":{"Range":{"KVs":[{"Key":"a","Value":{"Value":""},"ModRevision":2}],"Count":1},
+            "Revision":2,"Error":""},"Return":4}
             {"ClientId":0,"Input":{"Type":"compact","Compact":{"Revision":2}},
             "Call":3,"Output":{"Revision":2,"Error":""},"Return":4}"#;
         let text = [put(1, 20, "b", "9", "timeout"), put(1, 10, "a", "2", ""), range.into()].concat();
