@@ -11,7 +11,7 @@ use nix::time::{ClockId, clock_gettime};
 use squall_history::text::count;
 use squall_targets::agent::calls::{Answer, Answers, Call, Test, Watched};
 
-use super::skew::Skew;
+use super::skew::Skews;
 use crate::sys::CLOCK_STUB_MARK;
 
 /// CLOCK_REALTIME, REALTIME_COARSE and TAI; CLOCK_MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE and BOOTTIME.
@@ -32,7 +32,7 @@ const MOVED_MAX: usize = 4096;
 #[derive(Default)]
 pub(super) struct RawCalls {
     /// In force, and since when by the true clocks.
-    skew: RwLock<Option<(Skew, [i64; 2])>>,
+    skew: RwLock<Option<(Skews, [i64; 2])>>,
     answered: AtomicU64,
     waits: AtomicU64,
     /// By thread and address, what was put there: who waits again for the same reads it.
@@ -62,7 +62,7 @@ impl fmt::Display for Counts {
 
 impl RawCalls {
     /// From now on they show this, or the true time.
-    pub(super) fn skew(&self, skew: Option<(Skew, [i64; 2])>) {
+    pub(super) fn skew(&self, skew: Option<(Skews, [i64; 2])>) {
         if skew.is_some() {
             self.answered.store(0, Ordering::Relaxed);
             self.waits.store(0, Ordering::Relaxed);
@@ -78,10 +78,8 @@ impl RawCalls {
     /// What a clock truly shows and how far it shall be ahead, if it is skewed, in nanoseconds.
     fn look(&self, clock: i32) -> Option<(i64, i64)> {
         let kin = KIN.iter().position(|kin| kin.contains(&(clock as u32)))?;
-        let (skew, since) = (*self.skew.read().unwrap_or_else(PoisonError::into_inner))?;
-        if !skew.clocks.each()[kin] {
-            return None;
-        }
+        let (skews, since) = (*self.skew.read().unwrap_or_else(PoisonError::into_inner))?;
+        let skew = skews[kin]?;
         let time = clock_gettime(ClockId::from_raw(clock)).ok()?;
         let now = time.tv_sec() * 1_000_000_000 + time.tv_nsec();
         Some((now, skew.error_ns(now - since[kin])))
@@ -222,6 +220,7 @@ mod tests {
     use squall_targets::agent::NodeFault as _;
     use squall_targets::agent::calls::Calls;
 
+    use super::super::Skew;
     use super::super::fault::Clock;
     use super::super::hook::now;
     use super::*;
@@ -367,10 +366,16 @@ mod tests {
                 assert!((290..30_000).contains(&waited), "{way}: {waited} ms");
             }
             clock.heal(&pids).unwrap();
-            for (what, kind) in reads {
+            for (what, kind) in reads.into_iter().filter(|&(_, kind)| kind == 0) {
                 near(program.ahead_s(what, kind), 0.0);
             }
-            assert!(program.waits_ms("futex", 0) >= 290, "and all is as before");
+            near(program.ahead_s("clock 1", 1), 3600.0);
+            for clock in [0, 1] {
+                assert!(
+                    (290..30_000).contains(&program.waits_ms("futex", clock)),
+                    "waits end when they should"
+                );
+            }
         });
     }
 

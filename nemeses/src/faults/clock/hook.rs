@@ -11,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
 
-use super::skew::Skew;
+use super::skew::Skews;
 use super::vdso::{self, Vdso};
 use crate::faults::processes::{hold, release};
 use crate::sys::clock_stub;
@@ -76,11 +76,11 @@ impl<'a> Hook<'a> {
 
     /// Makes the clocks show what they shall, from now on. A process that stands before its first instruction need not
     /// be stopped.
-    pub(super) fn skew(&self, skew: &Skew, since: [i64; 2], until: [i64; 2], stands: bool) -> Result<()> {
+    pub(super) fn skew(&self, skews: &Skews, since: [i64; 2], until: [i64; 2], stands: bool) -> Result<()> {
         if self.found()? == Found::Genuine {
             self.change(stands, Hook::take_over)?;
         }
-        self.write_params(skew, since, until)
+        self.write_params(skews, since, until)
     }
 
     /// Gives the functions back. Whether they had been taken.
@@ -171,9 +171,10 @@ impl<'a> Hook<'a> {
     }
 
     /// The sequence is odd while the others are written: who reads meanwhile waits.
-    fn write_params(&self, skew: &Skew, since: [i64; 2], until: [i64; 2]) -> Result<()> {
-        let rate = (i128::from(skew.drift_ppm) << 32) / 1_000_000;
-        for (clock, on) in skew.clocks.each().into_iter().enumerate() {
+    fn write_params(&self, skews: &Skews, since: [i64; 2], until: [i64; 2]) -> Result<()> {
+        for (clock, skew) in skews.iter().enumerate() {
+            let (on, skew) = (skew.is_some(), skew.unwrap_or_default());
+            let rate = (i128::from(skew.drift_ppm) << 32) / 1_000_000;
             let at = self.params() + 64 * clock as u64;
             let mut sequence = [0; 8];
             self.memory.read_exact_at(&mut sequence, at)?;

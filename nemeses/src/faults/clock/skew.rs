@@ -57,6 +57,14 @@ impl Clocks {
     }
 }
 
+/// The skews of the real-time clock and of the monotonic clock.
+#[cfg(target_arch = "x86_64")]
+pub(super) type Skews = [Option<Skew>; 2];
+
+/// The time that is allowed for a change of the skew to reach every process.
+#[cfg(target_arch = "x86_64")]
+const SWITCH_NS: i64 = 200_000_000;
+
 /// The longest that can be asked for: 200 years.
 const NS_MAX: f64 = 200.0 * 365.25 * 86_400e9;
 
@@ -118,6 +126,28 @@ impl Skew {
             }
         }
         Ok(())
+    }
+
+    /// The skew of each clock of a node whose monotonic clock is ahead by this much already.
+    ///
+    /// A monotonic clock never goes back, so it ignores a negative offset, and a strobe is a single jump ahead.
+    #[cfg(target_arch = "x86_64")]
+    pub(super) fn by_clock(&self, lead_ns: i64) -> Skews {
+        let [real, monotonic] = self.clocks.each();
+        let kept = Skew { offset_ns: lead_ns, clocks: Clocks::Monotonic, ..Skew::default() };
+        // A slow clock is behind by the time that it reaches a process. It gets a head start for that.
+        let head_start_ns = -self.drift_ppm.min(0) * (SWITCH_NS / 1_000_000);
+        let jump_ns =
+            self.offset_ns.max(0).saturating_add(self.strobe_ns.abs()).saturating_add(head_start_ns);
+        let offset_ns = lead_ns.saturating_add(jump_ns).min(lead_ns.max(NS_MAX as i64));
+        let own = Skew { offset_ns, drift_ppm: self.drift_ppm, ..kept };
+        [real.then_some(*self), if monotonic { Some(own) } else { (lead_ns > 0).then_some(kept) }]
+    }
+
+    /// How far ahead a monotonic clock must stay if this skew ends `after_ns` after it began.
+    #[cfg(target_arch = "x86_64")]
+    pub(super) fn lead_ns(&self, after_ns: i64) -> i64 {
+        self.error_ns(after_ns).max(self.error_ns(after_ns + SWITCH_NS)).max(0)
     }
 
     /// What the clock shows `after_ns` after it was skewed, less what it should.
