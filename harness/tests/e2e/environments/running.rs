@@ -49,6 +49,12 @@ def pods(selector):
     return selector["selector"]["pods"]["prod"]
 if verb == "get" and "NO_CHAOS_MESH" in os.environ:
     sys.exit("error: the server doesn't have a resource type networkchaos")
+if verb == "get" and "-f" in words:
+    resources = json.load(open(words[words.index("-f") + 1]))
+    for item in resources["items"]:
+        found = [pod for pod in pods(item["spec"]) + pods(item["spec"]["target"]) if pod != os.environ.get("GONE")]
+        item["status"] = {"experiment": {"containerRecords": [{"id": "prod/" + pod} for pod in found]}}
+    print(json.dumps(resources))
 if verb in ("apply", "delete"):
     for spec in (item["spec"] for item in json.load(open(words[words.index("-f") + 1]))["items"]):
         assert (spec["action"], spec["direction"]) == ("partition", "to")
@@ -205,7 +211,14 @@ fn a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was() 
                 !cuts.is_empty() && cuts.iter().all(|cut| cut.contains("AllInjected")),
                 "{cuts:?} {said:#?}"
             );
-            assert!(run.path("chaos-mesh/cut-n1.json").exists());
+            assert!(run.path("chaos-mesh/1-cut-n1.json").exists());
+
+            nodes.0.write("at-once.toml", "step = [{ at = '0s', for = '1h', fault = 'partition:halves' }]");
+            let said = ended(
+                nodes.squall_by("mesh.toml", "--time-limit 1s --schedule at-once.toml").env("GONE", "db2"),
+            );
+            assert!(!nodes.0.latest().confirms(&["partition"]), "{said:#?}");
+            assert!(nodes.0.latest().holds("faults.jsonl", "injected nothing into prod/db2"), "{said:#?}");
             // An administrator is allowed to create the resources even where their type is not installed.
             let mut bare = nodes.squall_by("mesh.toml", "--time-limit 5s");
             let said = ended(bare.args(["-n", "partition"]).env("NO_CHAOS_MESH", "1")).code(3);

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -52,6 +53,7 @@ impl ChaosMesh {
             addresses: cluster.nodes.iter().map(|node| node.node.ips().collect()).collect(),
             run: run.to_owned(),
             folder: folder.to_owned(),
+            injections: AtomicUsize::new(0),
             injected: Mutex::default(),
         });
         let line = |agent: Option<Arc<dyn AgentLink>>, at: usize| -> Arc<dyn AgentLink> {
@@ -144,8 +146,18 @@ struct Mesh {
     addresses: Vec<Vec<IpAddr>>,
     run: String,
     folder: PathBuf,
-    /// The files of the faults in force, since when, and how many directions each has.
-    injected: Mutex<BTreeMap<PathBuf, (Instant, usize)>>,
+    /// The number of injections so far, which names their files.
+    injections: AtomicUsize,
+    /// The faults in force, by their kind and node.
+    injected: Mutex<BTreeMap<(String, usize), Injected>>,
+}
+
+#[derive(Clone)]
+struct Injected {
+    file: String,
+    since: Instant,
+    directions: usize,
+    is_confirmed: bool,
 }
 
 /// The line to a node, or to the network between all if it has no agent.
@@ -209,37 +221,51 @@ impl Mesh {
     async fn inject(&self, fault: &str, at: usize, args: &Value) -> Result<Receipt> {
         let (flows, directions) = self.flows(fault, at, args)?;
         let name = format!("squall-{fault}-{}-{}", at + 1, self.run.rsplit('-').next().unwrap_or_default());
-        let path = self.path(fault, at);
+        let number = self.injections.fetch_add(1, Ordering::Relaxed) + 1;
+        let file =
+            self.folder.join(format!("{number}-{fault}-n{}.json", at + 1)).to_string_lossy().into_owned();
         tokio::fs::create_dir_all(&self.folder).await?;
-        tokio::fs::write(&path, serde_json::to_vec_pretty(&self.pods.resources(&name, &flows))?).await?;
-        let file = path.to_string_lossy();
-        let since = (Instant::now(), directions);
-        self.injected.lock().unwrap_or_else(PoisonError::into_inner).insert(path.clone(), since);
+        tokio::fs::write(&file, serde_json::to_vec_pretty(&self.pods.resources(&name, &flows))?).await?;
+        let since = Instant::now();
+        let note = |is_confirmed| {
+            let injected = Injected { file: file.clone(), since, directions, is_confirmed };
+            self.injected().insert((fault.to_owned(), at), injected);
+        };
+        note(false);
         kubectl(&["apply", "-f", &file]).await?;
         kubectl(&["wait", "-f", &file, "--for=condition=AllInjected", WITHIN]).await?;
+        let missing =
+            missing_pods(&serde_json::from_str(&kubectl(&["get", "-f", &file, "-o", "json"]).await?)?);
+        if !missing.is_empty() {
+            let missing = Vec::from_iter(missing).join(", ");
+            return Ok(Receipt::unconfirmed(format!(
+                "Chaos Mesh injected nothing into {missing}: does the pod exist?"
+            )));
+        }
+        note(true);
         Ok(Receipt::confirmed(format!("Chaos Mesh says AllInjected of {directions} directions"))
             .with("directions", directions))
     }
 
     async fn heal(&self, fault: &str, at: usize) -> Result<Receipt> {
-        let path = self.path(fault, at);
-        let injected = self.injected.lock().unwrap_or_else(PoisonError::into_inner).get(&path).copied();
-        let Some((since, directions)) = injected else {
+        let key = (fault.to_owned(), at);
+        let injected = self.injected().get(&key).cloned();
+        let Some(Injected { file, since, directions, is_confirmed }) = injected else {
             return Ok(Receipt::unconfirmed("nothing was injected"));
         };
         let lasted = since.elapsed();
-        kubectl(&["delete", "-f", &path.to_string_lossy(), "--ignore-not-found", WITHIN]).await?;
-        self.injected.lock().unwrap_or_else(PoisonError::into_inner).remove(&path);
+        kubectl(&["delete", "-f", &file, "--ignore-not-found", WITHIN]).await?;
+        self.injected().remove(&key);
         let evidence = match lasted > LASTS {
             false => format!("{directions} directions recovered by Chaos Mesh"),
             true => format!("it ended by itself after {} s", LASTS.as_secs()),
         };
-        Ok(Receipt { confirmed: lasted <= LASTS, ..Receipt::confirmed(evidence) }
+        Ok(Receipt { confirmed: is_confirmed && lasted <= LASTS, ..Receipt::confirmed(evidence) }
             .with("directions", directions))
     }
 
-    fn path(&self, fault: &str, at: usize) -> PathBuf {
-        self.folder.join(format!("{fault}-n{}.json", at + 1))
+    fn injected(&self) -> MutexGuard<'_, BTreeMap<(String, usize), Injected>> {
+        self.injected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// What a fault with these arguments does, and to how many directions between two nodes. `at` receives packets.
@@ -279,6 +305,25 @@ impl Mesh {
         }
         Ok((flows, directions))
     }
+}
+
+/// The pods that these resources name and that have no record in their status, as `namespace/pod`. Chaos Mesh skips a
+/// pod that does not exist, and `AllInjected` speaks only of the others.
+fn missing_pods(resources: &Value) -> BTreeSet<String> {
+    // `kubectl get` prints a single resource without a list around it.
+    let items = resources["items"].as_array().map_or(std::slice::from_ref(resources), Vec::as_slice);
+    let mut missing = BTreeSet::new();
+    for item in items {
+        let records = item["status"]["experiment"]["containerRecords"].as_array();
+        let has_record = |pod: &String| records.into_iter().flatten().any(|record| record["id"] == **pod);
+        for selector in [&item["spec"]["selector"], &item["spec"]["target"]["selector"]] {
+            for (namespace, pods) in selector["pods"].as_object().into_iter().flatten() {
+                let pods = pods.as_array().into_iter().flatten().filter_map(Value::as_str);
+                missing.extend(pods.map(|pod| format!("{namespace}/{pod}")).filter(|pod| !has_record(pod)));
+            }
+        }
+    }
+    missing
 }
 
 /// What `kubectl` prints, if it succeeds.

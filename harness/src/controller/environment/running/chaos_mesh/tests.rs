@@ -75,6 +75,7 @@ fn mesh() -> Mesh {
         addresses: (0..3).map(|at| vec![ChaosMesh::address(at)]).collect(),
         run: "20260101-120000-etcd-set-95ac".to_owned(),
         folder: PathBuf::new(),
+        injections: AtomicUsize::new(0),
         injected: Mutex::default(),
     }
 }
