@@ -3,7 +3,7 @@
 
 mod family;
 
-use family::{Plan, judge, run};
+use family::{Plan, judge, run, run_slowly};
 use squall_checkers::Valid;
 use squall_refkv::catalog::{BUGS, Bug, Bugs, DESIGNS, Design};
 use std::collections::BTreeSet;
@@ -65,6 +65,17 @@ fn correct_designs_keep_their_promises() {
         println!("{}, {op_set}: {promise} in {seeds} seeds, {done} operations", design.name);
         assert!(done > 30 * seeds as usize, "{}, {op_set}: only {done} operations", design.name);
     }
+}
+
+/// On a busy machine every round of Paxos timed out, and the next one began.
+#[test]
+fn paxos_answers_when_a_round_takes_longer_than_its_first_time_out() {
+    let plan =
+        Plan { design: "paxos", op_set: "register-delete", nodes: 3, replicas: 3, bugs: Bugs::default() };
+    let history = run_slowly(1, plan, 50);
+    let count = |kind| history.iter().filter(|op| op.kind() == kind).count();
+    let (ok, invoked) = (count(squall_checkers::Type::Ok), count(squall_checkers::Type::Invoke));
+    assert!(3 * ok > invoked, "{ok} of {invoked}");
 }
 
 /// The op set of the workload that finds a bug; of two, the one with more operations.

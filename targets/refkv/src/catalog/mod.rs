@@ -219,6 +219,8 @@ pub enum BugKind {
     DeadLetterDropped,
     /// The new name of a checkpoint is not made durable.
     DirectoryNotSynced,
+    /// A shard prepares a transaction whose locks it had given up in between.
+    LockTakenTwice,
 }
 
 /// A mistake that can be switched on, with where and how it shows.

@@ -40,6 +40,19 @@ pub(super) const BUGS: &[Bug] = &[
         ..TWO_PHASE
     },
     Bug {
+        kind: BugKind::LockTakenTwice,
+        name: "lock-taken-twice",
+        breaks: "a shard that has given a slow transaction up locks its keys again when the request is resent, and \
+            lets it write back the values that it read the first time",
+        anomalies: &["stale-read", "lost-write", "nonlinearizable"],
+        workload: "register",
+        nemesis: "packets:delay=150ms@one",
+        recipe: "delay the messages to one node for longer than a shard holds a lock, while others write the same keys",
+        args: &["--election-timeout-ms", "100", "--heartbeat-ms", "30"],
+        section: "Eswaran et al., CACM 1976: no lock is taken after one was released",
+        ..TWO_PHASE
+    },
+    Bug {
         kind: BugKind::ShardGuesses,
         name: "shard-guesses",
         design: "txn-3pc",

@@ -4,8 +4,8 @@
 //! that they take nothing from older rounds, learns the newest state of the key from their answers, changes it, and has
 //! a majority accept the result. There is no leader, no log and no failover: a node that does not answer costs nothing.
 //! Rounds of several nodes on one key get in each other's way, so a node serves all operations that wait for a key in
-//! one round, and waits a random while after a clash. In a cluster of more than nine nodes, five of them are the
-//! acceptors of each key.
+//! one round, and waits a random while after a clash, twice as long after each round that failed. In a cluster of more
+//! than nine nodes, five of them are the acceptors of each key.
 //!
 //! **What it promises.** Every operation on one key or object is linearizable. There are no transactions over several
 //! keys.
@@ -30,6 +30,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How many numbers back the replies of a client's own session are remembered.
 const CLIENT_WINDOW: u64 = 16;
+
+/// How often the waits of a node double. Without this backoff no round ends on a machine that is slower than the first
+/// time-out, and each new round adds to its load.
+const DOUBLINGS_MAX: u32 = 4;
 
 /// The number of a round: unique, and totally ordered.
 type Ballot = (u64, NodeId);
@@ -75,6 +79,8 @@ struct Round {
     replies: Option<Vec<(u64, Reply)>>,
     /// When it is given up for a new one.
     until_ms: u64,
+    /// How many rounds on this key have failed in a row before it.
+    failures: u32,
 }
 
 /// A node.
@@ -95,18 +101,21 @@ impl Paxos {
         let id = self.requests.open(core, ticket, work);
         self.waiting.entry(key.clone()).or_default().insert(id);
         if !self.rounds.contains_key(&key) {
-            self.begin(core, key);
+            self.begin(core, key, 0);
         }
     }
 
     /// Begins a round for all that waits for a key.
-    fn begin(&mut self, core: &mut Core, key: String) {
+    fn begin(&mut self, core: &mut Core, key: String, failures: u32) {
         self.last += 1;
         let ballot = (self.last, core.me().to_owned());
-        let patience = core.setup.heartbeat_ms;
+        let patience = core.setup.heartbeat_ms << failures;
         let until_ms = core.now.ms + core.rng.random_range(2 * patience..6 * patience);
         let (heard, newest, replies) = (BTreeSet::new(), None, None);
-        self.rounds.insert(key.clone(), Round { ballot: ballot.clone(), heard, newest, replies, until_ms });
+        self.rounds.insert(
+            key.clone(),
+            Round { ballot: ballot.clone(), heard, newest, replies, until_ms, failures },
+        );
         core.send_to_voters(&key, &Message::Prepare(key.clone(), ballot));
     }
 
@@ -165,7 +174,7 @@ impl Paxos {
         if waiting.is_empty() {
             self.waiting.remove(&key);
         } else {
-            self.begin(core, key);
+            self.begin(core, key, 0);
         }
     }
 
@@ -214,13 +223,13 @@ impl Rules for Paxos {
         let late = self.rounds.iter().filter(|(_, round)| core.now.ms >= round.until_ms);
         let late: Vec<String> = late.map(|(key, _)| key.clone()).collect();
         for key in late {
-            self.rounds.remove(&key);
+            let failures = self.rounds.remove(&key).map_or(0, |round| DOUBLINGS_MAX.min(round.failures + 1));
             let waiting = self.waiting.entry(key.clone()).or_default();
             waiting.retain(|id| self.requests.get(*id).is_some());
             if waiting.is_empty() {
                 self.waiting.remove(&key);
             } else {
-                self.begin(core, key);
+                self.begin(core, key, failures);
             }
         }
     }
@@ -239,7 +248,8 @@ impl Rules for Paxos {
                 self.last = self.last.max(promised);
                 if let Some(round) = self.rounds.get_mut(&key).filter(|round| round.ballot == ballot) {
                     // Two nodes that try again at once would clash for ever.
-                    let pause = core.rng.random_range(1..=1 + core.setup.heartbeat_ms / 4);
+                    let pause =
+                        core.rng.random_range(1..=1 + (core.setup.heartbeat_ms << round.failures) / 4);
                     round.until_ms = round.until_ms.min(core.now.ms + pause);
                 }
             }

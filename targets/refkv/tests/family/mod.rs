@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const TICK_MS: u64 = 10;
 const CHAOS_MS: u64 = 2500;
+/// Longer than the time-outs of the designs.
+const STALL_MS: u64 = 200;
 /// After healing, before the final reads.
 const QUIET_MS: u64 = 3000;
 const FINAL_MS: u64 = 1500;
@@ -55,6 +57,11 @@ pub(crate) struct World {
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Longest delay of a message from this node: a few are slow for a while.
     slow: BTreeMap<NodeId, u64>,
+    shortest_ms: u64,
+    /// Only some runs have stalls, because little gets done in them.
+    has_stalls: bool,
+    /// A node whose messages to and from others all take [`STALL_MS`] longer, and until when.
+    stalled: Option<(NodeId, u64)>,
     clients: Vec<Client>,
     /// Ticket to client.
     tickets: BTreeMap<u64, usize>,
@@ -80,6 +87,17 @@ pub(crate) fn run(seed: u64, plan: Plan) -> History {
     world.read_everything();
     while world.now < CHAOS_MS + QUIET_MS + FINAL_MS {
         world.millisecond(0.0);
+    }
+    world.history
+}
+
+/// Runs `plan` without faults on a network in which every message takes this time.
+pub(crate) fn run_slowly(seed: u64, plan: Plan, delay_ms: u64) -> History {
+    let mut world = World::new(seed, plan);
+    world.slow = world.names.iter().map(|name| (name.clone(), delay_ms)).collect();
+    world.shortest_ms = delay_ms;
+    while world.now < 8 * CHAOS_MS {
+        world.millisecond(0.0003);
     }
     world.history
 }
@@ -129,6 +147,9 @@ impl World {
             sent: 0,
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
+            shortest_ms: 1,
+            has_stalls: seed.is_multiple_of(4),
+            stalled: None,
             tickets: BTreeMap::new(),
             next_ticket: 0,
             written: 0,
@@ -182,6 +203,7 @@ impl World {
             16 => self.names.clone().iter().for_each(|name| self.crash(name, 100)),
             17..22 => drop(self.slow.insert(any, 150)),
             22..26 => self.slow.clear(),
+            26..30 if self.has_stalls => self.stalled = Some((any, self.now + 3 * STALL_MS)),
             _ => {}
         }
     }
@@ -247,9 +269,11 @@ impl World {
             _ => 1,
         };
         let longest = self.slow.get(from).copied().unwrap_or(5);
+        let stalls = |(node, until): &(NodeId, u64)| self.now < *until && (node == from) != (*node == to);
+        let stall_ms = if self.stalled.as_ref().is_some_and(stalls) { STALL_MS } else { 0 };
         for _ in 0..copies {
             self.sent += 1;
-            let at = self.now + self.rng.random_range(1..=longest);
+            let at = self.now + stall_ms + self.rng.random_range(self.shortest_ms..=longest);
             self.under_way.insert((at, self.sent), (from.clone(), to.clone(), message.clone()));
         }
     }

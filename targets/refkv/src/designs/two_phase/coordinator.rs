@@ -25,6 +25,8 @@ struct Work {
     heard: BTreeSet<NodeId>,
     /// What the keys hold, and in the second phase what they shall hold.
     values: Values,
+    /// In the second phase, what the keys held.
+    read: Values,
     /// The answer, once it is known: the transaction is in its second phase.
     reply: Option<Reply>,
     /// After a clash: when to try again.
@@ -83,7 +85,8 @@ impl Coordinator {
         }
         let (heard, values) = (BTreeSet::new(), Values::new());
         let txn = Txn::default();
-        let work = Work { asked, shards, txn, heard, values, reply: None, again_ms: None };
+        let work =
+            Work { asked, shards, txn, heard, values, read: Values::new(), reply: None, again_ms: None };
         let id = self.requests.open(core, ticket, work);
         self.attempt(core, id);
     }
@@ -108,8 +111,8 @@ impl Coordinator {
             let message = match &work.reply {
                 None => Message::Lock(work.txn.clone(), keys.clone()),
                 Some(_) => {
-                    let values = keys.iter().map(|key| (key.clone(), work.values[key].clone()));
-                    Message::Prepare(work.txn.clone(), values.collect())
+                    let own = |all: &Values| keys.iter().map(|key| (key.clone(), all[key].clone())).collect();
+                    Message::Prepare(work.txn.clone(), own(&work.read), own(&work.values))
                 }
             };
             core.send(shard, &message);
@@ -142,6 +145,7 @@ impl Coordinator {
         if work.heard.len() < work.shards.len() {
             return;
         }
+        work.read = work.values.clone();
         work.reply = Some(work.asked.run(&mut work.values));
         work.heard = left;
         if reads && core.has(BugKind::LocksFreedEarly) {

@@ -57,8 +57,8 @@ pub(crate) enum Message {
     Lock(Txn, Vec<String>),
     /// Locked; the values. None: another transaction has a lock.
     Locked(Txn, Option<Values>),
-    /// To a shard: write these values to disk, but let nobody see them.
-    Prepare(Txn, Values),
+    /// To a shard: if the keys still hold the first values, write the second ones to disk, but let nobody see them.
+    Prepare(Txn, Values, Values),
     /// Whether the shard still has the locks, and can commit.
     Prepared(Txn, bool),
     /// To a shard: the transaction is committed, or is not.
@@ -116,8 +116,8 @@ impl<const THREE: bool> Rules for TwoPhase<THREE> {
                 let values = self.shard.lock(core, &txn, &keys);
                 core.send(&from, &Message::Locked(txn, values));
             }
-            Message::Prepare(txn, values) => {
-                let can = self.shard.prepare(core, &txn, values);
+            Message::Prepare(txn, read, values) => {
+                let can = self.shard.prepare(core, &txn, &read, values);
                 core.send(&from, &Message::Prepared(txn, can));
             }
             Message::Decided(txn, commits) => {

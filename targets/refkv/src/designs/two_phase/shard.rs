@@ -24,7 +24,7 @@ pub(super) struct Shard {
     parts: BTreeMap<Txn, Part>,
     /// Which transaction has a key.
     locks: BTreeMap<String, Txn>,
-    /// The last transactions that ended here: a message that was overtaken by the end must not lock anything.
+    /// The last transactions that ended here: a message that was overtaken by the end should not block their keys.
     ended: VecDeque<Txn>,
 }
 
@@ -65,9 +65,16 @@ impl Shard {
 
     /// Writes down the new values. False if the locks are gone, because the node was restarted or had given the
     /// transaction up.
-    pub(super) fn prepare(&mut self, core: &mut Core, txn: &Txn, mut values: Values) -> bool {
+    pub(super) fn prepare(&mut self, core: &mut Core, txn: &Txn, read: &Values, mut values: Values) -> bool {
         let Some(part) = self.parts.get_mut(txn) else { return false };
         if part.prepared.is_none() {
+            // The locks may have been given up and taken again by a `Lock` that was sent twice, with another
+            // transaction's write in between. Broken under the bug: the old values are then written back.
+            let is_current =
+                read.iter().all(|(key, value)| self.store.get(key).unwrap_or(&Value::Null) == value);
+            if !is_current && !core.has(BugKind::LockTakenTwice) {
+                return false;
+            }
             values.retain(|key, value| self.store.get(key).unwrap_or(&Value::Null) != value);
             let changes = !values.is_empty();
             part.prepared = Some(values);
@@ -81,7 +88,8 @@ impl Shard {
 
     /// Makes the new values visible if the transaction is committed, and frees its keys.
     pub(super) fn finish(&mut self, core: &mut Core, txn: &Txn, commits: bool) {
-        if !self.ended.contains(txn) {
+        // Under the bug a shard forgets at once, which otherwise takes a restart or much load.
+        if !self.ended.contains(txn) && !core.has(BugKind::LockTakenTwice) {
             self.ended.push_back(txn.clone());
             if self.ended.len() > ENDED_MAX {
                 self.ended.pop_front();
