@@ -2,6 +2,7 @@
 //!
 //! One test binary, so that it is linked once; `caps` counts its own memory and stands apart.
 
+mod claims;
 mod conformance;
 mod deletes;
 mod formats;

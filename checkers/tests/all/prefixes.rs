@@ -10,12 +10,12 @@ use squall_checkers::{Budget, Checker, DeltaAtomicity, History, KAtomicity, Op, 
 use squall_testkit::Random;
 
 /// Operations that a family of checkers knows: the function, its argument, and what it may return.
-type Menu = Vec<(&'static str, Value, Value)>;
+pub(crate) type Menu = Vec<(&'static str, Value, Value)>;
 
 /// Random histories of each menu.
 const ROUNDS: u64 = 500;
 
-fn menus() -> Vec<Menu> {
+pub(crate) fn menus() -> Vec<Menu> {
     let keyed = |menu: &Menu| -> Menu {
         let on = |key: i64| menu.iter().map(move |(f, a, b)| (*f, json!([key, a]), json!([key, b])));
         on(1).chain(on(2)).collect()
@@ -119,7 +119,7 @@ fn menus() -> Vec<Menu> {
 
 /// A random history of the menu: each operation with an argument is invoked once, and one in ten fails, or is of
 /// unknown outcome.
-fn history(random: &mut Random, menu: &Menu) -> History {
+pub(crate) fn history(random: &mut Random, menu: &Menu) -> History {
     let (ops, clients) = (2 + random.below(4), 1 + random.below(3));
     let mut open: Vec<Option<usize>> = vec![None; clients];
     let mut process: Vec<u32> = (0..clients as u32).collect();
@@ -168,7 +168,7 @@ fn history(random: &mut Random, menu: &Menu) -> History {
     history
 }
 
-fn text(history: &History) -> String {
+pub(crate) fn text(history: &History) -> String {
     history.iter().map(|op| format!("{:>4} {}\n", op.index(), op.to_op())).collect()
 }
 

@@ -82,7 +82,8 @@ impl Shrink<'_> {
         let allowed = runs_allowed(first.hits.len(), first.runs);
         let mut signalled = first.signalled;
         let mut best = before.for_time(self.time_for(&first, &before));
-        let mut is_smaller = false;
+        // The runs that showed the violation with the best candidate, once there is a smaller one.
+        let mut proof: Option<Trials> = None;
         for part in Part::ALL {
             let mut at = 0;
             while let Some(smaller) =
@@ -102,24 +103,32 @@ impl Shrink<'_> {
                 let tried = self.trials(&smaller, judge, runs, &scratch, deadline).await?;
                 signalled = tried.signalled;
                 if tried.hits.len() == HITS_TO_KEEP {
-                    (best, is_smaller) = (smaller, true);
-                    at = 0;
+                    (best, at) = (smaller, 0);
+                    proof.replace(tried).iter().flat_map(|older| &older.hits).for_each(ChildRun::forget);
+                } else {
+                    tried.hits.iter().for_each(ChildRun::forget);
                 }
-                tried.hits.iter().for_each(ChildRun::forget);
             }
         }
-        if !is_smaller {
+        let Some(proof) = proof else {
             (self.progress)(if self.is_late() {
                 "the time is up, and nothing could be left out"
             } else {
                 "nothing can be left out"
             });
             return Ok(Shrunk { before, after: best, trials: first, schedule: None });
-        }
+        };
         first.hits.iter().for_each(ChildRun::forget);
         (self.progress)(&format!("counting how often {} shows it", best.described()));
         let (schedule, deadline) = (self.schedule.clone(), self.deadline.max(Instant::now() + COUNTING));
         let last = self.trials(&best, judge, (HITS, FIRST_RUNS), &schedule, Some(deadline)).await?;
+        // A rare violation may not show while it is counted. The runs that proved the candidate then count too.
+        let last = if last.hits.is_empty() {
+            Trials { runs: proof.runs + last.runs, signalled: last.signalled, ..proof }
+        } else {
+            proof.hits.iter().for_each(ChildRun::forget);
+            last
+        };
         // It is there if there was a schedule.
         let _ = std::fs::remove_file(&scratch);
         let schedule = matches!(best.spec.faults, Faults::File(_)).then_some(schedule);

@@ -280,8 +280,8 @@ impl Set {
     fn read(&mut self, number: u32, read: &Read, end: u32, id: u32) {
         let element = self.element(id);
         if element.seen == number + 1 {
-            let (_, times) = self.duplicated.entry(id).or_insert((read.at, 1));
-            *times += 1;
+            let (first, times) = self.duplicated.entry(id).or_insert((read.at, 1));
+            *times += u32::from(*first == read.at);
             return;
         }
         element.seen = number + 1;

@@ -83,7 +83,7 @@ impl Explainer<'_> {
             None => {
                 let finding = match shape::find(problem, &shown) {
                     Some(shape) => self.shape(problem, shape),
-                    None => self.unordered(&problem.entries[blocked as usize], entries.len()),
+                    None => self.unordered(&problem.entries[blocked as usize], &entries),
                 };
                 ("nonlinearizable", finding)
             }
@@ -118,12 +118,16 @@ impl Explainer<'_> {
         returns.next().map_or(0, |at| part.problem.entries[at as usize].complete as usize)
     }
 
-    fn unordered(&self, blocked: &Entry, ops: usize) -> String {
+    fn unordered(&self, blocked: &Entry, witness: &[Entry]) -> String {
         let said = self.says(blocked);
-        match ops.saturating_sub(1) {
-            0 => format!("{said} is impossible"),
-            1 => format!("{said} fits into no order with 1 other operation"),
-            others => format!("{said} fits into no order with {others} other operations"),
+        let others: Vec<&Entry> = witness.iter().filter(|entry| entry.invoke != blocked.invoke).collect();
+        match others.as_slice() {
+            [] => format!("{said} is impossible"),
+            [other] if other.complete < blocked.invoke => {
+                format!("{said} contradicts the earlier {}", self.says(other))
+            }
+            [other] => format!("{said} fits into no order with {}", self.says(other)),
+            others => format!("{said} fits into no order with {} other operations", others.len()),
         }
     }
 

@@ -28,7 +28,10 @@ pub(super) fn stand_alone(
     for (id, txn) in (0..).zip(&txns.list) {
         of[txn.event()] = id;
     }
-    for anomaly in &mut verdict.anomalies {
+    // That nobody wrote a value is a claim about the whole history. In a part, other reads lack their writers too.
+    let is_about_all =
+        |anomaly: &Anomaly| ["thin-air-read", "unwritten-read"].contains(&anomaly.kind.as_str());
+    for anomaly in verdict.anomalies.iter_mut().filter(|anomaly| !is_about_all(anomaly)) {
         let told: Vec<u32> =
             anomaly.witness.iter().map(|&event| of[event]).filter(|&id| id != NONE).collect();
         let trial = Trial { txns, anomaly, judge: &|history| judge(anomaly, history) };
