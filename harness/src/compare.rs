@@ -4,6 +4,7 @@
 //! up latency or consistency while they can (Abadi, IEEE Computer 2012). A comparison measures both sides: how many
 //! requests were answered and how fast, and how old reads were, which writes were lost and which models held.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -31,6 +32,8 @@ const ELEMENTS: &str = "set";
 struct Measured {
     system: String,
     availability: Vec<Availability>,
+    /// By state, the share of the clients' time in which they were served.
+    time_served: BTreeMap<String, f64>,
     /// Old reads, and last writes of keys that are gone.
     losses: Losses,
     /// The strongest models that its reads and writes satisfy.
@@ -109,6 +112,7 @@ fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Mea
     Measured {
         system: system.to_owned(),
         availability: report.availability(),
+        time_served: report.time_served().into_iter().collect(),
         losses: report.losses(),
         holds: profile.map(|(profile, _)| profile.strongest).unwrap_or_default(),
         elements: elements.map(|elements| Report::new(elements).losses()),
@@ -139,7 +143,9 @@ fn table(measured: &[Measured]) -> String {
             }
         };
         let when = if state == "normal" { "normally".to_owned() } else { format!("during {state}") };
-        row(format!("answered {when}"), &of(|state| share(state.answered, state.ops)));
+        row(format!("time served {when}"), &|of| {
+            of.time_served.get(state).map_or_else(none, |share| format!("{:.1} %", 100.0 * share))
+        });
         row("  latency, half of the requests".to_owned(), &of(|state| milliseconds(state.p50_ns)));
         row("  latency, 99 % of them".to_owned(), &of(|state| milliseconds(state.p99_ns)));
         let heals = |of: &Measured| {
@@ -205,6 +211,7 @@ mod tests {
         Measured {
             system: name.to_owned(),
             availability: vec![availability],
+            time_served: [(state.to_owned(), answered as f64 / 200.0)].into(),
             losses: Losses { reads: 100, stale: 7, oldest_ns: 120_400_000, writes: 9, lost: 2 },
             holds: vec!["causal"],
             elements: Some(Losses { writes: 50, lost: 3, ..Losses::default() }),
@@ -231,8 +238,8 @@ mod tests {
             let line = table.lines().find(|line| line.starts_with(name)).unwrap();
             line[name.len()..].split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
         };
-        assert_eq!(row("answered normally"), ["100.0 %", "-"]);
-        assert_eq!(row("answered during partition"), ["-", "99.5 %"]);
+        assert_eq!(row("time served normally"), ["100.0 %", "-"]);
+        assert_eq!(row("time served during partition"), ["-", "99.5 %"]);
         assert_eq!(row("stale reads"), ["7.0 %", "7.0 %"]);
         assert_eq!(row("acknowledged elements lost"), ["3 of 50", "3 of 50"]);
         assert_eq!(row("last writes of keys lost"), ["2 of 9", "2 of 9"]);

@@ -26,7 +26,8 @@ pub struct TestOutcome {
     pub seconds: f64,
     /// The faults that were active during the worst anomaly.
     pub during: Vec<String>,
-    /// The fault nearest in time to the worst anomaly, if none was active.
+    /// The fault between a write and its loss that can destroy data; or else the fault nearest in time to the worst
+    /// anomaly, if none was active.
     pub near: Option<String>,
     /// How the cluster recovered after the last fault.
     pub recovery: Option<FinalRecovery>,

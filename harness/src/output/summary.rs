@@ -91,11 +91,11 @@ impl TestOutcome {
         if !how.is_empty() {
             let _ = write!(text, "\n  {how}");
         }
-        for fault in self.during.iter().take(FAULTS_MAX) {
-            let _ = write!(text, "\n  during {fault}");
-        }
         if let Some(near) = &self.near {
             let _ = write!(text, "\n  {near}");
+        }
+        for fault in self.during.iter().take(FAULTS_MAX) {
+            let _ = write!(text, "\n  during {fault}");
         }
         let more = self.during.len().saturating_sub(FAULTS_MAX);
         if more > 0 {

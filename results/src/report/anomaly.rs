@@ -74,7 +74,7 @@ pub(crate) fn find<'a>(
     for verdict in with_parts(verdict) {
         for anomaly in &verdict.anomalies {
             let rows = ops.witness(anomaly);
-            let faults = blame::faults(history, &rows, bands);
+            let faults = blame::faults(history, anomaly, &rows, bands);
             let first = |event| ops.of_event(event).map(|row| row.first);
             let edges =
                 anomaly.edges.iter().filter_map(|edge| first(edge.from).zip(first(edge.to))).collect();

@@ -1,12 +1,16 @@
 //! Which faults an anomaly is told with: those that its operations met, or else the nearest one.
 
-use squall_history::{Fault, History, OpRef, Process, Type};
+use squall_history::{Anomaly, Fault, History, OpRef, Process, Type};
 
 use super::ops::{OpRow, Outcome};
 use super::units;
 
 /// A fault that had ended this long before an operation has nothing to do with it.
 const JUST_NS: u64 = 2_000_000_000;
+
+/// The faults that can take acknowledged data from a node, the likeliest first.
+const LOSE_DATA: [&str; 8] =
+    ["power", "files", "replace", "kill", "crash-loop", "restart", "term", "rolling"];
 
 /// A fault and when it was, as seen from the operations of a proof.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -43,9 +47,38 @@ impl Near<'_> {
     }
 }
 
+/// The faults to name with an anomaly whose witness has these operations. A loss of data comes first with the fault
+/// between its operations that can cause one.
+pub(crate) fn faults<'a>(
+    history: &History,
+    anomaly: &Anomaly,
+    rows: &[OpRow],
+    bands: &'a [Fault],
+) -> Vec<Near<'a>> {
+    let mut faults = met_or_nearest(history, rows, bands);
+    let cause = destructive(rows, bands).filter(|_| anomaly.kind.starts_with("lost"));
+    if let Some(cause) =
+        cause.filter(|cause| !faults.iter().any(|it| it.fault == cause.fault && it.when == When::During))
+    {
+        faults.retain(|near| near.when == When::During);
+        faults.insert(0, cause);
+    }
+    faults
+}
+
+/// Of the faults that began between the first operation and the last, the one most likely to have destroyed data.
+fn destructive<'a>(rows: &[OpRow], bands: &'a [Fault]) -> Option<Near<'a>> {
+    let (from, to) = (rows.iter().map(end).min()?, rows.iter().map(|row| row.start_ns).max()?);
+    let between = bands.iter().filter(|fault| !fault.failed && (from..to).contains(&fault.start_ns));
+    let ranked =
+        between.filter_map(|fault| Some((LOSE_DATA.iter().position(|kind| *kind == fault.fault)?, fault)));
+    let (_, fault) = ranked.min_by_key(|&(rank, fault)| (rank, fault.start_ns))?;
+    Some(Near { fault, when: When::Between(fault.start_ns - from) })
+}
+
 /// The faults that were in force while any of these operations ran, those of the last operation first; if there are
 /// none, the nearest that ended just before one of them, or came between two.
-pub(crate) fn faults<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>> {
+fn met_or_nearest<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>> {
     let mut met: Vec<(u64, &Fault)> = Vec::new();
     for fault in bands {
         let last =
@@ -133,9 +166,23 @@ mod tests {
     }
 
     fn told(bands: &[Fault], recovered: bool) -> Vec<String> {
+        told_with("stale-read", bands, recovered)
+    }
+
+    #[test]
+    fn a_lost_write_is_told_with_the_power_failure_between_the_write_and_the_read() {
+        let bands = [
+            fault("partition", 9 * S, 12 * S),
+            fault("kill", 13 * S, 14 * S),
+            fault("power", 20 * S, 21 * S),
+        ];
+        assert_eq!(told_with("lost-write", &bands, true), ["in between: power n1", "during partition n1"]);
+    }
+
+    fn told_with(kind: &str, bands: &[Fault], recovered: bool) -> Vec<String> {
         let history = history(recovered);
         let rows: Vec<OpRow> = Ops::of(&history).clients().copied().collect();
-        faults(&history, &rows, bands).iter().map(Near::name).collect()
+        faults(&history, &Anomaly::new(kind, "", []), &rows, bands).iter().map(Near::name).collect()
     }
 
     #[test]

@@ -141,7 +141,7 @@ impl<'a> Report<'a> {
         let Some(verdict) = &self.data.verdict else { return Vec::new() };
         let anomalies = verdict.all_anomalies();
         let Some(worst) = anomalies.first() else { return Vec::new() };
-        blame::faults(&self.data.history, &Ops::of(&self.data.history).witness(worst), bands)
+        blame::faults(&self.data.history, worst, &Ops::of(&self.data.history).witness(worst), bands)
     }
 
     /// Old reads and lost writes of the whole run.
@@ -162,6 +162,14 @@ impl<'a> Report<'a> {
             p99_ns: score.p99_ns,
         };
         scorecard.scores.into_iter().map(availability).collect()
+    }
+
+    /// For each state of [`availability`](Report::availability) in which clients were at work, the share of their time
+    /// in which they were served, from 0 to 1. Unlike a share of operations, it counts blocked clients in full.
+    pub fn time_served(&self) -> Vec<(String, f64)> {
+        let scores = Scorecard::of(self.data, &Ops::of(&self.data.history), &self.bands()).scores;
+        let at_work = scores.iter().filter(|score| score.client_ns > 0);
+        at_work.map(|score| (score.name(), score.served_ns as f64 / score.client_ns as f64)).collect()
     }
 
     /// The longest time from any healing until the nodes answered again, to clients or to the final probe. `None`

@@ -14,9 +14,10 @@ pub(crate) fn scorecard(card: &Scorecard) -> Markup {
                 h2 { "What the system gave up" }
                 p.quiet {
                     "An operation counts under every kind of fault in force while it ran. Available is the share \
-                     of operations that the system answered: with ok, or that a compare-and-set found another value. \
-                     An answer that had to wait for the healing does not count. Latency is that of ok \
-                     operations. Recovered is the time from a healing until every node it concerned answered ok again."
+                     of the clients' time in which they were served: not refused, and not waiting for an answer that \
+                     never came or came late (after the healing, or after 250 ms and four times the median). Latency \
+                     is that of ok operations. Recovered is the time from a healing until every node it concerned \
+                     answered ok again, if no other fault came in between."
                     @if reads { " A read is stale if its value had been overwritten before it began." }
                     @if writes {
                         " A write is lost if it was acknowledged and the reads after the last recovery lack it."
@@ -44,7 +45,7 @@ pub(crate) fn scorecard(card: &Scorecard) -> Markup {
 
 fn row(score: &Score, reads: bool, writes: bool) -> Markup {
     let span = |ns: Option<u64>| ns.map_or_else(|| "–".to_owned(), units::span);
-    let share = if score.ops == 0 { 0.0 } else { score.answered as f64 * 100.0 / score.ops as f64 };
+    let share = score.served_ns as f64 * 100.0 / score.client_ns.max(1) as f64;
     let (median, worst) = recovered(&score.recoveries);
     html! {
         tr data-fault=(score.state) {
@@ -55,7 +56,7 @@ fn row(score: &Score, reads: bool, writes: bool) -> Markup {
             td.n { (thousands(score.ops)) }
             td.share {
                 span.meter { i style=(format!("width:{share:.1}%")) {} }
-                (units::percent(score.answered, score.ops))
+                (units::percent(score.served_ns, score.client_ns))
             }
             td.n { (thousands(score.ok)) }
             td.n { (thousands(score.fail)) }

@@ -8,6 +8,7 @@
 mod losses;
 mod outages;
 mod recovery;
+mod served;
 mod sides;
 mod spans;
 
@@ -19,6 +20,7 @@ pub use losses::Losses;
 pub(crate) use outages::Outage;
 use recovery::Answers;
 pub(crate) use recovery::Recovery;
+use served::Stretch;
 pub(crate) use sides::Side;
 use spans::Spans;
 use squall_history::quantile;
@@ -34,6 +36,9 @@ pub(crate) struct Score {
     /// Operations that the system answered: with ok, or that a compare-and-set found another value. An answer
     /// that had to wait for the healing does not count.
     pub(crate) answered: u64,
+    /// The clients' time in this state, and the part of it in which they were served.
+    pub(crate) client_ns: u64,
+    pub(crate) served_ns: u64,
     pub(crate) ok: u64,
     pub(crate) fail: u64,
     pub(crate) info: u64,
@@ -88,17 +93,28 @@ impl Scorecard {
     }
 }
 
-/// Each fault that was healed, with the recovery from it.
+/// Each fault that was healed, with the recovery from it. A recovery that another fault disturbed says nothing about
+/// this one, and is left out.
 pub(crate) fn recoveries<'a>(data: &RunData, ops: &Ops, bands: &'a [Fault]) -> Vec<(&'a Fault, Recovery)> {
     let answers = Answers::of(&data.config, &data.history, ops);
     let healed = bands.iter().filter(|band| band.healed && !band.failed);
-    healed.map(|band| (band, Recovery { healed_ns: band.end_ns, took_ns: answers.recovery(band) })).collect()
+    let recoveries =
+        healed.map(|band| (band, Recovery { healed_ns: band.end_ns, took_ns: answers.recovery(band) }));
+    let is_undisturbed = |(_, recovery): &(&Fault, Recovery)| {
+        let end_ns = recovery.took_ns.map_or(u64::MAX, |took_ns| recovery.healed_ns + took_ns);
+        // Regions are the normal state of their run.
+        let mut others =
+            bands.iter().filter(|other| other.fault != "regions" && other.end_ns > recovery.healed_ns);
+        !others.any(|other| other.overlaps(recovery.healed_ns, end_ns))
+    };
+    recoveries.filter(is_undisturbed).collect()
 }
 
 /// A state of the cluster, while operations are counted.
 struct State {
     score: Score,
     latencies: Vec<u64>,
+    stretches: Vec<Stretch>,
     /// When it was in force: for everybody, or for those who asked a node.
     spans: Vec<Spans>,
 }
@@ -106,14 +122,12 @@ struct State {
 impl State {
     fn new(state: &str, side: Option<Side>, lasted_ns: u64, spans: Vec<Spans>) -> State {
         let score = Score { state: state.to_owned(), side, lasted_ns, ..Score::default() };
-        State { score, latencies: Vec::new(), spans }
+        State { score, latencies: Vec::new(), stretches: Vec::new(), spans }
     }
 
-    /// The times of this state, if the operation met it.
-    fn met_by(&self, row: &OpRow, node: Option<usize>) -> Option<&Spans> {
-        let spans =
-            if self.score.side.is_none() { self.spans.first() } else { node.map(|node| &self.spans[node]) };
-        spans.filter(|spans| spans.overlap(row.start_ns, row.end_ns))
+    /// The times of this state for the clients of a node.
+    fn spans_of(&self, node: Option<usize>) -> Option<&Spans> {
+        if self.score.side.is_none() { self.spans.first() } else { node.map(|node| &self.spans[node]) }
     }
 
     fn count(&mut self, row: &OpRow, answered: bool, fate: Option<losses::Fate>) {
@@ -133,7 +147,8 @@ impl State {
 
     fn score(mut self) -> Score {
         let [p50_ns, p99_ns] = [50, 99].map(|percent| quantile(&mut self.latencies, percent));
-        Score { p50_ns, p99_ns, ..self.score }
+        let (served_ns, client_ns) = served::share(&self.stretches, p50_ns);
+        Score { p50_ns, p99_ns, served_ns, client_ns, ..self.score }
     }
 }
 
@@ -159,19 +174,29 @@ fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Fates) -> 
         }
     }
     let healings = data.faults.iter().filter_map(|event| Some((event.time_ns, event.began_ns?))).collect();
-    for row in ops.clients() {
+    for (row, until_ns) in ops.clients().zip(served::ends(data, ops)) {
         let first = data.history.get(row.first as usize);
         let answered = row.outcome == Outcome::Ok || data.history.get(row.last as usize).is_mismatch();
         let (node, fate) = (data.config.node_index_of(first.process()), fates.get(&first.index()).copied());
+        let stretch = |within: &dyn Fn(u64, u64) -> u64, is_answered| {
+            let (waiting_ns, idle_ns) = (within(row.start_ns, row.end_ns), within(row.end_ns, until_ns));
+            let latency_ns = row.end_ns - row.start_ns;
+            (waiting_ns + idle_ns > 0).then_some(Stretch { latency_ns, waiting_ns, idle_ns, is_answered })
+        };
         let mut met = false;
         for state in &mut faults {
-            if let Some(spans) = state.met_by(row, node) {
-                // An operation that was merely in flight at the healing did not wait for it.
-                let was_blocked = spans.outlasted_ns(row.start_ns, row.end_ns, &healings) > usual_ns;
-                state.count(row, answered && !was_blocked, fate);
+            let Some(spans) = state.spans_of(node) else { continue };
+            // An operation that was merely in flight at the healing did not wait for it.
+            let is_answered = answered && spans.outlasted_ns(row.start_ns, row.end_ns, &healings) <= usual_ns;
+            let is_met = spans.overlap(row.start_ns, row.end_ns);
+            let stretch = stretch(&|from, to| spans.covered_ns(from, to), is_answered);
+            state.stretches.extend(stretch);
+            if is_met {
+                state.count(row, is_answered, fate);
                 met = true;
             }
         }
+        normal.stretches.extend(stretch(&|from, to| to - from - faulty.covered_ns(from, to), answered));
         if !met {
             normal.count(row, answered, fate);
         }
@@ -252,6 +277,35 @@ mod tests {
             ("partition", 2, 1, 0, 1, Some(8), 10),
         ];
         assert_eq!(seen, expected);
+    }
+
+    /// With one of two clients blocked throughout, a partition was 99 % available.
+    #[test]
+    fn availability_is_the_share_of_time_served() {
+        const MS: u64 = 1_000_000;
+        for (blocked, until_ms, percent) in
+            [(Type::Info, 1000, 50), (Type::Ok, 1001, 50), (Type::Ok, 600, 70)]
+        {
+            let quick =
+                |process, from| (from..100).map(move |n| (process, n * 10 * MS, (n * 10 + 1) * MS, Type::Ok));
+            let mut ops = Vec::from_iter(quick(0, 0).chain([(1, 0, until_ms * MS, blocked)]));
+            ops.extend(quick(1, until_ms / 10 + 1));
+            let card = card(history(&ops), &[band("partition", "n2", 0, 1000 * MS)]);
+            let Score { served_ns, client_ns, ops, answered, .. } = card.scores[1];
+            assert!(answered + 1 >= ops);
+            assert!((100 * served_ns / client_ns).abs_diff(percent) <= 1, "{:?}", card.scores[1]);
+        }
+    }
+
+    /// A node that was killed while it recovered from a pause made the pause look slow.
+    #[test]
+    fn a_recovery_that_another_fault_disturbed_is_left_out() {
+        let history = history(&[(0, 0, 1, Type::Ok), (0, 90, 91, Type::Ok)]);
+        let card = card(history, &[band("pause", "n1", 10, 20), band("kill", "n1", 21, 80)]);
+        let took = Vec::from_iter(
+            card.scores.iter().map(|it| (&*it.state, it.recoveries.first().map(|it| it.took_ns))),
+        );
+        assert_eq!(took, [("normal", None), ("kill", Some(Some(11))), ("pause", None)]);
     }
 
     /// A sound store was 94 % available, because a third of the compare-and-sets found another value.

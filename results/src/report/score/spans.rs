@@ -35,6 +35,13 @@ impl Spans {
         outlasted.map(|(from, to)| to.saturating_sub(from.max(start_ns))).max().unwrap_or(0)
     }
 
+    /// How much of this interval lies in the spans.
+    pub(super) fn covered_ns(&self, start_ns: u64, end_ns: u64) -> u64 {
+        let at = self.0.partition_point(|span| span.1 < start_ns);
+        let met = self.0[at..].iter().take_while(|span| span.0 < end_ns);
+        met.map(|&(from, to)| to.min(end_ns).saturating_sub(from.max(start_ns))).sum()
+    }
+
     pub(super) fn length_ns(&self) -> u64 {
         self.0.iter().map(|(start, end)| end - start).sum()
     }
