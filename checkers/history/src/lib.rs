@@ -52,6 +52,8 @@ use std::sync::OnceLock;
 pub use budget::{Budget, Lease, Spent};
 pub use checker::{Checker, Properties, from_fn};
 pub use format::FileFormat;
+#[doc(hidden)]
+pub use journal::crash::Crash;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
 #[doc(hidden)]
@@ -64,7 +66,7 @@ pub use meaning::keys::oks_by_key;
 pub use meaning::keys::{split_input, split_output};
 pub use meaning::refusal::CAS_MISMATCH;
 #[doc(hidden)]
-pub use meaning::refusal::{COMPARED_TWICE, Refusal};
+pub use meaning::refusal::{CLIENT_MISTAKE, COMPARED_TWICE, Refusal};
 pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
 #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Numbers and nouns as squall prints them.
 
+use std::borrow::Cow;
 use std::fmt::Display;
 
 /// `1204` as `1,204`.
@@ -20,6 +21,32 @@ pub fn thousands(n: impl Display) -> String {
 pub fn looks_like_formula(text: &str) -> bool {
     let text = text.trim_start_matches('\'').trim_start_matches(' ');
     text.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'])
+}
+
+/// The text with its control characters written as escapes (`\u001b`), so that a terminal shows them instead of obeying
+/// them. Line ends and tabs stay. JSON text stays JSON of the same value.
+pub fn printable(text: &str) -> Cow<'_, str> {
+    // The last two ranges change the direction of the text that follows.
+    let is_unsafe = |c: char| {
+        c.is_control() && !matches!(c, '\n' | '\t')
+            || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    if !text.contains(is_unsafe) {
+        return text.into();
+    }
+    let shown = |c: char| if is_unsafe(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
+    text.chars().map(shown).collect::<String>().into()
+}
+
+/// Markdown that shows the text as it is, on one line.
+pub fn markdown(text: &str) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut shown = String::with_capacity(line.len());
+    for c in printable(&line).chars() {
+        shown.extend("\\`*_[]<>|&#~".contains(c).then_some('\\'));
+        shown.push(c);
+    }
+    shown
 }
 
 /// `1 key`, `1,204 keys`, `2 anomalies`, `2 processes`. The number is an integer without a sign.
@@ -49,6 +76,12 @@ pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn control_characters_and_markup_are_shown_as_text() {
+        assert_eq!(printable("a\u{1b}[2J\r\u{9b}\u{202e}\tb\n"), "a\\u001b[2J\\u000d\\u009b\\u202e\tb\n");
+        assert_eq!(markdown("![x](y)\n<b>|\u{7}"), r"!\[x\](y) \<b\>\|\\u0007");
+    }
 
     #[test]
     fn numbers_are_grouped_and_nouns_agree_with_them() {

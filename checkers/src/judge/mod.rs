@@ -1,5 +1,7 @@
 //! The only way from a history to a verdict.
 
+mod coverage;
+mod crashes;
 pub mod profile;
 mod promise;
 #[cfg(test)]
@@ -11,12 +13,8 @@ use std::time::Duration;
 
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, judged_nothing, without_real_time};
-use crate::history::text::count;
 use crate::registry::{self, Facts, ModelName};
-use crate::{Budget, Checker, History, Recovered, Type, UnhandledErrors, Valid, Verdict, models};
-
-/// A run with fewer acknowledged operations says nothing about a system.
-const OK_MIN: usize = 10;
+use crate::{Budget, Checker, History, Recovered, UnhandledErrors, Valid, Verdict, models};
 
 /// The time that the verdict of a run may spend on its profile.
 const PROFILE_MAX: Duration = Duration::from_secs(1);
@@ -27,8 +25,9 @@ const PROFILE_MAX: Duration = Duration::from_secs(1);
 ///
 /// - A checker that panics, judged nothing, or lacks the real-time order that it needs, is unknown.
 /// - If the run was cut off, a checker that needs the final reads is unknown at worst.
-/// - A cluster that did not recover after its faults is invalid.
-/// - A run with fewer than ten acknowledged operations is unknown at best.
+/// - A crash that no fault explains is invalid, and so is a cluster that did not recover after its faults.
+/// - A history that could not have shown a violation is unknown at best: one without a successful operation, and a run
+///   with fewer than ten, with none in its second half, or whose client gave many malformed answers.
 ///
 /// ```
 /// use squall_checkers::{Budget, Judge, Valid, history};
@@ -88,8 +87,9 @@ impl Judge {
         if history.is_of_run() {
             parts.push(UnhandledErrors.check(history));
         }
+        parts.extend(crashes::judge(history));
         parts.extend(recovery(history));
-        match too_few(history) {
+        match coverage::judge(history) {
             None if history.is_of_run() => parts.extend(summarize_profile(history, &parts)),
             too_few => parts.extend(too_few),
         }
@@ -98,8 +98,9 @@ impl Judge {
 
     /// The part that decides the verdict: the first of the worst.
     pub(crate) fn deciding_part(&self, history: &History, budget: &Budget) -> Verdict {
-        let parts = run(&self.checkers, history, budget).into_iter().chain(recovery(history));
-        let worst = parts.chain(too_few(history)).min_by_key(|part| std::cmp::Reverse(part.valid));
+        let parts =
+            run(&self.checkers, history, budget).into_iter().chain(rules(history).flat_map(|(_, part)| part));
+        let worst = parts.min_by_key(|part| std::cmp::Reverse(part.valid));
         worst.expect("a judge of the library has a checker")
     }
 
@@ -112,7 +113,7 @@ impl Judge {
         let mut profile = Profile::of(history, budget)?;
         let mut valid =
             profile.levels.iter().map(|level| level.verdict.valid).min().unwrap_or(Valid::Unknown);
-        for (model, verdict) in [("recovered", recovery(history)), ("coverage", too_few(history))] {
+        for (model, verdict) in rules(history) {
             let Some(verdict) = verdict.filter(|verdict| verdict.valid != Valid::True) else { continue };
             if verdict.valid == Valid::Unknown {
                 profile.strongest.clear();
@@ -191,14 +192,14 @@ fn recovery(history: &History) -> Option<Verdict> {
     Recovered::applies(history).then(|| Recovered.check(history))
 }
 
-/// An unknown verdict if a run has too few acknowledged operations: an empty pass must not look like a pass.
-fn too_few(history: &History) -> Option<Verdict> {
-    let acknowledged = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok);
-    let ok = history.is_of_run().then(|| acknowledged.take(OK_MIN).count()).filter(|&ok| ok < OK_MIN)?;
-    Some(Verdict::unknown(
-        "coverage",
-        format!("only {} took effect: too few to say anything", count(ok, "operation")),
-    ))
+/// The name of each rule that holds whichever checkers were chosen, and its verdict if it applies.
+fn rules(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdict>)> {
+    [
+        ("crashes", crashes::judge(history)),
+        ("recovered", recovery(history)),
+        ("coverage", coverage::judge(history)),
+    ]
+    .into_iter()
 }
 
 /// The models that hold, are refuted and are undecided, in one line. Models that these verdicts decide are not checked

@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::*;
-use crate::history::{self, Origin};
+use crate::history::{self, CLIENT_MISTAKE, Crash, Origin};
 use crate::model::Counter;
-use crate::{Anomaly, Linearizable, Op, Process, Properties, check, check_model};
+use crate::{Anomaly, Linearizable, Op, Process, Properties, Type, check, check_model};
 
 /// A checker from a user's crate, which finds a violation in every history.
 struct Strict(&'static str, Properties);
@@ -74,6 +74,82 @@ fn a_cluster_that_did_not_recover_is_invalid_on_every_path() {
     assert_eq!(check(&history).anomalies[0].kind, "not-recovered");
     assert_eq!(check_model(&history, "sequential").unwrap().valid, Valid::False);
     assert_eq!(Judge::profile(&history, &Budget::default()).unwrap().1.valid, Valid::False);
+}
+
+fn append(history: &mut History, f: &'static str, kind: Type, error: &str, time_ns: u64) {
+    let op = Op::new(f).process(Process::Client(history.len() as u32)).value(json!([0, 99])).at(time_ns);
+    history.push(&op);
+    history.push(&Op { error: Some(error.to_owned()), ..op.kind(kind) });
+}
+
+/// Nodes that shared nothing passed, because most of what they answered was recorded as `info`.
+#[test]
+fn a_run_whose_client_gives_many_malformed_answers_is_unknown() {
+    let mut history = writes(20);
+    for expected in [Valid::True, Valid::True, Valid::Unknown] {
+        append(&mut history, "write", Type::Info, &format!("{CLIENT_MISTAKE}no key"), 0);
+        assert_eq!(valid(&history), expected);
+    }
+    assert!(check(&history).summary.ends_with("answers to 3 of 23 operations; the first: no key"));
+}
+
+/// A lock that was lost after 8 of 60 s was valid.
+#[test]
+fn a_run_without_a_success_in_its_second_half_is_unknown() {
+    for (last_ok_s, expected) in [(8, Valid::Unknown), (31, Valid::True)] {
+        let mut history = writes(10);
+        append(&mut history, "write", Type::Ok, "", last_ok_s * 1_000_000_000);
+        (last_ok_s..=60).for_each(|s| append(&mut history, "write", Type::Fail, "held", s * 1_000_000_000));
+        assert_eq!(valid(&history), expected, "{last_ok_s}");
+    }
+}
+
+#[test]
+fn a_history_without_a_success_is_unknown() {
+    for kind in [Type::Fail, Type::Info] {
+        let mut history = History::new();
+        append(&mut history, "write", kind, "timeout", 0);
+        assert_eq!(valid(&history), Valid::Unknown);
+    }
+}
+
+#[test]
+fn a_crash_is_invalid_on_every_path_unless_it_is_excused() {
+    let mut logged = Crash::default();
+    (logged.node, logged.process, logged.time_ns) = ("n2".into(), "db".into(), 1_500_000_000);
+    logged.log = vec!["panic: nil map".into(), "goroutine 1".into()];
+    let (mut exit, mut excused) = (logged.clone(), logged.clone());
+    (exit.exit_code, excused.excused) = (Some(2), Some("during a disk fault".into()));
+    let mut history = writes(10);
+    history.push(&excused.event());
+    assert_eq!(valid(&history), Valid::True);
+    history.push(&logged.event());
+    assert_eq!(valid(&history), Valid::False);
+    history.push(&exit.event());
+    let sentences = Vec::from_iter(check(&history).anomalies.into_iter().map(|anomaly| anomaly.sentence));
+    assert_eq!(
+        sentences,
+        ["db on n2 exited with code 2 at 1.500 s: db.log says: panic: nil map | goroutine 1"]
+    );
+    assert_eq!(check_model(&history, "sequential").unwrap().valid, Valid::False);
+    assert_eq!(Judge::profile(&history, &Budget::default()).unwrap().1.valid, Valid::False);
+}
+
+/// The alarm of `answered` about the last seconds was the headline over a lost write.
+#[test]
+fn overload_reports_a_safety_violation_first_and_ignores_the_tail_of_a_run_that_was_cut_off() {
+    let mut ops = Vec::from_iter((0..10).map(|n| (0, "write", json!([0, n]))));
+    ops.push((0, "read", json!([0, 3])));
+    let mut history = run_of("register", None, &ops);
+    history.set_origin(Origin { workload: "overload".to_owned(), model: None });
+    (0..5).for_each(|_| append(&mut history, "write", Type::Fail, "overloaded", 0));
+    let refused = |history: &History| {
+        let verdict = Judge::of(history).unwrap().judge(history, &Budget::default());
+        verdict.all_anomalies().iter().position(|anomaly| anomaly.kind == "still-refused")
+    };
+    assert!(refused(&history).is_some_and(|place| place > 0));
+    history.mark_cut_off();
+    assert_eq!((valid(&history), refused(&history)), (Valid::False, None));
 }
 
 #[test]

@@ -31,7 +31,8 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
         "convergence-counter" => ready(&["counter", "convergence"]),
         "convergence-register" => ready(&["eventual-consistency"]),
         "idempotent-retry" => ready(&["exactly-once"]),
-        "overload" => ready(&["answered", "linearizable-registers"]),
+        // The first violation is the headline, so safety comes first.
+        "overload" => ready(&["linearizable-registers", "answered"]),
         "queue" => ready(&["total-queue"]),
         "queue-fifo" => ready(&["linearizable-queue"]),
         "log" => ready(&["kafka"]),

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Client, Completion, Node};
 
-/// How long a client may take to be ready before the clock of a run starts.
+/// How long a client may take to be ready, or to set up the data, before the clock of a run starts.
 const READY_MAX: Duration = Duration::from_secs(60);
 
 /// A client none of whose calls takes longer than a bound.
@@ -54,10 +54,9 @@ impl Client for TimeoutClient {
     }
 
     async fn setup(&mut self) -> anyhow::Result<()> {
-        match timeout(self.bound, self.client.setup()).await {
-            Ok(result) => result,
-            Err(_) => Err(self.late("setting up the data")),
-        }
+        let bound = self.bound.max(READY_MAX);
+        let done = timeout(bound, self.client.setup()).await;
+        done.unwrap_or_else(|_| Err(anyhow!("setting up the data took longer than {bound:?}")))
     }
 
     async fn ready(&mut self) -> anyhow::Result<()> {
@@ -138,7 +137,7 @@ mod tests {
         let error = client.open(&test_node()).await.err().unwrap();
         assert_eq!(error.to_string(), "opening a client to n1 took longer than 5s");
         let error = client.setup().await.unwrap_err();
-        assert_eq!(error.to_string(), "setting up the data took longer than 5s");
+        assert_eq!(error.to_string(), "setting up the data took longer than 60s");
         client.close().await;
     }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use async_trait::async_trait;
+use squall_checkers::history::CLIENT_MISTAKE;
 use squall_checkers::{Op, Type, Value};
 
 use super::{Client, Completion, Node};
@@ -78,13 +79,7 @@ pub struct InvalidCompletion {
 impl fmt::Display for InvalidCompletion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Completion { kind, value, .. } = &self.completion;
-        write!(
-            f,
-            "mistake in the client: it completed {} {} with {}",
-            self.op.f,
-            self.op.value,
-            kind.name()
-        )?;
+        write!(f, "{CLIENT_MISTAKE}it completed {} {} with {}", self.op.f, self.op.value, kind.name())?;
         match value {
             Some(value) => write!(f, " {value}: {}", self.flaw),
             None => write!(f, " and no value: {}", self.flaw),

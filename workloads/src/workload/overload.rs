@@ -10,7 +10,7 @@
 //!
 //! **The end.** When the cluster is healed, three seconds of little load, which must be answered.
 //!
-//! **Judged by** `answered`, and by `linearizable`: what was refused had no effect.
+//! **Judged by** `linearizable` (what was refused had no effect), and by `answered`.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! The record of a run's faults and of the cluster's recovery.
 
+pub(crate) mod crash;
 pub(crate) mod event;
 pub(crate) mod faults;
 pub(crate) mod recovery;

@@ -7,6 +7,10 @@ use crate::{History, OpRef, Type};
 /// The error of a failed cas that proves a different value.
 pub const CAS_MISMATCH: &str = "cas-mismatch";
 
+/// The beginning of the error that the harness records when a client's answer is malformed.
+#[doc(hidden)]
+pub const CLIENT_MISTAKE: &str = "mistake in the client: ";
+
 /// The explanation for a cas that was refused with [`CAS_MISMATCH`] and took effect all the same.
 #[doc(hidden)]
 pub const COMPARED_TWICE: &str =

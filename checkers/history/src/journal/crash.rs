@@ -1,0 +1,60 @@
+//! The record of a crash of the system under test.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{History, Op, Process, Type};
+
+/// The function of the nemesis' event that records a crash.
+const CRASH: &str = "crash";
+
+/// A process that ended without being told to, or a log line that reports a panic or the like.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Crash {
+    /// The node.
+    pub node: String,
+    /// The name of the process, which is also that of its log.
+    pub process: String,
+    /// Nanoseconds since the start of the run. The event is recorded a little later.
+    pub time_ns: u64,
+    /// The signal that ended the process, such as `SIGSEGV`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signal: Option<String>,
+    /// The code with which the process exited. With neither a code nor a signal, only the log shows the crash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// The log lines that name the cause.
+    pub log: Vec<String>,
+    /// Why this is correct behaviour, such as `during a disk fault`. Without it the crash is a finding.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub excused: Option<String>,
+}
+
+impl Crash {
+    /// Whether the process has ended.
+    pub fn is_exit(&self) -> bool {
+        self.signal.is_some() || self.exit_code.is_some()
+    }
+
+    /// The event that records it.
+    pub fn event(&self) -> Op {
+        let value = serde_json::to_value(self).expect("it holds only text and numbers");
+        Op::new(CRASH).process(Process::Nemesis).kind(Type::Info).value(value)
+    }
+
+    /// The crashes that a history records, each with the index of its event.
+    pub fn all(history: &History) -> Vec<(usize, Crash)> {
+        if !history.labels().any(|label| label.f == CRASH) {
+            return Vec::new();
+        }
+        let events = history.iter().filter(|event| !event.is_client() && event.f() == CRASH);
+        let decoded =
+            events.filter_map(|event| Some((event.index(), serde_json::from_value(event.value()).ok()?)));
+        // Nemeses of other tools use the same function name for the kills that they inject.
+        decoded
+            .filter(|(_, crash): &(_, Crash)| !crash.node.is_empty() && !crash.process.is_empty())
+            .collect()
+    }
+}

@@ -1,0 +1,88 @@
+//! The rule against empty passes: a history is valid only if it could have shown a violation.
+
+use crate::history::CLIENT_MISTAKE;
+use crate::history::text::{count, thousands};
+use crate::{History, Type, Verdict};
+
+/// A run with fewer acknowledged operations says nothing about a system.
+const OK_MIN: usize = 10;
+
+/// A client that gives a malformed answer to more than one in this many operations hides too much of what it saw.
+const MISTAKES_ONE_IN: usize = 10;
+
+/// A shorter time without a success at the end of a run is no reason to doubt the rest.
+const SILENCE_MIN_NS: u64 = 3_000_000_000;
+
+/// An unknown verdict, with the reason, if the history holds too little to have shown a violation.
+pub(super) fn judge(history: &History) -> Option<Verdict> {
+    Tally::of(history).shortfall(history).map(|reason| Verdict::unknown("coverage", reason))
+}
+
+/// Counts of the operations of clients.
+#[derive(Default)]
+struct Tally<'a> {
+    invoked: usize,
+    ok: usize,
+    /// Failures that prove something about the object, such as an empty queue.
+    refusals: usize,
+    mistakes: usize,
+    first_mistake: Option<&'a str>,
+    last_ok_ns: u64,
+    /// The operations that were invoked after the last success.
+    since_ok: usize,
+    last_invoke_ns: u64,
+}
+
+impl<'a> Tally<'a> {
+    fn of(history: &'a History) -> Tally<'a> {
+        let mut tally = Tally::default();
+        for event in history.iter().filter(|event| event.is_client()) {
+            match event.kind() {
+                Type::Invoke => {
+                    tally.invoked += 1;
+                    tally.since_ok += 1;
+                    tally.last_invoke_ns = event.time_ns();
+                }
+                Type::Ok => (tally.ok, tally.since_ok, tally.last_ok_ns) = (tally.ok + 1, 0, event.time_ns()),
+                Type::Fail if tally.ok == 0 => tally.refusals += usize::from(event.refusal().is_some()),
+                Type::Fail => {}
+                Type::Info => {
+                    let mistake = event.error().and_then(|error| error.strip_prefix(CLIENT_MISTAKE));
+                    tally.mistakes += usize::from(mistake.is_some());
+                    tally.first_mistake = tally.first_mistake.or(mistake);
+                }
+            }
+            // Only a run is held to more than one success.
+            if tally.ok > 0 && !history.is_of_run() {
+                break;
+            }
+        }
+        tally
+    }
+
+    fn shortfall(&self, history: &History) -> Option<String> {
+        let usual_error = || history.usual_error(|_| true).map(|(error, _)| format!("; most often: {error}"));
+        if !history.is_of_run() {
+            return (self.invoked > 0 && self.ok + self.refusals == 0)
+                .then(|| format!("no operation was ok{}", usual_error().unwrap_or_default()));
+        }
+        if let Some(mistake) = self.first_mistake.filter(|_| self.mistakes * MISTAKES_ONE_IN > self.invoked) {
+            let (mistakes, all) = (thousands(self.mistakes), count(self.invoked, "operation"));
+            return Some(format!(
+                "the client gave malformed answers to {mistakes} of {all}; the first: {mistake}"
+            ));
+        }
+        if self.ok < OK_MIN {
+            return Some(format!(
+                "only {} took effect: too few to say anything",
+                count(self.ok, "operation")
+            ));
+        }
+        let silence_ns = self.last_invoke_ns.saturating_sub(self.last_ok_ns);
+        (silence_ns >= SILENCE_MIN_NS.max(self.last_ok_ns) && self.since_ok >= OK_MIN).then(|| {
+            let [silence, all] = [silence_ns, self.last_invoke_ns].map(|ns| ns as f64 / 1e9);
+            let error = usual_error().unwrap_or_default();
+            format!("no operation was ok in the last {silence:.0} of {all:.0} s{error}")
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! The rule that a crash is a violation, unless a fault explains it.
+
+use crate::history::Crash;
+use crate::history::sentence::Mark::Detail;
+use crate::history::sentence::{Meaning, Part};
+use crate::history::text::count;
+use crate::{Anomaly, History, Verdict};
+
+const NAME: &str = "crashes";
+
+/// The verdict on the crashes that a history records; `None` if it records none.
+pub(super) fn judge(history: &History) -> Option<Verdict> {
+    let crashes = Crash::all(history);
+    let (_, first) = crashes.first()?;
+    // A panic is first seen in the log, and then as the end of its process.
+    let is_repeated = |logged: &Crash| {
+        let quotes = |exit: &Crash| {
+            exit.is_exit() && exit.node == logged.node && exit.log.first() == logged.log.first()
+        };
+        !logged.is_exit() && crashes.iter().any(|(_, other)| quotes(other))
+    };
+    let findings = crashes.iter().filter(|(_, crash)| crash.excused.is_none() && !is_repeated(crash));
+    let anomalies: Vec<Anomaly> =
+        findings.map(|(event, crash)| Anomaly::new("crash", sentence(crash), [*event])).collect();
+    if anomalies.is_empty() {
+        let (stops, why) =
+            (count(crashes.len(), "expected stop"), first.excused.as_deref().unwrap_or_default());
+        return Some(Verdict::valid(NAME, format!("{stops}, the first on {} {why}", first.node)));
+    }
+    Some(Verdict::of(NAME, anomalies).rendered())
+}
+
+fn sentence(crash: &Crash) -> String {
+    let Crash { node, process, time_ns, .. } = crash;
+    let time = Part::new(format!("{:.3} s", *time_ns as f64 / 1e9), Some(Meaning::TimeNs(*time_ns)));
+    let what = match (&crash.signal, crash.exit_code) {
+        (Some(signal), _) => format!("died of {signal}"),
+        (None, Some(code)) => format!("exited with code {code}"),
+        (None, None) => "logged a crash".to_owned(),
+    };
+    let cause = match crash.log.as_slice() {
+        [] => "its log is empty".to_owned(),
+        lines => format!("{process}.log says: {}", lines.join(" | ")),
+    };
+    format!("{process} on {node} {what} at {time}{Detail}{cause}")
+}
