@@ -21,3 +21,11 @@ pub(crate) fn kill_with_parent(command: &mut Command) {
         command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGTERM)?));
     }
 }
+
+/// The memory that this process uses now; 0 if `/proc` does not say.
+pub(crate) fn resident_bytes() -> usize {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let kib =
+        status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB")?.parse().ok());
+    kib.unwrap_or(0_usize) << 10
+}

@@ -1,9 +1,9 @@
-//! What faults did to the data of nodes for good, by the fault journal.
+//! What the fault journal excuses: data that was damaged for good, and processes that were right to stop.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize as _;
-use squall_history::{FaultEvent, Phase, Receipt, node_names};
+use squall_history::{Crash, FaultEvent, Phase, Receipt, node_names};
 
 use crate::faults::{Act, DiskProfile, FilesArgs};
 
@@ -74,6 +74,55 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     })
 }
 
+/// The faults that give a process no reason to stop. All others may: `disk`, `memory`, `membership`, `replace`,
+/// `flags`, and those of other crates.
+const NO_REASON_TO_STOP: [&str; 14] = [
+    "partition",
+    "packets",
+    "regions",
+    "clock",
+    "pause",
+    "slow",
+    "cpu",
+    "kill",
+    "term",
+    "power",
+    "restart",
+    "rolling",
+    "crash-loop",
+    "leader",
+];
+
+/// How long after the healing of a fault a process may still stop because of it.
+const AFTERMATH_NS: u64 = 5_000_000_000;
+
+/// Why a process was right to stop, if a fault explains it.
+#[doc(hidden)]
+pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
+    let before: Vec<FaultEvent> =
+        journal.iter().filter(|event| event.time_ns <= crash.time_ns).cloned().collect();
+    if let Some(how) = damaged(&before).remove(&crash.node) {
+        return Some(format!("after {how}"));
+    }
+    let explains = |intent: &&FaultEvent| {
+        let end = |event: &&FaultEvent| {
+            event.id == intent.id && matches!(event.phase, Phase::Healed | Phase::Failed)
+        };
+        let ended_ns = before.iter().find(end).map(|event| event.time_ns);
+        let is_reason = match intent.fault.as_str() {
+            // An I/O error is a reason to stop, not to follow a bad pointer.
+            "disk" => crash.signal.as_deref() != Some("SIGSEGV"),
+            // The damage may be noticed before its receipt is written.
+            "files" => ended_ns.is_none(),
+            fault => !NO_REASON_TO_STOP.contains(&fault),
+        };
+        is_reason && ended_ns.is_none_or(|ended_ns| crash.time_ns <= ended_ns + AFTERMATH_NS)
+    };
+    let mut intents =
+        before.iter().filter(|event| event.phase == Phase::Intent && event.nodes.contains(&crash.node));
+    intents.find(explains).map(|intent| format!("under the fault {}", intent.fault))
+}
+
 fn fails_fsyncs(journal: &[FaultEvent], event: &FaultEvent) -> bool {
     let profile = arguments(journal, event).and_then(|args| DiskProfile::deserialize(&args["profile"]).ok());
     profile.is_some_and(|profile| profile.eio_fsync > 0.0)
@@ -138,6 +187,27 @@ mod tests {
             (vec![fails(0.2), power()], vec!["n1", "n2"]),
         ] {
             assert_eq!(damaged(&journal(&faults)).into_keys().collect::<Vec<_>>(), nodes, "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_recent_fault_on_its_node_that_is_a_reason_to_stop_excuses_a_crash() {
+        for (fault, node, time_s, signal, is_excused) in [
+            ("disk", "n1", 1, "SIGABRT", true),
+            ("disk", "n1", 6, "SIGABRT", false),
+            ("disk", "n3", 1, "SIGABRT", false),
+            ("disk", "n1", 1, "SIGSEGV", false),
+            ("memory", "n1", 1, "SIGSEGV", true),
+            ("kill", "n1", 1, "SIGABRT", false),
+            ("partition", "n1", 1, "SIGABRT", false),
+            ("files", "n1", 60, "SIGABRT", true),
+            ("files", "n2", 1, "SIGABRT", false),
+        ] {
+            let mut crash = Crash::default();
+            (crash.node, crash.time_ns, crash.signal) =
+                (node.into(), time_s * 1_000_000_000, Some(signal.into()));
+            let journal = journal(&[(fault, Value::Null, [json!({"file": "wal"}), Value::Null])]);
+            assert_eq!(excuse(&journal, &crash).is_some(), is_excused, "{fault}: {crash:?}");
         }
     }
 

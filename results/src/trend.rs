@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use serde::Serialize;
+use squall_history::text::markdown;
 
 use crate::report::span;
 use crate::store::index::Index;
@@ -186,19 +187,6 @@ impl Trend {
         }
         text + "\n"
     }
-}
-
-/// Text that Markdown shows as it is, in a line.
-fn markdown(text: &str) -> String {
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let mut shown = String::with_capacity(line.len());
-    for c in line.chars() {
-        if "\\`*_[]<>|&#".contains(c) {
-            shown.push('\\');
-        }
-        shown.push(c);
-    }
-    shown
 }
 
 fn add(tests: &mut Vec<TestTrend>, name: &str, point: Point) {

@@ -169,6 +169,7 @@ fn label(store: &Store, args: &LabelArgs, json: bool) -> Result<Exit> {
         return Err(BadArgument(what.to_owned()).into());
     }
     let run = store.find(&args.run)?;
+    let _lock = run.lock_remarks();
     if !args.clear {
         run.check_remarks().map_err(|error| BadArgument(format!("{error:#}; correct it, or use --clear")))?;
     }

@@ -186,7 +186,7 @@ fn keep_and_tell(dir: &Run, ran: &mut Ran, verdict: &Verdict, json: bool) -> Res
     data.notes.retain(|note| !noted.contains(note));
     if !ran.notes.is_empty() || !noted.is_empty() {
         data.config.notes.clone_from(&ran.notes);
-        data.config.set_cut_off(data.history.is_cut_off());
+        data.config.set_cut_off(ran.is_interrupted);
         dir.write_config(&data.config).unwrap_or_else(warn);
         data.notes.append(&mut ran.notes);
     }

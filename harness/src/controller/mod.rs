@@ -1,6 +1,7 @@
 //! One run, from its plan to its history: the nodes, the target, the clients, the faults and the recording.
 
 mod clocks;
+mod crashes;
 mod ending;
 pub(crate) mod environment;
 pub(crate) mod key_cleanup;

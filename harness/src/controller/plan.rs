@@ -187,7 +187,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         target: target_name,
         workload: wanted,
         nemeses: schedule.kinds(seed),
-        target_options: options_table(spec),
+        target_options: options_table(&spec.redacted()),
         nodes,
         concurrency: concurrency as u32,
         schedule: schedule_text,
@@ -200,7 +200,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     let own_keys = match &environment {
         Environment::Running(running) => Some(OwnKeys::new(
             &spec.target,
-            &spec.options,
+            &spec.redacted().options,
             &workload.op_set,
             (running.addresses(), running.hosts()),
         )),
@@ -209,6 +209,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     Ok(Plan {
         config,
         own_keys,
+        secrets: target_options.secrets(),
         environment,
         target,
         workload,

@@ -14,9 +14,10 @@ use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, nemesis, once, seq};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Workload};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
+use super::crashes::{self, CrashWatch};
 use super::ending::Ending;
 use super::environment::Environment;
 use super::key_cleanup::{self, KeysFile, OwnKeys};
@@ -25,6 +26,7 @@ use super::preopened::PreopenedClients;
 use super::readiness::{NemesisClient, RecoveryWait, start_target, still_runs};
 use super::recorder::Recorder;
 use super::run_log::RunLog;
+use super::target_logs::hide_secrets;
 use super::watcher::Watcher;
 use super::write_probe::Operations;
 use super::{clocks, port_owner};
@@ -46,6 +48,8 @@ pub(crate) struct Plan {
     pub(crate) target: Arc<dyn Target>,
     /// Where its keys are, on a cluster that outlives it.
     pub(crate) own_keys: Option<OwnKeys>,
+    /// The values of options that must not be stored.
+    pub(crate) secrets: Vec<String>,
     /// What clients do, and who judges.
     pub(crate) workload: Workload,
     /// What breaks, and when.
@@ -74,6 +78,8 @@ pub(crate) struct Ran {
     pub(crate) notes: Vec<String>,
     /// The nemeses that never acted because a machine lacks something, and what that is.
     pub(crate) lacking: Vec<(String, Unavailable)>,
+    /// Whether a signal or a failure ended the run.
+    pub(crate) is_interrupted: bool,
     /// Why the controller stopped early, if it did. What was recorded until then is judged all the same.
     pub(crate) broken: Option<anyhow::Error>,
 }
@@ -88,6 +94,7 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     display.event(Event::Phase(opening));
     allow_open_files(&plan.config)?;
     let logs = run.dir().join("nodes");
+    let secrets = plan.secrets.clone();
     let prepare = plan.schedule.preparations(plan.config.seed);
     let cluster = plan.environment.start(run.id(), &logs, &prepare).await?;
     display.event(Event::Phase(starting));
@@ -109,6 +116,7 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
             let remains = remove_keys(client, &cluster, keys_file).await;
             remains.iter().for_each(|remains| eprintln!("warning  {remains}"));
             cluster.close().await;
+            hide_secrets(&logs, &secrets);
             return Err(error);
         }
     };
@@ -123,8 +131,10 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     stage.notes.extend(target.warnings());
     stage.notes.extend(network::warning(&cluster).await);
     let failure = ending.failure();
-    let is_cut_off = ending.is_stopped() || failure.is_some() || ended.is_err();
-    if is_cut_off {
+    let is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
+    // A run that ends at a violation has no final reads either.
+    let is_cut_off = is_interrupted || ending.is_violated();
+    if is_interrupted {
         stage.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
     }
     if keys_file.is_some() {
@@ -134,12 +144,13 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     }
     display.event(Event::Phase(closing));
     cluster.close().await;
+    hide_secrets(&logs, &secrets);
     display.finish();
     let recorded = recorder.finish(is_cut_off)?;
     // A verdict on what nobody can look at again is worth little.
     let broken = failure.or(ended.err()).or(recorded.on_disk.err());
     let Stage { faults, notes, lacking } = stage;
-    Ok(Ran { history: recorded.history, faults, notes, lacking, broken })
+    Ok(Ran { history: recorded.history, faults, notes, lacking, is_interrupted, broken })
 }
 
 /// Makes room for the pipes to the agents and the connections of the clients: the usual soft limit of 1,024 open files
@@ -193,6 +204,7 @@ async fn begin(
         let accepted = somebody_accepts(running.addresses()).await;
         accepted.map_err(|error| NothingRan(format!("{error:#}")))?;
     }
+    crashes::watch_logs(cluster, &plan.target.crash_rules()).await;
     tokio::select! {
         started = start_target(plan.target.as_ref(), cluster, logs) => match started {
             Err(error) if error.is::<StartTimeout>() => bail!(NothingRan(format!("{error:#}"))),
@@ -228,7 +240,10 @@ fn clients_of(workload: &Workload) -> Clients {
 async fn set_up(client: &dyn Client, cluster: &Cluster) -> Result<()> {
     let mut client =
         client.open(&cluster.nodes[0].node).await.context("no client could be opened for the setup")?;
-    client.setup().await.context("the setup of the workload failed")?;
+    client
+        .setup()
+        .await
+        .map_err(|error| NothingRan(format!("the setup of the workload failed: {error:#}")))?;
     client.close().await;
     Ok(())
 }
@@ -252,7 +267,7 @@ impl Stage {
         ending: &Ending,
         sink: &mut dyn Sink,
     ) -> Result<()> {
-        let Plan { config, target, workload, schedule, sticky, allow_unrecovered, .. } = plan;
+        let Plan { config, target, workload, schedule, sticky, allow_unrecovered, secrets, .. } = plan;
         let start = Instant::now();
         let triggers = schedule.triggers();
         let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(config.seed);
@@ -278,7 +293,8 @@ impl Stage {
         };
         let (healing, healed) = watch::channel(false);
         let interpreter = Interpreter::new(crew, start, config.seed, ending.now.subscribe())?;
-        let mut interpreter = interpreter.healed(healed);
+        let (events, observed) = mpsc::unbounded_channel();
+        let mut interpreter = interpreter.healed(healed).observing(observed);
         // What such a client does depends on what it did before.
         let stays = clients_of(&workload) == Clients::Stay;
         if sticky || stays {
@@ -297,6 +313,20 @@ impl Stage {
             let (triggers, cluster) = (triggers.clone(), cluster.clone());
             watcher.spawn(Watcher { triggers, target, cluster, logs, start }.watch());
         }
+
+        let (end_watch, watch_ends) = oneshot::channel();
+        let (rules, journal) = (recovery_wait.target.crash_rules(), run.faults_path());
+        let crash_watch = CrashWatch {
+            cluster: cluster.clone(),
+            rules,
+            journal,
+            start,
+            allow_unrecovered,
+            secrets,
+            events,
+        };
+        // It also ends when the sender is dropped.
+        let crash_watch = tokio::spawn(crash_watch.watch(watch_ends));
 
         let time_limit = Duration::from_secs_f64(config.time_limit_s);
         let operations = Operations::new(workload.generator);
@@ -318,40 +348,47 @@ impl Stage {
         self.faults = chaos.events().await;
         self.lacking = chaos.lacking().await;
         outcome?;
-        if ending.is_stopped() || ending.is_violated() {
-            return Ok(());
-        }
-        self.notes.extend(triggers.unmet());
-        sink.event(Event::Phase("waiting for recovery"));
-        let probe = if has_nemesis { recovery_wait.recover_max() } else { Duration::ZERO };
-        let mut probe = operations.probe(probe);
-        let (recovery, probed) = tokio::join!(
-            recovery_wait.last(&operations, &self.faults, &unhealed),
-            interpreter.run(&mut probe, sink)
-        );
-        probed?;
-        if let Some(mut recovery) = recovery {
-            self.notes.extend(recovery_wait.notes(&recovery).await);
-            self.notes.extend(forgotten(&self.faults, cluster.nodes.len()));
-            if has_nemesis {
-                if let Some(expected) = &mut recovery.expected {
-                    expected.write_error = operations.write_error();
+        let last_phases = async {
+            if ending.is_stopped() || ending.is_violated() {
+                return Ok(());
+            }
+            self.notes.extend(triggers.unmet());
+            sink.event(Event::Phase("waiting for recovery"));
+            let probe = if has_nemesis { recovery_wait.recover_max() } else { Duration::ZERO };
+            let mut probe = operations.probe(probe);
+            let (recovery, probed) = tokio::join!(
+                recovery_wait.last(&operations, &self.faults, &unhealed),
+                interpreter.run(&mut probe, sink)
+            );
+            probed?;
+            if let Some(mut recovery) = recovery {
+                self.notes.extend(recovery_wait.notes(&recovery).await);
+                self.notes.extend(forgotten(&self.faults, cluster.nodes.len()));
+                if has_nemesis {
+                    if let Some(expected) = &mut recovery.expected {
+                        expected.write_error = operations.write_error();
+                    }
+                    let line = Op::new(RECOVER).kind(Type::Info).value(serde_json::to_value(&recovery)?);
+                    interpreter.run(&mut nemesis(once(line)), sink).await?;
                 }
-                let line = Op::new(RECOVER).kind(Type::Info).value(serde_json::to_value(&recovery)?);
-                interpreter.run(&mut nemesis(once(line)), sink).await?;
             }
-        }
-        if let Some(generator) = workload.final_generator {
-            sink.event(Event::Phase("final reads"));
-            interpreter.return_to_nodes()?;
-            if !stays {
-                interpreter.renew_clients()?;
-                // Where no client is ready, the reads say why.
-                let _ = client.refill(&nodes, config.concurrency).await;
+            if let Some(generator) = workload.final_generator {
+                sink.event(Event::Phase("final reads"));
+                interpreter.return_to_nodes()?;
+                if !stays {
+                    interpreter.renew_clients()?;
+                    // Where no client is ready, the reads say why.
+                    let _ = client.refill(&nodes, config.concurrency).await;
+                }
+                interpreter.run(&mut clients(generator.time_limit(FINAL_MAX)), sink).await?;
             }
-            interpreter.run(&mut clients(generator.time_limit(FINAL_MAX)), sink).await?;
-        }
-        Ok(())
+            anyhow::Ok(())
+        };
+        let ended = last_phases.await;
+        let _ = end_watch.send(());
+        self.notes.extend(crash_watch.await?);
+        interpreter.record_observed(sink);
+        ended
     }
 }
 

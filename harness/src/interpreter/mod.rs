@@ -50,6 +50,8 @@ pub struct Interpreter {
     /// Queues of the workers, by thread.
     queues: Vec<Option<mpsc::Sender<Op>>>,
     done: mpsc::Receiver<Done>,
+    /// Events that nobody invoked, such as crashes.
+    observed: Option<mpsc::UnboundedReceiver<Op>>,
     /// Dropping the set ends the workers.
     _workers: JoinSet<()>,
 }
@@ -117,6 +119,7 @@ impl Interpreter {
             next_index: 0,
             queues,
             done,
+            observed: None,
             _workers: workers,
         })
     }
@@ -131,6 +134,18 @@ impl Interpreter {
     /// begins with the stop.
     pub fn healed(self, healed: watch::Receiver<bool>) -> Interpreter {
         Interpreter { healed: Some(healed), ..self }
+    }
+
+    /// Also records these events, which no generator sees.
+    pub(crate) fn observing(self, events: mpsc::UnboundedReceiver<Op>) -> Interpreter {
+        Interpreter { observed: Some(events), ..self }
+    }
+
+    /// Records the observed events that have arrived.
+    pub(crate) fn record_observed(&mut self, sink: &mut dyn Sink) {
+        while let Some(event) = self.observed.as_mut().and_then(|events| events.try_recv().ok()) {
+            self.record(&mut event.at(self.now_ns()), sink);
+        }
     }
 
     /// Sends every thread back to the node that it began with and keeps it there, so that final reads reach every node.
@@ -183,7 +198,10 @@ impl Interpreter {
                 Some(done) = self.done.recv() => self.complete(done, generator, sink)?,
                 () = sleep_until(until), if until.is_some() => {}
                 Ok(()) = self.stop.changed() => {}
-                _ = tick.tick() => sink.event(Event::Tick { time_ns: self.now_ns() }),
+                _ = tick.tick() => {
+                    self.record_observed(sink);
+                    sink.event(Event::Tick { time_ns: self.now_ns() });
+                }
             }
         }
     }

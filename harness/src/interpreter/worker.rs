@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use squall_checkers::history::CLIENT_MISTAKE;
 use squall_checkers::{Op, Process, Type};
 use squall_results::client_node;
 use squall_workloads::{Client, Completion, Node};
@@ -136,7 +137,7 @@ fn completed(op: Op, completion: Completion) -> Op {
     let Completion { mut kind, value, mut error } = completion;
     if kind == Type::Invoke {
         kind = Type::Info;
-        error = Some("mistake in the client: a completion is ok, fail or info, not invoke".to_owned());
+        error = Some(format!("{CLIENT_MISTAKE}a completion is ok, fail or info, not invoke"));
     }
     assert!(kind != Type::Ok || op.process != Process::Nemesis);
     Op { kind, value: value.unwrap_or(op.value), error, ..op }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use squall_checkers::history::text::count;
+use squall_checkers::history::text::printable;
 
 use super::tally::Tally;
 
@@ -51,7 +52,7 @@ impl Table {
             format!("    {} ({})", finding.title(), count(finding.runs(), "run"))
         };
         lines.extend(tally.findings.0.iter().map(line));
-        self.bar.set_message(lines.join("\n"));
+        self.bar.set_message(printable(&lines.join("\n")).into_owned());
         self.bar.tick();
     }
 

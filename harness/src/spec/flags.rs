@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use squall_checkers::Unknown;
 use squall_results::{RunConfig, seed_hex, shell_quoted};
+use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
 use super::values::{parse_bug, parse_duration, parse_rate, parse_seed};
@@ -95,9 +96,17 @@ impl TestSpec {
         self.changed(&["target", "nemesis"]).map(entry).collect::<Table>().to_string()
     }
 
+    /// The same test without the values of secret options, to be stored or printed.
+    pub(crate) fn redacted(&self) -> TestSpec {
+        TestSpec {
+            options: self.options.iter().map(|item| TargetOptions::redacted(item)).collect(),
+            ..self.clone()
+        }
+    }
+
     /// The command line that a run records. It lacks the seed and `--nodes 5`, so that equal tests have equal lines.
     pub(crate) fn command_line(&self) -> Vec<String> {
-        let mut spec = TestSpec { seed: None, ..self.clone() };
+        let mut spec = TestSpec { seed: None, ..self.redacted() };
         spec.environment.nodes.take_if(|nodes| *nodes == LOCAL_NODES.to_string());
         ["squall".to_owned(), "test".to_owned()].into_iter().chain(spec.flags()).collect()
     }

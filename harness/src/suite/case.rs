@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 use squall_results::{ANY_ANOMALY, TestRecord};
+use squall_targets::target::TargetOptions;
 
 use super::Parse;
 use crate::exit::BadArgument;
@@ -120,6 +121,11 @@ impl Case {
         let is_found = !self.finds.is_empty() && done.as_expected > 0;
         done.runs >= self.runs as usize || done.unable || self.until_found && is_found
     }
+}
+
+/// The words of a test as one text that may be stored: without the values of secret options.
+pub(super) fn redacted(words: &[String]) -> String {
+    Vec::from_iter(words.iter().map(|word| TargetOptions::redacted(word))).join(" ")
 }
 
 #[cfg(test)]

@@ -5,9 +5,11 @@ use std::path::Path;
 use anyhow::Result;
 use squall_checkers::Unknown;
 use squall_results::ANY_ANOMALY;
+use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
 use super::case::Case;
+use super::case::redacted;
 use super::{Options, Suite};
 use crate::controller::environment::Environment;
 use crate::controller::plan::plan;
@@ -33,6 +35,9 @@ const RESERVED: [&str; 5] = ["results", "json", "quiet", "dry-run", "help"];
 
 /// Flags that may name a file, which is then looked for beside the suite.
 const FILES: [&str; 3] = ["target", "schedule", "running"];
+
+/// The most tests that the lists of one table may make.
+const MATRIX_MAX: usize = 10_000;
 
 /// One choice for each axis of the matrix: what it is called where there are others, and its words.
 type Choice = (Option<String>, Vec<String>);
@@ -106,7 +111,11 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
 /// The tests of a table: one for each combination of what its lists hold.
 fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
     let mut rows: Vec<(Vec<String>, Vec<String>)> = vec![Default::default()];
-    for choices in axes(table, folder)? {
+    let axes = axes(table, folder)?;
+    if axes.iter().fold(1, |size: usize, choices| size.saturating_mul(choices.len())) > MATRIX_MAX {
+        return Err(format!("its lists make more than {MATRIX_MAX} tests: shorten them, or use squall hunt"));
+    }
+    for choices in axes {
         let with = |(names, words): &(Vec<String>, Vec<String>)| {
             let join = |(name, more): &Choice| {
                 (names.iter().cloned().chain(name.clone()).collect(), [&words[..], more].concat())
@@ -134,8 +143,11 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
     let case = |(names, words): (Vec<String>, Vec<String>)| Case {
         name: match (&name, names.is_empty()) {
             (Some(name), true) => name.clone(),
-            (Some(name), false) => format!("{name}: {}", names.join(", ")),
-            (None, _) => words.join(" "),
+            (Some(name), false) => format!(
+                "{name}: {}",
+                Vec::from_iter(names.iter().map(|name| TargetOptions::redacted(name))).join(", ")
+            ),
+            (None, _) => redacted(&words),
         },
         words,
         finds: finds.clone(),

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use squall_results::{TestRecord, seed_hex};
 
 use super::case::Case;
+use super::case::redacted;
 
 /// The first line: what the suite was started with.
 #[derive(Serialize, Deserialize)]
@@ -40,7 +41,7 @@ pub(super) struct Before {
 
 /// What makes two tests the same: a suite may have been edited in between.
 fn key(case: &Case) -> String {
-    format!("{} {} {:?}", case.words.join(" "), case.runs, case.finds)
+    format!("{} {} {:?}", redacted(&case.words), case.runs, case.finds)
 }
 
 impl Before {

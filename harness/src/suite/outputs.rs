@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
-use squall_checkers::history::text::count;
+use squall_checkers::history::text::{count, markdown, printable};
 use squall_results::{TestRecord, Trend};
 
 use super::{Options, Suite};
@@ -55,21 +55,15 @@ pub(super) fn row(suite: &Suite, done: &TestRecord) -> String {
         () => "**WRONG**",
     };
     let cell = |name: &&str| match done.about.get(*name) {
-        _ if *name == "test" => cell(&done.name),
-        Some(serde_json::Value::String(text)) => cell(text),
-        Some(other) => cell(&other.to_string()),
+        _ if *name == "test" => markdown(&done.name),
+        Some(serde_json::Value::String(text)) => markdown(text),
+        Some(other) => markdown(&other.to_string()),
         None if *name == "expected" => done.expected(),
         None => String::new(),
     };
     let columns: Vec<String> = suite.columns.iter().map(cell).collect();
     let after = if done.runs == 0 { String::new() } else { format!("{:.1} s", done.seconds) };
-    format!("| {mark} | {} | {} | {after} |\n", columns.join(" | "), self::cell(&done.seen()))
-}
-
-/// Text as a cell of a Markdown table shows it.
-fn cell(text: &str) -> String {
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    line.replace('\\', "\\\\").replace('|', "\\|").replace('<', "&lt;")
+    format!("| {mark} | {} | {} | {after} |\n", columns.join(" | "), markdown(&done.seen()))
 }
 
 /// The last lines: how many tests came to which end, and the commands that repeat what is wrong.
@@ -118,12 +112,12 @@ pub(super) fn write_summary(
         let _ = writeln!(
             text,
             "- **{}**: expected {}, got {}",
-            cell(&done.name),
+            markdown(&done.name),
             done.expected(),
-            cell(&done.seen())
+            markdown(&done.seen())
         );
         if !done.again.is_empty() {
-            let _ = writeln!(text, "  ```\n  {}\n  ```", done.again.replace('\n', " "));
+            let _ = writeln!(text, "  ```\n  {}\n  ```", printable(&done.again.replace('\n', " ")));
         }
     }
     if !wrong.is_empty() {
@@ -251,7 +245,7 @@ mod tests {
         assert!(text.contains("name=\"a &lt;b&gt; | &quot;c&quot;, d\""), "{text}");
         assert!(text.contains("again: squall test -o 'a&amp;b'") && !text.contains('\u{1b}'), "{text}");
         assert_eq!(text.matches("<testcase").count(), text.matches("</testcase>").count());
-        assert!(row(&suite(), &done()[1]).starts_with("| **WRONG** | a &lt;b> \\| \"c\", d | valid |"));
+        assert!(row(&suite(), &done()[1]).starts_with("| **WRONG** | a \\<b\\> \\| \"c\", d | valid |"));
         let annotation = annotation(&suite(), &done()[1]);
         assert!(
             annotation.starts_with("::error title=own%3A a <b> | \"c\"%2C d::expected valid, got INVALID")

@@ -23,3 +23,4 @@ mod servers;
 mod squall;
 mod sshd;
 mod systems;
+mod verdicts;

@@ -47,10 +47,13 @@ fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed()
     let folder = Folder::new();
     system(&folder, ONCE, ALWAYS);
     let said = run(&folder, "-n kill:n2").code(1);
-    assert!(said.stdout.contains("n2 ended by itself after it was started again"), "{said:#?}");
+    assert!(said.stdout.contains("shell on n2 exited with code 1"), "{said:#?}");
     assert!(said.stdout.contains("cannot read my data"), "{said:#?}");
     let again = folder.squall("check latest").code(1);
-    assert!(again.stdout.contains("not recovered"), "a verdict depends on the history alone: {again:#?}");
+    assert!(
+        again.stdout.contains("not recovered: n2 ended by itself after it was started again"),
+        "a verdict depends on the history alone: {again:#?}"
+    );
     crate::agreement::assert_all_agree(&folder.run().path(""));
 
     let folder = Folder::new();

@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::squall::{Folder, until};
@@ -30,11 +30,16 @@ impl Drop for Server {
 impl Server {
     /// With `PORT` and `PEERS` in its arguments.
     pub(crate) fn start(folder: &Folder, command: &str) -> Server {
+        let (program, arguments) = command.split_once(' ').unwrap();
+        Server::start_as(folder.command(program), arguments)
+    }
+
+    /// The same with a command that is prepared, such as one of another user.
+    pub(crate) fn start_as(mut server: Command, arguments: &str) -> Server {
         let (port, peers) = (ports::reserve(), ports::reserve());
-        let command = command.replace("PORT", &port.to_string()).replace("PEERS", &peers.to_string());
-        let mut words = command.split(' ');
-        let mut server = folder.command(words.next().unwrap());
-        let child = server.args(words).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let arguments = arguments.replace("PORT", &port.to_string()).replace("PEERS", &peers.to_string());
+        let child =
+            server.args(arguments.split(' ')).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let server = Server { child, port };
         until("a server", || TcpStream::connect(("127.0.0.1", port)).ok());
         server

@@ -179,6 +179,13 @@ impl Run {
         remarks.save(&self.dir)
     }
 
+    /// Keeps other callers waiting until the result is dropped, so that a change of the remarks is not lost to another
+    /// one. It locks `run.toml`, because a running test holds the lock of the folder. `None` where that is impossible.
+    #[doc(hidden)]
+    pub fn lock_remarks(&self) -> Option<File> {
+        File::open(self.config_path()).ok().filter(|file| file.lock().is_ok())
+    }
+
     /// The totals beside the verdict; `None` while there are none.
     pub fn totals(&self) -> Option<Totals> {
         self.figures().map(|figures| figures.totals)

@@ -15,6 +15,7 @@ use squall_history::Receipt;
 use squall_history::text;
 
 use super::adopted;
+use super::crashes::{Cause, is_fatal};
 use super::node::Node;
 use super::process_table::{self, Entry};
 
@@ -25,7 +26,7 @@ const POLL: Duration = Duration::from_millis(2);
 
 impl Node {
     /// Reaps the target's processes that ended, orphans too. Those of the faults are left to the faults.
-    pub(super) fn reap(&mut self) {
+    pub(super) fn reap(&mut self, cause: Cause) {
         let own = getpid().as_raw();
         for entry in process_table::started().into_iter().filter(|e| e.is_zombie() && e.parent == own) {
             let status = match waitpid(Pid::from_raw(entry.pid), Some(WaitPidFlag::WNOHANG)) {
@@ -33,8 +34,18 @@ impl Node {
                 Ok(WaitStatus::Signaled(_, signal, _)) => ExitStatus::from_raw(signal as i32),
                 _ => continue,
             };
-            if let Some(name) = self.spawned.remove(&entry.pid) {
-                eprintln!("{name} (pid {}) ended: {status}", entry.pid);
+            let name = self.spawned.remove(&entry.pid);
+            name.iter().for_each(|name| eprintln!("{name} (pid {}) ended: {status}", entry.pid));
+            let is_crash = match cause {
+                // A process may notice that another was killed, and give up before its own signal arrives.
+                Cause::Killed => false,
+                Cause::Terminated => is_fatal(status),
+                Cause::Itself if name.is_none() => is_fatal(status),
+                // A launcher or a set-up job succeeds, and the server runs on.
+                Cause::Itself => !status.success() || process_table::target_pids().is_empty(),
+            };
+            if is_crash {
+                self.crashes.ended(name.as_deref(), status);
             }
             self.ended.insert(entry.pid, status);
         }
@@ -80,7 +91,7 @@ impl Node {
         };
         while !asked.iter().all(|pid| is_gone(&self.ended, pid)) && began.elapsed() < grace {
             sleep(POLL);
-            self.reap();
+            self.reap(Cause::Terminated);
         }
         let took_ms = began.elapsed().as_millis() as u64;
         let late: Vec<i32> = asked.iter().copied().filter(|pid| !is_gone(&self.ended, pid)).collect();
@@ -139,7 +150,7 @@ impl Node {
                 bail!("{} still there {} s after SIGKILL", text::pids(&pids), KILL_TIMEOUT.as_secs());
             }
             sleep(POLL);
-            self.reap();
+            self.reap(Cause::Killed);
         }
     }
 }

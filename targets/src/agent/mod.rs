@@ -7,12 +7,13 @@
 mod adopted;
 pub mod calls;
 mod control;
+pub(crate) mod crashes;
 mod ending;
 mod fault;
 mod guard;
 mod helper;
 mod lines;
-mod logs;
+pub(crate) mod logs;
 mod network;
 mod node;
 mod prepare;

@@ -15,7 +15,8 @@ use squall_history::Unknown;
 
 use super::adopted::{self, Adopted};
 use super::calls::Calls;
-use super::logs::log;
+use super::crashes::{Cause, Crashes};
+use super::logs::{log, reopen};
 use super::prepare::{Manner, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
@@ -31,6 +32,7 @@ pub(super) struct Node {
     pub(super) spawned: BTreeMap<i32, String>,
     /// How those of the processes that the last `kill` or `terminate` met ended.
     pub(super) ended: BTreeMap<i32, ExitStatus>,
+    pub(super) crashes: Crashes,
     /// How processes are started that were prepared, by their names.
     manners: BTreeMap<String, Manner>,
     faults: Vec<Box<dyn NodeFault>>,
@@ -69,12 +71,15 @@ impl Node {
         eprintln!("agent of {} up as pid {}", setup.node, getpid());
         settle(&setup, &mut faults)?;
         let calls = Calls::new(faults.iter().filter_map(|fault| fault.calls()))?;
-        let (spawned, ended, manners) = Default::default();
-        Ok(Node { name: setup.node, data: setup.data, logs, spawned, ended, manners, faults, calls })
+        let (spawned, ended, crashes, manners) = Default::default();
+        Ok(Node { name: setup.node, data: setup.data, logs, spawned, ended, crashes, manners, faults, calls })
     }
 
     pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
-        self.reap();
+        // The controller asks for crashes often, and the main loop has just reaped.
+        if message != Message::Crashes {
+            self.reap(Cause::Itself);
+        }
         let request = match message {
             Message::Prepare(_) | Message::Request(Request::Wipe) if adopted::is_there() => {
                 bail!("squall did not start this system: its data stays as it is")
@@ -83,6 +88,14 @@ impl Node {
                 let manner = prepare(&wanted, &self.data, &self.logs)?;
                 self.manners.insert(wanted.name, manner);
                 return Ok(Reply::Done);
+            }
+            Message::WatchLogs { patterns, ignore, exit_messages } => {
+                self.crashes.exit_messages = exit_messages;
+                (self.crashes.patterns, self.crashes.ignore) = (patterns, ignore);
+                return Ok(Reply::Done);
+            }
+            Message::Crashes => {
+                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.take())? });
             }
             Message::Adopt { setup, .. } => Request::Setup(setup),
             Message::Request(request) => request,
@@ -165,6 +178,7 @@ impl Node {
         let argv: Vec<String> = spawn.argv.iter().map(|arg| arg.replace(DATA_DIR, &data)).collect();
         let [program, arguments @ ..] = argv.as_slice() else { bail!("{}: no program", spawn.name) };
         let output = log(&self.logs, &spawn.name)?;
+        self.crashes.starts(&spawn.name, reopen(&output)?);
         let mut command = manner.command(program);
         command
             .arg0(program)

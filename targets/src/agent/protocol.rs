@@ -173,6 +173,17 @@ pub enum Message {
     },
     /// Make what a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
+    /// From now on, search the logs for crashes. Reply: `Done`.
+    WatchLogs {
+        /// Texts that make a line a crash.
+        patterns: Vec<String>,
+        /// Texts that make a line harmless.
+        ignore: Vec<String>,
+        /// Texts with which a process announces that it exits on purpose.
+        exit_messages: Vec<String>,
+    },
+    /// The crashes since the last such request. Reply: `Observed`.
+    Crashes,
     /// Any other request.
     #[serde(untagged)]
     Request(Request),

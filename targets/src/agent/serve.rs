@@ -11,6 +11,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 
+use super::crashes::Cause;
 use super::lines::Lines;
 use super::node::Node;
 use super::watchdog::Watchdog;
@@ -20,6 +21,9 @@ use crate::unavailable::Unavailable;
 
 /// How long a request may take. The controller has given up on it long before, or is gone itself.
 const BUSY_MAX: Duration = Duration::from_secs(60);
+
+/// How often the logs are searched for crashes and held to their size.
+const TEND_EVERY: Duration = Duration::from_millis(100);
 
 /// Runs the agent: settles in, serves requests, and returns when its input closes, its lease runs out, or SIGTERM,
 /// SIGHUP or SIGINT asks it to end, with everything healed and every process of the target gone. The process must have
@@ -86,7 +90,7 @@ fn serve(
     loop {
         let mut ends =
             [PollFd::new(lines.input(), PollFlags::POLLIN), PollFd::new(signals.as_fd(), PollFlags::POLLIN)];
-        match poll(&mut ends, left_of(lease, heard)) {
+        match poll(&mut ends, next_wake(lease, heard, node.crashes.has_logs())) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -101,7 +105,10 @@ fn serve(
         if signalled && !only_children(signals) {
             return Ok(());
         }
-        node.reap();
+        if signalled {
+            node.reap(Cause::Itself);
+        }
+        node.crashes.tend();
         if input {
             let Some(whole) = lines.read()? else { return Ok(()) };
             for line in whole {
@@ -111,12 +118,12 @@ fn serve(
     }
 }
 
-/// How long the controller may still be silent.
-fn left_of(lease: Option<Duration>, heard: Instant) -> PollTimeout {
-    let Some(lease) = lease else { return PollTimeout::NONE };
+/// How long the main loop may sleep: until the lease runs out, or the logs are to be tended.
+fn next_wake(lease: Option<Duration>, heard: Instant, has_logs: bool) -> PollTimeout {
     // Rounded up, so that it is over then.
-    let left = lease.saturating_sub(heard.elapsed()) + Duration::from_millis(1);
-    PollTimeout::try_from(left).unwrap_or(PollTimeout::MAX)
+    let left = lease.map(|lease| lease.saturating_sub(heard.elapsed()) + Duration::from_millis(1));
+    let wake = left.into_iter().chain(has_logs.then_some(TEND_EVERY)).min();
+    wake.map_or(PollTimeout::NONE, |wake| PollTimeout::try_from(wake).unwrap_or(PollTimeout::MAX))
 }
 
 /// Takes the signals that came; whether all of them were about children.

@@ -1,5 +1,6 @@
 //! Clusters: nodes, each with its agent, in an environment.
 
+mod crashes;
 pub mod local;
 mod pipe;
 pub mod ssh;
@@ -17,6 +18,7 @@ use squall_workloads::Node;
 use tokio::task::JoinSet;
 
 pub use crate::unavailable::Unavailable;
+pub use crashes::CrashRules;
 pub use pipe::PipeLink;
 use wanted::Wanted;
 

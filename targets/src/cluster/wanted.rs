@@ -58,6 +58,11 @@ impl Wanted {
         self.standing = self.spawned.iter().filter_map(lives).collect();
     }
 
+    /// Whether the process of this name ran when the node was well.
+    pub(super) fn is_standing(&self, name: &str) -> bool {
+        self.standing.contains(name)
+    }
+
     /// Whether all that should run is among these processes: something at least, and whatever ran when the node was
     /// well.
     pub(super) fn is_whole(&self, pids: &[i32]) -> bool {

@@ -13,7 +13,7 @@ use squall_workloads::{Client, Node};
 pub use bring_up::{BroughtUp, bring_up};
 pub use options::TargetOptions;
 
-use crate::cluster::{Cluster, NodeHandle};
+use crate::cluster::{Cluster, CrashRules, NodeHandle};
 
 /// A system that can be started on the nodes of a cluster and that clients can talk to.
 ///
@@ -114,6 +114,11 @@ pub trait Target: Send + Sync {
     /// right after them.
     fn log_events(&self) -> &[&str] {
         &[]
+    }
+
+    /// Log lines that are crashes besides the usual ones, and exits that are none.
+    fn crash_rules(&self) -> CrashRules {
+        CrashRules::default()
     }
 
     /// If it knows which nodes lead.

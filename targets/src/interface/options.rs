@@ -3,6 +3,29 @@
 use anyhow::{Result, anyhow, bail};
 use squall_history::Unknown;
 
+/// The value `env:NAME` of a secret stands for that environment variable.
+const FROM_VARIABLE: &str = "env:";
+
+/// Whether the name of an option says that its value is a secret.
+fn is_secret(key: &str) -> bool {
+    const ENDINGS: [&str; 9] = [
+        "password",
+        "passwd",
+        "passphrase",
+        "secret",
+        "token",
+        "credentials",
+        "apikey",
+        "secretkey",
+        "accesskey",
+    ];
+    let key = key.to_lowercase();
+    let last_word = key.rsplit(['-', '_', '.']).next().unwrap_or_default();
+    let letters = key.replace(['-', '_', '.'], "");
+    ["pass", "pwd", "requirepass"].contains(&last_word)
+        || ENDINGS.iter().any(|ending| letters.ends_with(ending))
+}
+
 /// Options of a target, `key=value` each; a key may come several times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TargetOptions(Vec<(String, String)>);
@@ -11,16 +34,46 @@ impl TargetOptions {
     /// Reads `key=value` items.
     ///
     /// # Errors
-    /// An item without `=`.
+    /// An item without `=`, or a secret whose value `env:NAME` names a variable that is not set.
     pub fn parse<S: AsRef<str>>(items: impl IntoIterator<Item = S>) -> Result<TargetOptions> {
         let pair = |item: S| {
             let (key, value) = item
                 .as_ref()
                 .split_once('=')
                 .ok_or_else(|| anyhow!("a target option is key=value, not {:?}", item.as_ref()))?;
-            Ok((key.to_owned(), value.to_owned()))
+            let value = match value.strip_prefix(FROM_VARIABLE).filter(|_| is_secret(key)) {
+                Some(name) => std::env::var(name).map_err(|_| {
+                    anyhow!("option {key} is a secret and is not stored: set the variable {name} to it")
+                })?,
+                None => value.to_owned(),
+            };
+            Ok((key.to_owned(), value))
         };
         items.into_iter().map(pair).collect::<Result<_>>().map(TargetOptions)
+    }
+
+    /// An item as it may be stored and printed: the value of a secret is replaced by the name of a variable to read.
+    #[doc(hidden)]
+    pub fn redacted(item: &str) -> String {
+        match item.split_once('=') {
+            Some((key, value))
+                if is_secret(key) && !value.is_empty() && !value.starts_with(FROM_VARIABLE) =>
+            {
+                let name = key.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+                format!("{key}={FROM_VARIABLE}SQUALL_SECRET_{name}")
+            }
+            _ => item.to_owned(),
+        }
+    }
+
+    /// The values of the secrets. One of fewer than four characters is left out: it would match everywhere.
+    #[doc(hidden)]
+    pub fn secrets(&self) -> Vec<String> {
+        self.0
+            .iter()
+            .filter(|(key, value)| is_secret(key) && value.len() >= 4)
+            .map(|(_, value)| value.clone())
+            .collect()
     }
 
     /// Adds one.
@@ -54,6 +107,24 @@ impl TargetOptions {
         match self.0.iter().find(|(key, _)| !known.contains(&key.as_str())) {
             Some((key, _)) => bail!(Unknown::new("target option", key, known.iter().copied())),
             None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_values_of_secrets_are_redacted() {
+        assert_eq!(TargetOptions::redacted("db.Password=a=b"), "db.Password=env:SQUALL_SECRET_DB_PASSWORD");
+        for secret in ["api_key", "auth-token", "root-pwd", "aws-secret-access-key"] {
+            assert!(!TargetOptions::redacted(&format!("{secret}=hunter2")).contains("hunter2"), "{secret}");
+        }
+        for item in
+            ["password-env=PW", "key=me.key", "num_tokens=16", "bypass=on", "password=", "token=env:T"]
+        {
+            assert_eq!(TargetOptions::redacted(item), item);
         }
     }
 }

@@ -6,6 +6,7 @@ mod drivers;
 mod endpoints;
 pub mod file;
 mod http;
+mod lines;
 mod login;
 pub mod maelstrom;
 mod misspelt;

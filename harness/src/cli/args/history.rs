@@ -39,7 +39,7 @@ pub(crate) struct CheckArgs {
     /// Time limit for each history, such as 10s; what is undecided by then is unknown.
     #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
     pub(crate) time_cap: Duration,
-    /// Memory limit of the checkers, not counting the histories, such as 512MiB.
+    /// Memory limit of the checkers, such as 512MiB; a history file that needs more than this by itself is unknown.
     #[arg(long, env = "SQUALL_MEMORY_CAP", value_name = "SIZE", value_parser = parse_size)]
     pub(crate) memory_cap: Option<usize>,
     /// Whether values are `[key, value]`, with an independent object for each key. By default the operations decide.

@@ -12,6 +12,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
@@ -113,6 +114,18 @@ struct Checking<'a> {
     memory_bytes: Option<usize>,
 }
 
+/// Histories may take this much memory whatever `--memory-cap` says, so that a small cap limits only the checkers.
+const HISTORY_ALLOWED: usize = 64 << 20;
+
+/// A source that fails once nobody waits for its history any more, which frees the memory that the reader holds.
+struct WhileAwaited<R>(R, Weak<()>);
+
+impl<R: Read> Read for WhileAwaited<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.1.strong_count() == 0 { Err(io::Error::other("given up")) } else { self.0.read(buffer) }
+    }
+}
+
 /// A history with its verdict.
 struct Judged {
     data: RunData,
@@ -174,15 +187,23 @@ impl Checking<'_> {
         let begun = Instant::now();
         let (format, path) = (self.args.format, name.to_owned());
         let (read, reading) = mpsc::channel();
+        let (waiting, resident_before) = (Arc::new(()), crate::sys::resident_bytes());
+        let awaited = Arc::downgrade(&waiting);
         std::thread::spawn(move || {
             let parsed = match open() {
-                Ok(source) => history::read_in(source, &path, format).map_err(Error::from),
+                Ok(source) => {
+                    history::read_in(WhileAwaited(source, awaited), &path, format).map_err(Error::from)
+                }
                 Err(error) => Err(BadArgument(format!("{path} cannot be read: {error}")).into()),
             };
             // Nobody waits for it after a signal.
             let _ = read.send(parsed);
         });
         loop {
+            let grown = crate::sys::resident_bytes().saturating_sub(resident_before);
+            if let Some(cap) = self.args.memory_cap.filter(|&cap| grown > cap.max(HISTORY_ALLOWED)) {
+                return Ok(Judged::unread(name, Spent::Memory { wanted: grown, cap }));
+            }
             match reading.recv_timeout(LISTEN) {
                 Ok(parsed) => return self.foreign(parsed?, name, begun),
                 Err(RecvTimeoutError::Timeout) if begun.elapsed() > self.args.time_cap => {
@@ -195,7 +216,7 @@ impl Checking<'_> {
     }
 
     /// For a history that was begun to be read at this time.
-    fn budget(&self, begun: Instant) -> std::sync::Arc<Budget> {
+    fn budget(&self, begun: Instant) -> Arc<Budget> {
         let mut budget = Budget::default();
         if let Some(bytes) = self.memory_bytes {
             budget = budget.memory_bytes(bytes);
@@ -287,6 +308,10 @@ impl Checking<'_> {
         }
         run.load_history(&mut data)?;
         run.complete_history(&data.config, &mut data.history);
+        let damage = damage(&run, &data.history);
+        if damage.is_some() {
+            data.history.mark_cut_off();
+        }
         let own = self.choice.is_open() && !self.args.profile;
         if let Some(keyed) = self.args.key {
             if own && keyed != data.history.is_keyed() {
@@ -302,10 +327,18 @@ impl Checking<'_> {
             false => self.choice.of_operations(&Facts::of(&data.history))?,
         };
         let budget = self.budget(begun);
-        let (verdict, profile) = self.judge(&chosen.judge, &mut data.history, &budget)?;
+        let (mut verdict, profile) = self.judge(&chosen.judge, &mut data.history, &budget)?;
+        if let Some(damage) = &damage {
+            data.notes.push(format!("The run is damaged, and keeps its stored verdict: {damage}."));
+            if verdict.valid != Valid::False {
+                verdict.parts.insert(0, Verdict::unknown("history", format!("the run is damaged: {damage}")));
+                verdict = Verdict::compose(verdict.checker, verdict.parts);
+            }
+        }
         let stored = data.verdict.replace(verdict.clone());
         // Overwrite the stored verdict only if the run's own checkers finished, on the history as it was recorded.
-        let mut keeps = own && self.args.initial.is_none() && self.interrupt.heard().is_none();
+        let mut keeps =
+            own && damage.is_none() && self.args.initial.is_none() && self.interrupt.heard().is_none();
         let undecided = verdict.parts.iter().any(|part| part.valid == Valid::Unknown);
         let capped = budget.ask().is_err() || self.args.memory_cap.is_some() && undecided;
         if let Some(stored) = stored.filter(|_| keeps)
@@ -320,6 +353,15 @@ impl Checking<'_> {
         let report = if keeps { keep(&run, &mut data, &verdict) } else { None };
         Ok(Judged { data, format: None, of_transactions: false, why: None, report, profile })
     }
+}
+
+/// What is missing from the history of a run, compared with the totals that were stored with its verdict.
+fn damage(run: &Run, history: &History) -> Option<String> {
+    let events = |totals: Totals| totals.ops + totals.ok + totals.fail;
+    let (stored, found) = (run.totals()?, Totals::of(history, &[]));
+    let (had, has) = (stored.ops, found.ops);
+    let is_shorter = found.duration_ns < stored.duration_ns || events(found) < events(stored);
+    is_shorter.then(|| format!("its history ends early, after {has} of {had} operations"))
 }
 
 /// The stored run whose history is this file, with its configuration.

@@ -29,6 +29,8 @@ fn name(message: &Message) -> &'static str {
     let request = match message {
         Message::Request(request) => request,
         Message::Prepare(_) => return "prepare",
+        Message::WatchLogs { .. } => return "watch-logs",
+        Message::Crashes => return "crashes",
         other => panic!("{other:?} has no name"),
     };
     match request {
@@ -48,7 +50,9 @@ fn name(message: &Message) -> &'static str {
     }
 }
 
-const REQUESTS: [&str; 14] = [
+const REQUESTS: [&str; 16] = [
+    "watch-logs",
+    "crashes",
     "setup",
     "ping",
     "prepare",

@@ -18,6 +18,7 @@
 //! or that has `"lost_node":true`, the program is ended and another is started for the next node. What it says on its
 //! standard error is kept beside the logs of the node.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,6 +35,8 @@ use crate::systems::endpoints::Endpoints;
 
 pub(super) struct Adapter {
     argv: Vec<String>,
+    /// The same with the placeholders of each node replaced, by the node's name.
+    argv_by_node: Arc<BTreeMap<String, Vec<String>>>,
     op_set: String,
     /// The name of the run, for the keys that it uses.
     run: String,
@@ -79,8 +82,24 @@ impl Logs {
 impl Adapter {
     pub(super) fn new(argv: Vec<String>, op_set: &str, folder: PathBuf) -> Adapter {
         let (op_set, run) = (op_set.to_owned(), String::new());
-        let (logs, endpoints, shared) = Default::default();
-        Adapter { argv, op_set, run, folder, logs, endpoints, shared, program: None, lost_node: false }
+        let (argv_by_node, logs, endpoints, shared) = Default::default();
+        Adapter {
+            argv,
+            argv_by_node,
+            op_set,
+            run,
+            folder,
+            logs,
+            endpoints,
+            shared,
+            program: None,
+            lost_node: false,
+        }
+    }
+
+    /// With a command line of its own for each of these nodes.
+    pub(super) fn with_argv_by_node(self, argv: BTreeMap<String, Vec<String>>) -> Adapter {
+        Adapter { argv_by_node: Arc::new(argv), ..self }
     }
 
     /// For a run of this name.
@@ -105,7 +124,8 @@ impl Adapter {
     }
 
     fn start(&self, node: &Node) -> Result<Program> {
-        let [program, arguments @ ..] = self.argv.as_slice() else { bail!("the client has no program") };
+        let argv = self.argv_by_node.get(&node.name).unwrap_or(&self.argv);
+        let [program, arguments @ ..] = argv.as_slice() else { bail!("the client has no program") };
         let address = self.endpoints.given(node);
         let mut command = Command::new(program);
         command
@@ -116,7 +136,7 @@ impl Adapter {
             .env("SQUALL_NODE", &node.name)
             .env("SQUALL_OP_SET", &self.op_set)
             .env("SQUALL_RUN", &self.run);
-        Program::start(&self.argv, &mut command, self.logs.as_ref().map(|logs| logs.next(node)))
+        Program::start(argv, &mut command, self.logs.as_ref().map(|logs| logs.next(node)))
     }
 }
 
@@ -129,6 +149,7 @@ impl Client for Adapter {
         };
         Ok(Box::new(Adapter {
             program: Some(program),
+            argv_by_node: self.argv_by_node.clone(),
             logs: self.logs.clone(),
             endpoints: self.endpoints.clone(),
             shared: self.shared.clone(),

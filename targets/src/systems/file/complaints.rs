@@ -10,6 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::agent::logs;
+
 /// How much of the end is remembered.
 const TAIL: usize = 4096;
 
@@ -34,7 +36,10 @@ impl Complaints {
                 if let Some(log) = &log {
                     // A log that cannot be written is no reason to end the run.
                     let file = file.get_or_insert_with(|| create(log).ok());
-                    let _ = file.as_mut().map(|file| file.write_all(new));
+                    if let Some((file, whole)) = file {
+                        let _ = file.write_all(new);
+                        logs::trim(whole);
+                    }
                 }
                 let mut tail = kept.lock().unwrap_or_else(PoisonError::into_inner);
                 tail.extend_from_slice(new);
@@ -57,9 +62,12 @@ impl Complaints {
     }
 }
 
-fn create(log: &Path) -> io::Result<File> {
+/// The log, opened to append and to trim.
+fn create(log: &Path) -> io::Result<(File, File)> {
     log.parent().map_or(Ok(()), fs::create_dir_all)?;
-    File::create(log)
+    let file = File::options().create(true).append(true).open(log)?;
+    let whole = logs::reopen(&file)?;
+    Ok((file, whole))
 }
 
 impl Drop for Complaints {

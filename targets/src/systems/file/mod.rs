@@ -35,7 +35,7 @@ use super::endpoints::Endpoints;
 use super::login::{self, Login};
 use super::running;
 use crate::agent::{Prepare, Spawn};
-use crate::cluster::{Cluster, NodeHandle, Unavailable};
+use crate::cluster::{Cluster, CrashRules, NodeHandle, Unavailable};
 use crate::interface::{Primaries, Settling, Target, TargetOptions};
 use crate::programs;
 
@@ -72,6 +72,12 @@ pub struct FileTarget {
     nodes: Mutex<Vec<Node>>,
 }
 
+/// The `path` of each process, with its placeholders replaced.
+fn program_folders(spec: &Spec, chosen: &[(String, String)], folder: &Path) -> Vec<String> {
+    let places = Places::plain(chosen).with("folder", folder.display().to_string());
+    spec.process.iter().map(|process| places.fill(&process.path)).collect()
+}
+
 impl FileTarget {
     /// The target that this file describes.
     ///
@@ -93,7 +99,7 @@ impl FileTarget {
         // A workload's op set is looked up by reference; there are a handful in the life of a program.
         let op_sets = known.into_iter().map(|name| &*String::leak(name.to_owned())).collect();
         let chosen = spec.chosen(&TargetOptions::default())?;
-        let asker = Asker::new(spec.process.iter().map(|process| process.path.clone()).collect())?;
+        let asker = Asker::new(program_folders(&spec, &chosen, &folder))?;
         let endpoints = Endpoints::default();
         let (login, nodes) = Default::default();
         Ok(FileTarget { spec, chosen, op_sets, login, folder, asker, endpoints, nodes })
@@ -110,13 +116,25 @@ impl FileTarget {
     /// An option or a value that the file does not list.
     pub fn with_options(self, options: &TargetOptions) -> Result<FileTarget> {
         let Some(client) = self.spec.client.as_ref().filter(|client| client.driver.is_some()) else {
-            return Ok(FileTarget { chosen: self.spec.chosen(options)?, ..self });
+            return self.choosing(options);
         };
         let own: Vec<&str> = self.spec.options.keys().map(String::as_str).collect();
         let (of_login, options) = login::split(options, &own)?;
         let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
-        let asker = self.asker.clone().with_env(login.env());
-        Ok(FileTarget { chosen: self.spec.chosen(&options)?, login, asker, ..self })
+        let target = self.choosing(&options)?;
+        Ok(FileTarget { asker: target.asker.clone().with_env(login.env()), login, ..target })
+    }
+
+    fn choosing(self, options: &TargetOptions) -> Result<FileTarget> {
+        let chosen = self.spec.chosen(options)?;
+        let asker = Asker::new(program_folders(&self.spec, &chosen, &self.folder))?;
+        Ok(FileTarget { chosen, asker, ..self })
+    }
+
+    /// The words of a command on a node, with their placeholders replaced.
+    fn command(&self, words: &[String], node: &Node) -> Vec<String> {
+        let all = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        self.places(node).fill_each(words, &all)
     }
 
     fn make_client(&self, op_set: &str, run: &str, logs: Option<&Path>) -> Result<Box<dyn Client>> {
@@ -128,7 +146,10 @@ impl FileTarget {
         }
         let places = Places::plain(&self.chosen).with("folder", self.folder.display().to_string());
         let argv = client.argv.iter().map(|word| places.fill(word)).collect();
+        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let by_node = nodes.iter().map(|node| (node.name.clone(), self.command(&client.argv, node)));
         let adapter = Adapter::new(argv, op_set, self.folder.clone())
+            .with_argv_by_node(by_node.collect())
             .of_run(run)
             .at(self.endpoints.clone())
             .sharing(client.shared);
@@ -145,7 +166,8 @@ impl FileTarget {
         if !format!("{error:#}").contains("No such file") {
             return error.context(format!("starting {program}"));
         }
-        let paths = self.spec.process.iter().filter_map(|process| programs::find_in(&process.path, program));
+        let folders = program_folders(&self.spec, &self.chosen, &self.folder);
+        let paths = folders.iter().filter_map(|folder| programs::find_in(folder, program));
         let is_hidden = paths.chain([program.into()]).any(|path| path.starts_with("/tmp") && path.exists());
         let remedy = match self.spec.needs.get(program) {
             _ if is_hidden => {
@@ -238,18 +260,18 @@ impl FileTarget {
     }
 
     /// What the node has to do before this process can be started: files come with the first.
-    fn preparation(&self, process: &Process, is_first: bool, places: &Places) -> Option<Prepare> {
+    fn preparation(&self, process: &Process, is_first: bool, node: &Node) -> Option<Prepare> {
+        let places = self.places(node);
         let mut files = Default::default();
         if self.spec.process.first().is_some_and(|first| first.name == process.name) {
             files = self.spec.files_of(is_first);
         }
-        let fill_all = |words: &[String]| words.iter().map(|word| places.fill(word)).collect();
         (process.needs_preparation() || !files.is_empty()).then(|| Prepare {
             name: process.name.clone(),
             files: files.into_iter().map(|(name, text)| (places.fill(&name), places.fill(&text))).collect(),
-            user: process.user.clone(),
-            path: process.path.clone(),
-            init: fill_all(&process.init),
+            user: process.user.as_ref().map(|user| places.fill(user)),
+            path: places.fill(&process.path),
+            init: self.command(&process.init, node),
             env: process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect(),
             spared: process.spared,
         })
@@ -282,12 +304,12 @@ impl Target for FileTarget {
                     StartTimeout(format!("`after` of process {} timed out", process.name))
                 })?;
             }
-            if let Some(wanted) = self.preparation(process, is_first, &places) {
+            if let Some(wanted) = self.preparation(process, is_first, &node.node) {
                 let command = if process.init.is_empty() { &process.argv } else { &process.init };
                 node.prepare(wanted).await.map_err(|error| self.cannot_start(command, error))?;
             }
             let more = process.bootstrap.iter().filter(|_| is_first && is_new);
-            let argv = process.argv.iter().chain(more).map(|word| places.fill(word)).collect();
+            let argv = self.command(&Vec::from_iter(process.argv.iter().chain(more).cloned()), &node.node);
             let env = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect();
             let spawned = node.spawn(Spawn { name: process.name.clone(), argv, env }).await;
             spawned.map_err(|error| self.cannot_start(&process.argv, error))?;
@@ -299,8 +321,7 @@ impl Target for FileTarget {
         let Some(first) = cluster.nodes.first().filter(|_| !self.spec.cluster.create.is_empty()) else {
             return Ok(());
         };
-        let all: Vec<Node> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
-        let words = self.places(&first.node).fill_each(&self.spec.cluster.create, &all);
+        let words = self.command(&self.spec.cluster.create, &first.node);
         let deadline = Instant::now() + self.ready_within();
         while let Err(error) = self.asker.run(&words, self.ready_within()).await {
             if Instant::now() > deadline {
@@ -369,6 +390,10 @@ impl Target for FileTarget {
 
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
         self.make_client(op_set, run, Some(logs))
+    }
+
+    fn crash_rules(&self) -> CrashRules {
+        self.spec.crashes.clone()
     }
 
     fn primaries(&self) -> Option<&dyn Primaries> {

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use serde::Deserialize;
-use squall_history::Unknown;
+use squall_history::{Unknown, text};
 use squall_workloads::Node;
 use toml::Value;
 
@@ -29,15 +29,27 @@ const ALL: [&str; 14] = [
     "each.id",
 ];
 
-/// Looks through the texts of a file for placeholders that are misspelt, and for options that stand nowhere.
+/// Looks through the texts of a file for placeholders that are misspelt or out of place, and for unused options.
 ///
 /// # Errors
 /// The first one.
 pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Result<()> {
     let mut texts = Vec::new();
-    file.values().for_each(|value| collect(value, &mut texts));
-    let named: Vec<&str> = texts.iter().flat_map(|text| names_in(text)).collect();
+    file.iter().for_each(|(key, value)| collect(key, value, &mut texts));
+    let named: Vec<&str> = texts.iter().flat_map(|(_, text)| names_in(text)).collect();
     let known = ALL.iter().chain(options).copied();
+    for (key, text) in &texts {
+        if let Some(name) =
+            names_in(text).find(|name| known.clone().any(|it| it == *name) && !is_filled(name, key))
+        {
+            let usable = known.filter(|name| is_filled(name, key)).map(|name| format!("{{{name}}}"));
+            let usable = Some(text::list(usable)).filter(|list| !list.is_empty());
+            bail!(
+                "{{{name}}} has no value in {key}, which takes {}",
+                usable.as_deref().unwrap_or("no placeholders")
+            );
+        }
+    }
     // Braces have other uses, and short names are near to anything.
     for name in named.iter().filter(|name| name.len() > 2 && !known.clone().any(|known| known == **name)) {
         if let Some(nearest) = Unknown::new("placeholder", name, known.clone()).nearest() {
@@ -55,12 +67,38 @@ pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Resul
     Ok(())
 }
 
-/// The texts in a value.
-fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
+/// Whether a placeholder is replaced in the texts under this key, such as `process.argv`.
+fn is_filled(name: &str, key: &str) -> bool {
+    let (is_each, is_option) = (name.starts_with("each."), !ALL.contains(&name));
+    // These run or are asked on the controller's machine, where a node's data is not.
+    let off_node = !is_each && name != "data";
+    match Vec::from_iter(key.split('.')).as_slice() {
+        ["options", ..] => !is_each && !is_option,
+        ["process", "argv" | "init" | "bootstrap"] => true,
+        ["process", "env", ..] | ["files", ..] => !is_each,
+        ["process", "path" | "user"] => is_option || name == "folder",
+        ["client", "argv"] | ["cluster", "create"] => name != "data",
+        ["cluster", "each"] => !is_each && name != "cluster",
+        [
+            "ready" | "primaries" | "settled" | "process",
+            ..,
+            "url" | "body" | "say" | "run" | "contains" | "same",
+        ] => off_node,
+        ["running", ..] => ["node", "id"].contains(&name),
+        // Hints and log lines are plain text.
+        ["needs" | "crashes", ..] => true,
+        _ => false,
+    }
+}
+
+/// The texts in a value, each with its dotted key.
+fn collect<'a>(key: &str, value: &'a Value, texts: &mut Vec<(String, &'a str)>) {
     match value {
-        Value::String(text) => texts.push(text),
-        Value::Array(values) => values.iter().for_each(|value| collect(value, texts)),
-        Value::Table(table) => table.values().for_each(|value| collect(value, texts)),
+        Value::String(text) => texts.push((key.to_owned(), text)),
+        Value::Array(values) => values.iter().for_each(|value| collect(key, value, texts)),
+        Value::Table(table) => {
+            table.iter().for_each(|(name, value)| collect(&format!("{key}.{name}"), value, texts))
+        }
         _ => {}
     }
 }
@@ -111,10 +149,11 @@ impl Places {
         let mut places = Places::plain(chosen);
         places.0.extend(Places::about(node, all, "").0);
         places.0.extend(all.first().map(|first| Places::about(first, all, "first.").0).unwrap_or_default());
-        places
+        let places = places
             .with("nodes", all.len().to_string())
-            .with("others", all.len().saturating_sub(1).to_string())
-            .with("cluster", each.join(&listing.join))
+            .with("others", all.len().saturating_sub(1).to_string());
+        let cluster = places.fill(&each.join(&listing.join));
+        places.with("cluster", cluster)
     }
 
     /// What does without a cluster: the chosen options.
@@ -160,12 +199,33 @@ mod tests {
             let told = check(&text.parse().unwrap(), &["fsync"], driver);
             told.map_err(|error| error.to_string())
         };
-        assert_eq!(check("a = [\"{fsync}\", \"awk '{print}' ${dat} {n} {first.ip}\"]", false), Ok(()));
+        assert_eq!(
+            check("process.argv = [\"{fsync}\", \"awk '{print}' ${dat} {n} {first.ip}\"]", false),
+            Ok(())
+        );
         let misspelt = check("a = [\"{fsyn}\"]", false).unwrap_err();
         assert_eq!(misspelt, "{fsyn} stands for nothing: did you mean {fsync}?");
         assert!(check("a = \"b\"", false).unwrap_err().contains("fsync changes nothing"));
         assert_eq!(check("client.promises.set.fsync = { no = \"a\" }", false), Ok(()));
         assert_eq!(check("a = \"b\"", true), Ok(()));
+    }
+
+    #[test]
+    fn a_placeholder_is_refused_where_it_would_not_be_replaced() {
+        let check = |key: &str, name: &str| {
+            check(&format!("{key} = '{{{name}}}'").parse().unwrap(), &["fsync"], true)
+        };
+        for (key, name) in [
+            ("client.argv", "data"),
+            ("process.env.A", "each.ip"),
+            ("ready.url", "data"),
+            ("running.pids", "ip"),
+            ("process.name", "fsync"),
+        ] {
+            assert!(check(key, name).is_err(), "{key}: {name}");
+        }
+        let error = check("process.path", "ip").unwrap_err().to_string();
+        assert_eq!(error, "{ip} has no value in process.path, which takes {folder} and {fsync}");
     }
 
     #[test]

@@ -7,12 +7,13 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use squall_history::{Op, Type};
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
 use super::complaints::Complaints;
 use crate::cluster::Unavailable;
+use crate::systems::lines;
 
 /// How long that, and then its end, may take to come.
 const GOODBYE: Duration = Duration::from_millis(200);
@@ -22,8 +23,19 @@ pub(super) struct Program {
     pub(super) child: Child,
     complaints: Complaints,
     pub(super) input: ChildStdin,
-    pub(super) output: Lines<BufReader<ChildStdout>>,
+    pub(super) output: Output,
     asked: u64,
+}
+
+/// The standard output of a program.
+pub(super) struct Output(BufReader<ChildStdout>, Vec<u8>);
+
+impl Output {
+    /// The next line, or `None` at the end. It may be cancelled.
+    pub(super) async fn next_line(&mut self) -> Result<Option<String>> {
+        let line = lines::next_line(&mut self.0, &mut self.1).await.context("reading the client's answer")?;
+        Ok((!line.is_empty()).then(|| line.trim_end().to_owned()))
+    }
 }
 
 /// What a client is asked. The order of its fields is a promise: a shell finds the id with little effort.
@@ -64,8 +76,12 @@ impl Answer {
     /// # Errors
     /// It is none.
     pub(super) fn parse(line: &str) -> Result<Answer> {
-        serde_json::from_str(line)
-            .with_context(|| format!("the client must answer with a line of JSON, not {line:?}"))
+        serde_json::from_str(line).with_context(|| {
+            format!(
+                "the client must answer with a line of JSON, not {:?}",
+                String::from_iter(line.chars().take(500))
+            )
+        })
     }
 
     /// The value that it returns. A null is none, but where it says that a queue is empty.
@@ -128,7 +144,8 @@ impl Program {
                 Unavailable::new(what, "install it here, or correct argv of [client] in the target file")
             })?;
         let input = child.stdin.take().context("the client has no input")?;
-        let output = BufReader::new(child.stdout.take().context("the client has no output")?).lines();
+        let output =
+            Output(BufReader::new(child.stdout.take().context("the client has no output")?), Vec::new());
         let complaints =
             Complaints::read(child.stderr.take().context("the client has no standard error")?, log);
         Ok(Program { child, complaints, input, output, asked: 0 })

@@ -147,7 +147,8 @@ impl Asker {
     pub(super) async fn ask(&self, question: &Question, ip: IpAddr, places: &Places) -> Result<bool> {
         if let Some(port) = question.tcp {
             let holds = |answer: &str| question.holds(answer, places);
-            let asked = over_tcp((ip, port).into(), question.say.as_deref(), holds).await;
+            let line = question.say.as_ref().map(|line| places.fill(line));
+            let asked = over_tcp((ip, port).into(), line.as_deref(), holds).await;
             return asked.with_context(|| format!("port {port}"));
         }
         if let Some(words) = &question.run {
@@ -156,7 +157,8 @@ impl Asker {
         }
         let url = places.fill(question.url.as_deref().unwrap_or_default());
         let method = if question.body.is_some() { Method::POST } else { Method::GET };
-        let request = self.http.request(method, &url).body(question.body.clone().unwrap_or_default());
+        let request =
+            self.http.request(method, &url).body(places.fill(question.body.as_deref().unwrap_or_default()));
         let answer = request.send().await.with_context(|| url.clone())?;
         let good = answer.status().is_success();
         Ok(good && question.holds(&answer.text().await?, places))

@@ -133,8 +133,8 @@ async fn attend(mut program: Program, mut queue: UnboundedReceiver<String>, stat
                     let waiting = state().waiting.remove(&answer.id);
                     waiting.map(|waiting| waiting.send(answer));
                 }
-                Ok(Some(Err(error))) => break error,
-                Ok(None) | Err(_) => break program.ended().await,
+                Ok(Some(Err(error))) | Err(error) => break error,
+                Ok(None) => break program.ended().await,
             },
         }
     };

@@ -9,6 +9,7 @@ use squall_history::Unknown;
 use super::places::{self, Listing};
 use super::promise::Promise;
 use super::question::Question;
+use crate::cluster::CrashRules;
 use crate::interface::TargetOptions;
 use crate::systems::login::LoginSpec;
 use crate::systems::misspelt::with_nearest;
@@ -49,6 +50,9 @@ pub(super) struct Spec {
     /// When the cluster has settled after faults.
     #[serde(default)]
     pub(super) settled: Option<Settled>,
+    /// Log lines that are crashes, and exits that are none.
+    #[serde(default)]
+    pub(super) crashes: CrashRules,
     /// What carries out operations.
     #[serde(default)]
     pub(super) client: Option<ClientSpec>,
@@ -205,6 +209,12 @@ impl Spec {
                 bail!("promises.{name}: {}", Unknown::new("value", value, all.iter().map(String::as_str)));
             }
         }
+        let mut texts =
+            spec.crashes.patterns.iter().chain(&spec.crashes.ignore).chain(&spec.crashes.exit_messages);
+        ensure!(
+            texts.all(|text| !matches!(text.as_str(), "" | "^")),
+            "[crashes]: an empty text matches every line"
+        );
         for (name, text) in &spec.files {
             let is_group = ["first", "others"].contains(&name.as_str());
             ensure!(

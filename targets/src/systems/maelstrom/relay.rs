@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use super::loss::Loss;
 use super::message::{CONTROLLER, Envelope, Message, PORT, RELAY, home};
 use super::{SERVICES, peer};
+use crate::systems::lines::next_line;
 
 /// Lines of its standard error that are told when a program ends.
 const LAST_LINES: usize = 3;
@@ -275,11 +276,11 @@ async fn listen(number: usize, stream: TcpStream, events: UnboundedSender<Event>
 
 /// Reads what the program writes until it has ended.
 async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: UnboundedSender<Event>) {
-    let mut lines = BufReader::new(output).lines();
+    let mut output = BufReader::new(output);
     loop {
-        match lines.next_line().await {
-            Ok(Some(line)) => drop(events.send(Event::Said(line))),
-            Ok(None) => break,
+        match next_line(&mut output, &mut Vec::new()).await {
+            Ok(line) if line.is_empty() => break,
+            Ok(line) => drop(events.send(Event::Said(line.trim_end().to_owned()))),
             Err(error) => drop(events.send(Event::Said(format!("({error})")))),
         }
     }
@@ -288,9 +289,13 @@ async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: Unbou
 
 /// Copies what the program says on its standard error to the node's log, and returns the end of it.
 async fn last_lines(errors: impl AsyncRead + Unpin) -> VecDeque<String> {
-    let (mut errors, mut line, mut last) = (BufReader::new(errors), Vec::new(), VecDeque::new());
-    while errors.read_until(b'\n', &mut line).await.is_ok_and(|length| length > 0) {
-        let text = String::from_utf8_lossy(&line).trim_end().to_owned();
+    let (mut errors, mut last) = (BufReader::new(errors), VecDeque::new());
+    loop {
+        let line = next_line(&mut errors, &mut Vec::new()).await.unwrap_or_else(|error| format!("({error})"));
+        if line.is_empty() {
+            break;
+        }
+        let text = line.trim_end();
         eprintln!("{text}");
         if !text.trim().is_empty() {
             last.push_back(text.trim_start().to_owned());
@@ -298,7 +303,6 @@ async fn last_lines(errors: impl AsyncRead + Unpin) -> VecDeque<String> {
         if last.len() > LAST_LINES {
             last.pop_front();
         }
-        line.clear();
     }
     last
 }

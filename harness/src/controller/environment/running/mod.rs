@@ -25,6 +25,10 @@ const HERE: &str = "env NODE={node}";
 /// Where agents of nodes that share this machine's network are told to be: they need addresses that differ.
 const SHARED: [u8; 3] = [127, 94, 0];
 
+/// The error for `user:password@host`, which must not repeat the address.
+const LOGIN_IN_ADDRESS: &str =
+    "--running takes HOST:PORT without a login: give -o user=NAME and -o password-env=VARIABLE instead";
+
 /// A cluster that squall neither starts nor stops.
 #[derive(Clone, Debug)]
 pub(crate) struct Running {
@@ -65,6 +69,8 @@ impl Running {
                 };
                 (spec, Some(name.to_owned()), !says_more)
             }
+            // A password may hold a comma.
+            Some(addresses) if addresses.contains('@') => bail!(BadArgument(LOGIN_IN_ADDRESS.to_owned())),
             Some(addresses) => {
                 let clients = addresses.split(',').map(|address| address.trim().to_owned()).collect();
                 (Spec::at(clients), None, true)
@@ -268,6 +274,9 @@ fn read(name: &str) -> Result<Option<(Spec, bool)>> {
 /// # Errors
 /// [`BadArgument`], if there is none.
 pub(crate) fn resolved(client: &str) -> Result<SocketAddr> {
+    if client.contains('@') {
+        bail!(BadArgument(LOGIN_IN_ADDRESS.to_owned()));
+    }
     let wrong = |why: String| BadArgument(format!("--running {client}: {why}"));
     if !client.contains(':') {
         bail!(wrong("the port is missing, as in 10.0.0.1:2379; or there is no such file".to_owned()));

@@ -1,0 +1,82 @@
+//! Fetches crashes from the nodes while a run goes on, and decides which of them a fault explains.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use squall_checkers::Op;
+use squall_checkers::history::{Crash, node_names};
+use squall_nemeses::{excuse, journal};
+use squall_targets::Cluster;
+use squall_targets::cluster::CrashRules;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::sleep;
+
+/// How often each node of a small cluster is asked.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The most findings, and the most excused crashes, that are recorded for one node.
+const PER_NODE_MAX: usize = 10;
+
+/// Turns the crashes of a run into events of its history.
+pub(super) struct CrashWatch {
+    pub(super) cluster: Cluster,
+    pub(super) rules: CrashRules,
+    pub(super) journal: PathBuf,
+    /// When the run began.
+    pub(super) start: Instant,
+    /// Whether a node may refuse to run again after a fault.
+    pub(super) allow_unrecovered: bool,
+    /// Texts that must not reach the history.
+    pub(super) secrets: Vec<String>,
+    pub(super) events: mpsc::UnboundedSender<Op>,
+}
+
+/// Has all agents search their logs. An agent that cannot is left out: the run then notices less.
+pub(super) async fn watch_logs(cluster: &Cluster, rules: &CrashRules) {
+    join_all(cluster.nodes.iter().map(|node| node.watch_logs(rules))).await;
+}
+
+impl CrashWatch {
+    /// Watches until `end`, looks a last time, and returns warnings.
+    pub(super) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
+        let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
+        let (mut recorded, mut trimmed) = (BTreeMap::<(String, bool), usize>::new(), BTreeSet::new());
+        let mut is_last = false;
+        while !is_last {
+            is_last = tokio::select! { () = sleep(interval) => false, _ = &mut end => true };
+            let nodes = &self.cluster.nodes;
+            let replies =
+                join_all(nodes.iter().map(|node| node.crashes(&self.rules, || self.start.elapsed()))).await;
+            for (node, reply) in nodes.iter().zip(replies) {
+                // Other requests report an agent that is gone.
+                let Ok((crashes, logs)) = reply else { continue };
+                trimmed.extend(logs.iter().map(|process| format!("{}/{process}.log", node.name())));
+                for crash in crashes.into_iter().map(|crash| self.with_excuse(crash)) {
+                    let count = recorded.entry((crash.node.clone(), crash.excused.is_some())).or_default();
+                    *count += 1;
+                    if *count <= PER_NODE_MAX {
+                        let _ = self.events.send(crash.event());
+                    }
+                }
+            }
+        }
+        let logs = node_names::brief(&Vec::from_iter(&trimmed), ", ");
+        Vec::from_iter(
+            (!trimmed.is_empty()).then(|| format!("Too much was logged: {logs} kept only head and tail.")),
+        )
+    }
+
+    fn with_excuse(&self, mut crash: Crash) -> Crash {
+        for secret in &self.secrets {
+            crash.log.iter_mut().for_each(|line| *line = line.replace(secret, "***"));
+        }
+        let faults = journal::read(&self.journal).unwrap_or_default();
+        let is_after_fault = faults.iter().any(|fault| fault.nodes.contains(&crash.node));
+        let is_allowed = self.allow_unrecovered && is_after_fault && crash.exit_code.is_some();
+        let excused = crash.excused.take().or_else(|| excuse(&faults, &crash));
+        crash.excused = excused.or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()));
+        crash
+    }
+}

@@ -1,0 +1,53 @@
+"""A durable register with one way to misbehave at its 20th write: misbehaving.py IP MODE."""
+
+import json
+import os
+import signal
+import socketserver
+import sys
+import threading
+from pathlib import Path
+
+ip, mode = sys.argv[1:3]
+data = Path("data")
+data.touch()
+values = dict(json.loads(line) for line in data.read_text().splitlines(keepends=True) if line.endswith("\n"))
+lock = threading.Lock()
+
+
+def misbehave():
+    if mode == "segfault":
+        print("ERROR index out of range in apply()\nflushing \x1b[2J", flush=True)
+        os.kill(os.getpid(), signal.SIGSEGV)
+    elif mode == "exit":
+        print("lost the lease\nbye", flush=True)
+        os._exit(75)
+    elif mode == "panic":
+        print("thread 'gc' panicked at src/gc.rs:7:1:\nno such page \x1b[2J", flush=True)
+    elif mode == "custom":
+        print("checksum mismatch in page 7", flush=True)
+    elif mode == "flood":
+        print("first words")
+        for _ in range(100):
+            print("x" * 1_000_000)
+        print("last words", flush=True)
+
+
+class Connection(socketserver.StreamRequestHandler):
+    def handle(self):
+        for line in self.rfile:
+            f, key, value = line.decode().split(maxsplit=2)
+            with lock:
+                if f == "write":
+                    if len(data.read_text().splitlines()) == 20 and not Path("done").exists():
+                        Path("done").touch()
+                        misbehave()
+                    with data.open("a") as out:
+                        print(json.dumps([key, json.loads(value)]), file=out)
+                    values[key] = json.loads(value)
+                answer = json.dumps(values.get(key))
+            self.wfile.write(f"{answer}\n".encode())
+
+
+socketserver.ThreadingTCPServer.allow_reuse_address = True
+socketserver.ThreadingTCPServer((ip, 7000), Connection).serve_forever()

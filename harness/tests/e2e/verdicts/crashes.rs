@@ -1,0 +1,77 @@
+//! A crash is a finding, unless a fault explains it or the target file allows it.
+
+use squall_checkers::history::Crash;
+use squall_testkit::{has, has_fuse};
+
+use super::{RUN, misbehaving};
+use crate::squall::{Folder, Said};
+
+/// Runs until the server has come to its 20th write.
+fn run(folder: &Folder, args: &str) -> Said {
+    folder.squall_until(&format!("{RUN} {args}"), |_| !Crash::all(&folder.latest().history()).is_empty())
+}
+
+/// The node was started again at the next kill, and the run was valid.
+#[test]
+fn a_node_that_dies_of_a_signal_is_a_finding_with_its_cause() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = misbehaving("");
+    folder.write("late.toml", "step = [{ at = '1500ms', for = '200ms', fault = 'kill:all' }]");
+    let said = run(&folder, "-o mode=segfault --schedule late.toml").code(1);
+    assert!(said.stdout.contains(": db on n1 died of SIGSEGV at "), "{said:#?}");
+    assert!(said.stdout.contains("\n  db.log says: ERROR index out of range in apply()\n"), "{said:#?}");
+    assert_eq!(said.line("next"), "squall explain crash");
+    crate::agreement::assert_all_agree(&folder.run().path(""));
+}
+
+#[test]
+fn log_lines_and_exits_are_findings_as_the_target_file_says() {
+    if !has(&["python3"]) {
+        return;
+    }
+    for (mode, table, finding) in [
+        ("panic", "", Some("thread 'gc' panicked at src/gc.rs:7:1: | no such page \\u001b[2J")),
+        ("custom", "patterns = ['^checksum mismatch']", Some("db on n1 logged a crash at ")),
+        ("exit", "", Some("db on n1 exited with code 75 at ")),
+        ("exit", "exit-codes = [75]", None),
+        ("exit", "exit-messages = ['lost the lease']", None),
+    ] {
+        let said = run(&misbehaving(&format!("[crashes]\n{table}")), &format!("-o mode={mode}"));
+        assert_eq!(said.code == 1, finding.is_some(), "{table}: {said:#?}");
+        assert!(
+            said.stdout.contains(finding.unwrap_or_default()) && !said.stdout.contains('\u{1b}'),
+            "{said:#?}"
+        );
+    }
+    let folder = misbehaving("[crashes]\nignore = [\"thread 'gc'\"]");
+    let has_logged = |_: &Said| folder.latest().holds("nodes/n1/db.log", "panicked");
+    assert!(has_logged(&folder.squall_until(&format!("{RUN} -o mode=panic"), has_logged).code(0)));
+}
+
+#[test]
+fn a_node_that_stops_at_a_disk_error_is_right() {
+    if !has_fuse() {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("disk.toml", "step = [{ at = '200ms', for = '1h', fault = 'disk:eio-fsync=100%@n1' }]");
+    let crashes = || Crash::all(&folder.latest().history());
+    let args = "test -q --nodes 3 --rate 100 --time-limit 2s --schedule disk.toml";
+    folder.squall_until(args, |_| !crashes().is_empty()).code(0);
+    assert_eq!(crashes()[0].1.excused.as_deref(), Some("under the fault disk"));
+}
+
+/// Healing set the monotonic clock back by an hour, so etcd's timers stood still and no leader was elected.
+#[test]
+fn etcd_elects_a_leader_after_its_monotonic_clock_was_ahead() {
+    if has(&["etcd"]) {
+        let folder = Folder::new();
+        let steps = "step = [{ at = '500ms', for = '1s', fault = 'clock:offset=1h+clock=both@all' },
+                             { at = '2s', for = '1s', fault = 'kill:primaries' }]";
+        folder.write("steps.toml", steps);
+        let args = "test -q -t etcd --nodes 3 --rate 50 --time-limit 4s --schedule steps.toml";
+        folder.squall_with_faults(args, &["clock", "kill"]).code(0);
+    }
+}

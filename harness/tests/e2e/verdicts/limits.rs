@@ -1,0 +1,90 @@
+//! Nothing is lost, nothing leaks, and a limit is answered with a refusal instead of an abort.
+
+use std::fs;
+
+use squall_testkit::has;
+
+use super::{RUN, misbehaving};
+use crate::squall::{Folder, SQUALL, Said, ended, said};
+
+#[test]
+fn a_log_that_grows_too_large_keeps_its_head_and_tail() {
+    if has(&["python3"]) {
+        let folder = misbehaving("");
+        let is_warned = |said: &Said| said.stdout.contains("n1/db.log kept only head and tail");
+        assert!(is_warned(&folder.squall_until(&format!("{RUN} -o mode=flood"), is_warned)));
+        let log = folder.run().text("nodes/n1/db.log");
+        assert!(
+            log.starts_with("first words") && log.contains("lines are missing here") && log.len() < 70 << 20
+        );
+    }
+}
+
+#[test]
+fn a_secret_option_is_stored_nowhere_and_a_rerun_asks_for_it() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = misbehaving("");
+    let said = folder.squall(&format!("{RUN} -o password=hunter2")).code(0);
+    assert!(!format!("{said:?}").contains("hunter2"), "{said:#?}");
+    ended(folder.command("grep").args(["-r", "hunter2", "results"])).code(1);
+    let again = said.line("again").strip_prefix("squall ").unwrap();
+    assert!(folder.squall(again).code(254).stderr.contains("set the variable SQUALL_SECRET_PASSWORD"));
+    let mut dry_run = folder.command(SQUALL);
+    ended(dry_run.args(again.split(' ')).arg("--dry-run").env("SQUALL_SECRET_PASSWORD", "hunter2")).code(0);
+    let said = folder.squall("test -t redis --running me:hunter2@127.0.0.1:1").code(254);
+    assert!(said.stderr.contains("password-env") && !said.stderr.contains("hunter2"), "{said:#?}");
+}
+
+#[test]
+fn a_client_gets_the_placeholders_of_its_node_and_may_not_print_an_endless_line() {
+    let folder = Folder::new();
+    let target = |client: &str| {
+        let process = "process = [{ name = 'idle', argv = ['sleep', '1000'] }]";
+        folder.write("db.toml", format!("{process}\nclient = {{ op-sets = ['set'], argv = {client} }}"));
+        folder.squall("test -q -t db.toml --nodes 2 -c 1 --time-limit 1s").code(4).stderr
+    };
+    let said = target("['sh', '-c', 'echo $0 $1 $2 $3 >&2', '{node}', '{cluster}', '{each.id}']");
+    assert!(said.contains(": n1 10.92.0.1,10.92.0.2 1 2"), "{said}");
+    let said = target("['cat', '/dev/zero']");
+    assert!(said.contains("a line is longer than 64 MiB"), "{said}");
+}
+
+#[test]
+fn a_run_whose_history_was_truncated_keeps_its_verdict() {
+    let folder = Folder::new();
+    folder.squall("test -q --nodes 1 --rate 100 --time-limit 3s").code(0);
+    let (run, verdict) = (folder.run(), folder.run().text("verdict.json"));
+    let history = fs::read(run.path("history.jsonl.zst")).unwrap();
+    fs::write(run.path("history.jsonl.zst"), &history[..history.len() / 2]).unwrap();
+    assert!(folder.squall("check latest").code(2).stdout.contains("the run is damaged"));
+    assert_eq!(run.text("verdict.json"), verdict);
+
+    let label = |n| {
+        folder.command(SQUALL).args(["runs", "label", "latest", &format!("tag{n}\u{1b}")]).spawn().unwrap()
+    };
+    Vec::from_iter((0..12).map(label)).into_iter().for_each(|child| drop(said(child).code(0)));
+    assert_eq!(
+        folder.squall("runs list").stdout.matches("\\u001b]").count(),
+        12,
+        "no label is lost or obeyed"
+    );
+}
+
+#[test]
+fn a_history_larger_than_the_memory_cap_is_unknown() {
+    let event =
+        |kind| format!(r#"{{"process":0,"type":"{kind}","f":"write","value":"{}"}}"#, "x".repeat(999));
+    let endless = format!("yes '{}\n{}' | \"$0\" check - --memory-cap 1MiB", event("invoke"), event("ok"));
+    let said = ended(Folder::new().command("sh").args(["-c", &endless, SQUALL])).code(2);
+    assert!(said.stdout.contains("the history was still being read"), "{said:#?}");
+}
+
+#[test]
+fn a_suite_of_too_many_tests_is_refused() {
+    let folder = Folder::new();
+    let options = (0..30).map(|n| format!("o{n} = ['a', 'b']\n"));
+    folder.write("huge.toml", format!("target = 'refkv'\n[options]\n{}", String::from_iter(options)));
+    assert!(folder.squall("suite huge.toml").code(254).stderr.contains("more than 10000 tests"));
+}

@@ -1,0 +1,25 @@
+//! Verdicts that could be wrong although the checkers are right: crashes, limits, leaks, and the errors of clients.
+
+mod crashes;
+mod limits;
+mod outcomes;
+
+use crate::squall::Folder;
+
+/// A folder with `db.toml`: the server `misbehaving.py`, the client of the manual, and these further tables.
+fn misbehaving(more: &str) -> Folder {
+    let folder = Folder::new();
+    let page = include_str!("../../../docs/TARGETS.md");
+    folder.write("client.py", page.split("```python\n").nth(1).unwrap().split("```").next().unwrap());
+    folder.write("db.py", include_str!("../mydb/misbehaving.py"));
+    let target = r#"nodes = 1
+        options = { mode = "none", password = "" }
+        ready = { tcp = 7000 }
+        client = { op-sets = ["register"], argv = ["python3", "client.py"] }
+        process = [{ name = "db", argv = ["python3", "{folder}/db.py", "{ip}", "{mode}", "{password}"] }]
+    "#;
+    folder.write("db.toml", format!("{target}{more}"));
+    folder
+}
+
+const RUN: &str = "test -q -t db.toml -c 2 --rate 100 --time-limit 2s";

@@ -1,0 +1,97 @@
+//! What counts as a crash of a target, and how the controller learns of one.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use serde::Deserialize;
+use squall_history::Crash;
+
+use super::NodeHandle;
+use crate::agent::crashes::Noticed;
+use crate::agent::{Message, Reply};
+
+/// The reports of panics, failed assertions and sanitizers that runtimes print.
+const PATTERNS: [&str; 22] = [
+    // Rust
+    "' panicked at ",
+    ") panicked at ",
+    // Go
+    "^panic: ",
+    "^fatal error: ",
+    "http: panic serving ",
+    "^WARNING: DATA RACE",
+    // C and C++: glibc, musl, InnoDB, Redis, glog, libstdc++
+    ": Assertion `",
+    "Assertion failed",
+    "Assertion failure",
+    "ASSERTION FAILED",
+    "Check failed: ",
+    "^terminate called ",
+    "*** stack smashing detected",
+    // Sanitizers: address, leak, thread and memory; undefined behaviour
+    "Sanitizer: ",
+    ": runtime error: ",
+    // Java
+    "^Exception in thread \"",
+    "java.lang.AssertionError",
+    "java.lang.OutOfMemoryError",
+    "java.lang.StackOverflowError",
+    "A fatal error has been detected by the Java Runtime",
+    // Python
+    "^AssertionError",
+    "^Fatal Python error: ",
+];
+
+/// How a target's crashes differ from the default: the table `[crashes]` of a target file.
+///
+/// By default a crash is a process that ends without a fault that explains it, or a log line with a panic, a failed
+/// assertion or a sanitizer's report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct CrashRules {
+    /// More texts that make a log line a crash. A leading `^` ties one to the start of the line.
+    pub patterns: Vec<String>,
+    /// Texts that make a log line harmless.
+    pub ignore: Vec<String>,
+    /// Exit codes with which the target ends on purpose.
+    pub exit_codes: Vec<i32>,
+    /// Texts that the target logs shortly before it ends on purpose.
+    pub exit_messages: Vec<String>,
+}
+
+impl NodeHandle {
+    /// Has the agent search the node's logs for crashes.
+    #[doc(hidden)]
+    pub async fn watch_logs(&self, rules: &CrashRules) -> Result<()> {
+        let patterns = PATTERNS.map(str::to_owned).into_iter().chain(rules.patterns.clone()).collect();
+        let CrashRules { ignore, exit_messages, .. } = rules.clone();
+        let message = Message::WatchLogs { patterns, ignore, exit_messages };
+        self.accepted(self.agent.send_message(message).await?).map(drop)
+    }
+
+    /// The crashes since the last call, and the processes whose logs were trimmed. `now` reads the clock of the run.
+    #[doc(hidden)]
+    pub async fn crashes(
+        &self,
+        rules: &CrashRules,
+        now: impl Fn() -> Duration,
+    ) -> Result<(Vec<Crash>, Vec<String>)> {
+        let Noticed { crashes, trimmed } =
+            match self.accepted(self.agent.send_message(Message::Crashes).await?)? {
+                Reply::Observed { what } => serde_json::from_value(what)?,
+                other => return self.unexpected("crashes", &other),
+            };
+        // A process that had ended before the node was ready is a set-up job, and may fail when it is run again.
+        let is_job = |crash: &Crash| crash.exit_code.is_some() && !self.wanted().is_standing(&crash.process);
+        let placed = |(age_ms, mut crash): (u64, Crash)| {
+            crash.node = self.name().to_owned();
+            crash.time_ns = now().saturating_sub(Duration::from_millis(age_ms)).as_nanos() as u64;
+            if let Some(code) = crash.exit_code.filter(|code| rules.exit_codes.contains(code)) {
+                crash.excused = Some(format!("with exit code {code}"));
+            }
+            crash
+        };
+        Ok((crashes.into_iter().filter(|(_, crash)| !is_job(crash)).map(placed).collect(), trimmed))
+    }
+}

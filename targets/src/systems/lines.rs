@@ -1,0 +1,23 @@
+//! Reads the lines of a program or a server, with a limit on their length.
+
+use std::io;
+
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _};
+
+/// The longest line that is accepted. The read of a set of five million elements fits.
+const LINE_MAX: usize = 64 << 20;
+
+/// Reads a line and returns it with its end; an empty text at the end of the input. `partial` holds what was read so
+/// far, so a call that is cancelled loses nothing.
+pub(super) async fn next_line(
+    input: &mut (impl AsyncBufRead + Unpin),
+    partial: &mut Vec<u8>,
+) -> io::Result<String> {
+    let room = LINE_MAX.saturating_sub(partial.len());
+    input.take(room as u64).read_until(b'\n', partial).await?;
+    let line = std::mem::take(partial);
+    if line.len() >= LINE_MAX && line.last() != Some(&b'\n') {
+        return Err(io::Error::other(format!("a line is longer than {} MiB", LINE_MAX >> 20)));
+    }
+    Ok(String::from_utf8(line).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+}
