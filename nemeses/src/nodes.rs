@@ -178,7 +178,11 @@ pub(crate) fn live_or_any<'a>(
 /// The nodes in the cluster's order, if all exist.
 pub(crate) fn known(nodes: &[String], names: &[String]) -> Result<Vec<String>> {
     if let Some(unknown) = nodes.iter().find(|node| !names.contains(node)) {
-        let hint = if unknown.contains("..") { " (a range names its lowest node first: n1..n3)" } else { "" };
+        let hint = if unknown.contains("..") {
+            " (a range is of existing nodes, the lowest node first)"
+        } else {
+            ""
+        };
         bail!("there is no node {unknown}{hint}; the nodes are {}", node_names::brief(names, ", "));
     }
     Ok(names.iter().filter(|name| nodes.contains(name)).cloned().collect())

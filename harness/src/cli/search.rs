@@ -107,6 +107,8 @@ fn spec_of(run: &Run) -> Result<TestSpec> {
     let config = run.config()?;
     let unknown = || format!("{}: its run.toml does not say how it was started", run.id());
     let spec = TestSpec::of_run(&config).with_context(unknown)?;
+    // A secret that is missing would fail every run.
+    TargetOptions::parse(&spec.options).map_err(|error| BadArgument(error.to_string()))?;
     if matches!(spec.faults, Faults::Replay(_)) || config.schedule.is_empty() {
         return Ok(spec);
     }

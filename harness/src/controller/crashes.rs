@@ -13,6 +13,8 @@ use squall_targets::cluster::CrashRules;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
+use super::secrets;
+
 /// How often each node of a small cluster is asked.
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -28,8 +30,6 @@ pub(super) struct CrashWatch {
     pub(super) start: Instant,
     /// Whether a node may refuse to run again after a fault.
     pub(super) allow_unrecovered: bool,
-    /// Texts that must not reach the history.
-    pub(super) secrets: Vec<String>,
     pub(super) events: mpsc::UnboundedSender<Op>,
 }
 
@@ -43,7 +43,7 @@ impl CrashWatch {
     pub(super) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
         let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut recorded, mut trimmed) = (BTreeMap::<(String, bool), usize>::new(), BTreeSet::new());
-        let mut is_last = false;
+        let (mut is_last, mut warnings) = (false, BTreeSet::new());
         while !is_last {
             is_last = tokio::select! { () = sleep(interval) => false, _ = &mut end => true };
             let nodes = &self.cluster.nodes;
@@ -54,6 +54,12 @@ impl CrashWatch {
                 let Ok((crashes, logs)) = reply else { continue };
                 trimmed.extend(logs.iter().map(|process| format!("{}/{process}.log", node.name())));
                 for crash in crashes.into_iter().map(|crash| self.with_excuse(crash)) {
+                    if crash.exit_code == Some(0) && crash.excused.is_some() {
+                        warnings.insert(format!(
+                            "The process {} ended with exit code 0 during the run.",
+                            crash.process
+                        ));
+                    }
                     let count = recorded.entry((crash.node.clone(), crash.excused.is_some())).or_default();
                     *count += 1;
                     if *count <= PER_NODE_MAX {
@@ -62,20 +68,19 @@ impl CrashWatch {
                 }
             }
         }
-        let logs = node_names::brief(&Vec::from_iter(&trimmed), ", ");
-        Vec::from_iter(
-            (!trimmed.is_empty()).then(|| format!("Too much was logged: {logs} kept only head and tail.")),
-        )
+        if !trimmed.is_empty() {
+            let logs = node_names::brief(&Vec::from_iter(&trimmed), ", ");
+            warnings.insert(format!("Too much was logged: {logs} kept only head and tail."));
+        }
+        warnings.into_iter().collect()
     }
 
     fn with_excuse(&self, mut crash: Crash) -> Crash {
-        for secret in &self.secrets {
-            crash.log.iter_mut().for_each(|line| *line = line.replace(secret, "***"));
-        }
+        crash.log = crash.log.into_iter().map(secrets::hidden).collect();
         let faults = journal::read(&self.journal).unwrap_or_default();
         let is_after_fault = faults.iter().any(|fault| fault.nodes.contains(&crash.node));
         let is_allowed = self.allow_unrecovered && is_after_fault && crash.exit_code.is_some();
-        let excused = crash.excused.take().or_else(|| excuse(&faults, &crash));
+        let excused = crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &crash));
         crash.excused = excused.or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()));
         crash
     }

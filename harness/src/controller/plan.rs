@@ -179,15 +179,17 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         }
         other => other,
     };
+    let stored = spec.redacted(|option| target.is_choice(option));
+    let secrets = target_options.split(|option| !target.is_choice(option)).0.secrets();
     let config = RunConfig {
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        argv: spec.command_line(),
+        argv: stored.command_line(),
         seed,
         started: Timestamp::now(),
         target: target_name,
         workload: wanted,
         nemeses: schedule.kinds(seed),
-        target_options: options_table(&spec.redacted()),
+        target_options: options_table(&stored),
         nodes,
         concurrency: concurrency as u32,
         schedule: schedule_text,
@@ -200,7 +202,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     let own_keys = match &environment {
         Environment::Running(running) => Some(OwnKeys::new(
             &spec.target,
-            &spec.redacted().options,
+            &stored.options,
             &workload.op_set,
             (running.addresses(), running.hosts()),
         )),
@@ -209,7 +211,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     Ok(Plan {
         config,
         own_keys,
-        secrets: target_options.secrets(),
+        secrets,
         environment,
         target,
         workload,

@@ -63,7 +63,7 @@ impl PreopenedClients {
             }
         }
         if let Some(error) = error.filter(|_| open.is_empty()) {
-            return Err(NothingRan(format!("{error:#}")).into());
+            return Err(NothingRan(super::secrets::hidden(format!("{error:#}"))).into());
         }
         *self.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
         Ok(())

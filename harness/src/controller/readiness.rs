@@ -19,6 +19,7 @@ use squall_workloads::{Client, Completion, Node};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::secrets::hidden;
 use super::target_logs::target_logs;
 use super::write_probe::Operations;
 use crate::exit::NothingRan;
@@ -71,7 +72,8 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
         };
         if let Err(error) = answered {
             let output = output(node, logs).await;
-            bail!(NothingRan(format!("the target on {} does not answer: {error:#}; {output}", node.name())));
+            let error = hidden(format!("{error:#}"));
+            bail!(NothingRan(format!("the target on {} does not answer: {error}; {output}", node.name())));
         }
         node.is_well().await?;
     }
@@ -83,7 +85,8 @@ async fn tell_whom_it_awaits(target: &dyn Target, cluster: &Cluster) -> Infallib
     sleep(LONG).await;
     let asked = cluster.nodes.iter().map(|node| async move { (node.name(), target.ready(node).await) });
     let answers = join_all(asked).await.into_iter();
-    let silent = answers.filter_map(|(name, answer)| Some((name, format!("{name}: {:#}", answer.err()?))));
+    let silent =
+        answers.filter_map(|(name, answer)| Some((name, hidden(format!("{name}: {:#}", answer.err()?)))));
     for awaited in node_names::first_texts(silent.collect(), str::to_owned) {
         eprintln!("waiting  up to {} s for {awaited}", target.ready_within().as_secs());
     }
@@ -120,7 +123,7 @@ async fn output(node: &NodeHandle, logs: &Path) -> String {
 /// The last line that is not empty in the log of the target on a node.
 fn last_log_line(logs: &Path) -> Option<String> {
     let text = std::fs::read_to_string(target_logs(logs).first()?).ok()?;
-    text.lines().rev().find(|line| !line.trim().is_empty()).map(str::to_owned)
+    text.lines().rev().find(|line| !line.trim().is_empty()).map(|line| hidden(line.to_owned()))
 }
 
 /// Waits for recovery, between phases of a schedule and after the last healing, unless the run is told to stop.
@@ -296,7 +299,10 @@ impl RecoveryWait {
                 format!("The target on {name} ended by itself, or could not start again{why}: {output}.")
             } else {
                 let within_s = self.recover_max().as_secs();
-                format!("{name} did not answer within {within_s} s of healing{why}: {error}.")
+                format!(
+                    "{name} did not answer within {within_s} s of healing{why}: {}.",
+                    hidden(error.clone())
+                )
             };
             notes.push((name.as_str(), note));
         }

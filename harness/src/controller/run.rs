@@ -26,10 +26,9 @@ use super::preopened::PreopenedClients;
 use super::readiness::{NemesisClient, RecoveryWait, start_target, still_runs};
 use super::recorder::Recorder;
 use super::run_log::RunLog;
-use super::target_logs::hide_secrets;
 use super::watcher::Watcher;
 use super::write_probe::Operations;
-use super::{clocks, port_owner};
+use super::{clocks, port_owner, secrets};
 use crate::event::{All, Event, Sink};
 use crate::exit::NothingRan;
 use crate::interpreter::{Crew, Interpreter};
@@ -94,7 +93,7 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     display.event(Event::Phase(opening));
     allow_open_files(&plan.config)?;
     let logs = run.dir().join("nodes");
-    let secrets = plan.secrets.clone();
+    secrets::register(&plan.secrets);
     let prepare = plan.schedule.preparations(plan.config.seed);
     let cluster = plan.environment.start(run.id(), &logs, &prepare).await?;
     display.event(Event::Phase(starting));
@@ -116,7 +115,7 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
             let remains = remove_keys(client, &cluster, keys_file).await;
             remains.iter().for_each(|remains| eprintln!("warning  {remains}"));
             cluster.close().await;
-            hide_secrets(&logs, &secrets);
+            secrets::hide_in_logs(&logs);
             return Err(error);
         }
     };
@@ -144,7 +143,7 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     }
     display.event(Event::Phase(closing));
     cluster.close().await;
-    hide_secrets(&logs, &secrets);
+    secrets::hide_in_logs(&logs);
     display.finish();
     let recorded = recorder.finish(is_cut_off)?;
     // A verdict on what nobody can look at again is worth little.
@@ -240,10 +239,9 @@ fn clients_of(workload: &Workload) -> Clients {
 async fn set_up(client: &dyn Client, cluster: &Cluster) -> Result<()> {
     let mut client =
         client.open(&cluster.nodes[0].node).await.context("no client could be opened for the setup")?;
-    client
-        .setup()
-        .await
-        .map_err(|error| NothingRan(format!("the setup of the workload failed: {error:#}")))?;
+    client.setup().await.map_err(|error| {
+        NothingRan(format!("the setup of the workload failed: {}", secrets::hidden(format!("{error:#}"))))
+    })?;
     client.close().await;
     Ok(())
 }
@@ -267,7 +265,7 @@ impl Stage {
         ending: &Ending,
         sink: &mut dyn Sink,
     ) -> Result<()> {
-        let Plan { config, target, workload, schedule, sticky, allow_unrecovered, secrets, .. } = plan;
+        let Plan { config, target, workload, schedule, sticky, allow_unrecovered, .. } = plan;
         let start = Instant::now();
         let triggers = schedule.triggers();
         let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(config.seed);
@@ -292,7 +290,8 @@ impl Stage {
             nemesis: has_nemesis.then(|| Box::new(hands) as Box<dyn Client>),
         };
         let (healing, healed) = watch::channel(false);
-        let interpreter = Interpreter::new(crew, start, config.seed, ending.now.subscribe())?;
+        let interpreter = Interpreter::new(crew, start, config.seed, ending.now.subscribe())?
+            .with_errors_as(secrets::hidden);
         let (events, observed) = mpsc::unbounded_channel();
         let mut interpreter = interpreter.healed(healed).observing(observed);
         // What such a client does depends on what it did before.
@@ -316,15 +315,8 @@ impl Stage {
 
         let (end_watch, watch_ends) = oneshot::channel();
         let (rules, journal) = (recovery_wait.target.crash_rules(), run.faults_path());
-        let crash_watch = CrashWatch {
-            cluster: cluster.clone(),
-            rules,
-            journal,
-            start,
-            allow_unrecovered,
-            secrets,
-            events,
-        };
+        let crash_watch =
+            CrashWatch { cluster: cluster.clone(), rules, journal, start, allow_unrecovered, events };
         // It also ends when the sender is dropped.
         let crash_watch = tokio::spawn(crash_watch.watch(watch_ends));
 
@@ -368,6 +360,11 @@ impl Stage {
                     if let Some(expected) = &mut recovery.expected {
                         expected.write_error = operations.write_error();
                     }
+                    recovery
+                        .recovery
+                        .silent
+                        .values_mut()
+                        .for_each(|error| *error = secrets::hidden(error.clone()));
                     let line = Op::new(RECOVER).kind(Type::Info).value(serde_json::to_value(&recovery)?);
                     interpreter.run(&mut nemesis(once(line)), sink).await?;
                 }

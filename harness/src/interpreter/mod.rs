@@ -52,6 +52,8 @@ pub struct Interpreter {
     done: mpsc::Receiver<Done>,
     /// Events that nobody invoked, such as crashes.
     observed: Option<mpsc::UnboundedReceiver<Op>>,
+    /// Rewrites the error of a completion before it is recorded.
+    error_as: fn(String) -> String,
     /// Dropping the set ends the workers.
     _workers: JoinSet<()>,
 }
@@ -120,6 +122,7 @@ impl Interpreter {
             queues,
             done,
             observed: None,
+            error_as: |error| error,
             _workers: workers,
         })
     }
@@ -134,6 +137,11 @@ impl Interpreter {
     /// begins with the stop.
     pub fn healed(self, healed: watch::Receiver<bool>) -> Interpreter {
         Interpreter { healed: Some(healed), ..self }
+    }
+
+    /// Records each error as this function rewrites it.
+    pub(crate) fn with_errors_as(self, error_as: fn(String) -> String) -> Interpreter {
+        Interpreter { error_as, ..self }
     }
 
     /// Also records these events, which no generator sees.
@@ -253,6 +261,7 @@ impl Interpreter {
     fn complete(&mut self, done: Done, generator: &mut dyn Generator, sink: &mut dyn Sink) -> Result<()> {
         let Done { thread, mut op, lost_node } = done;
         op.time_ns = self.now_ns();
+        op.error = op.error.map(self.error_as);
         self.free.insert(thread);
         self.record(&mut op, sink);
         generator.update(&mut self.context(), &op);

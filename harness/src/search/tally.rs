@@ -129,6 +129,6 @@ impl Tally {
 fn command(spec: &TestSpec) -> String {
     format!(
         "squall test {}",
-        spec.redacted().flags().iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")
+        spec.redacted(|_| false).flags().iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")
     )
 }

@@ -97,16 +97,17 @@ impl TestSpec {
     }
 
     /// The same test without the values of secret options, to be stored or printed.
-    pub(crate) fn redacted(&self) -> TestSpec {
-        TestSpec {
-            options: self.options.iter().map(|item| TargetOptions::redacted(item)).collect(),
-            ..self.clone()
-        }
+    pub(crate) fn redacted(&self, is_choice: impl Fn(&str) -> bool) -> TestSpec {
+        let redacted = |item: &String| match item.split_once('=') {
+            Some((option, _)) if is_choice(option) => item.clone(),
+            _ => TargetOptions::redacted(item),
+        };
+        TestSpec { options: self.options.iter().map(redacted).collect(), ..self.clone() }
     }
 
     /// The command line that a run records. It lacks the seed and `--nodes 5`, so that equal tests have equal lines.
     pub(crate) fn command_line(&self) -> Vec<String> {
-        let mut spec = TestSpec { seed: None, ..self.redacted() };
+        let mut spec = TestSpec { seed: None, ..self.clone() };
         spec.environment.nodes.take_if(|nodes| *nodes == LOCAL_NODES.to_string());
         ["squall".to_owned(), "test".to_owned()].into_iter().chain(spec.flags()).collect()
     }

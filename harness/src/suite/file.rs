@@ -143,10 +143,7 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
     let case = |(names, words): (Vec<String>, Vec<String>)| Case {
         name: match (&name, names.is_empty()) {
             (Some(name), true) => name.clone(),
-            (Some(name), false) => format!(
-                "{name}: {}",
-                Vec::from_iter(names.iter().map(|name| TargetOptions::redacted(name))).join(", ")
-            ),
+            (Some(name), false) => format!("{name}: {}", names.join(", ")),
             (None, _) => redacted(&words),
         },
         words,
@@ -234,7 +231,13 @@ fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
 /// One choice for each item of a list, or the only one.
 fn choices(value: &Value, key: &str, words: impl Fn(&str) -> Vec<String>) -> Result<Vec<Choice>, String> {
     let texts = scalars(value, key)?;
-    let name = |text: &str| (texts.len() > 1).then(|| format!("{key} {text}"));
+    let name = |text: &str| {
+        let option = format!("{key}={text}");
+        let number = texts.iter().position(|other| other == text).unwrap_or(0) + 1;
+        let is_secret = TargetOptions::redacted(&option) != option;
+        (texts.len() > 1)
+            .then(|| if is_secret { format!("{key} #{number}") } else { format!("{key} {text}") })
+    };
     match texts.is_empty() {
         true => Err(format!("{key} is an empty list: leave it out")),
         false => Ok(texts.iter().map(|text| (name(text), words(text))).collect()),

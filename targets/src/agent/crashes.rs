@@ -21,8 +21,8 @@ const SEARCH_MAX: u64 = 4 << 20;
 /// How far before the end of a log the cause of an exit is looked for. The stacks of all threads may follow a panic.
 const CAUSE_MAX: u64 = 1 << 20;
 
-/// How far before the end of a log the message of an expected exit may be.
-const MESSAGE_WITHIN: usize = 16 << 10;
+/// How long after its message an expected exit may come.
+const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
 
 /// The number of lines that are quoted, and their greatest length in characters.
 const LINES: usize = 3;
@@ -46,6 +46,8 @@ const FATAL: [Signal; 6] =
 pub(crate) struct Noticed {
     /// The crashes since the last request, each with its age in milliseconds.
     pub(crate) crashes: Vec<(u64, Crash)>,
+    /// The same for named processes that exited with a code. Only the controller knows which of them are set-up jobs.
+    pub(crate) exits: Vec<(u64, Crash)>,
     /// The processes whose logs have lost their middle.
     pub(crate) trimmed: Vec<String>,
 }
@@ -60,14 +62,23 @@ pub(super) struct Crashes {
     /// Texts with which a process announces that it exits on purpose.
     pub(super) exit_messages: Vec<String>,
     logs: BTreeMap<String, Log>,
-    waiting: Vec<(Instant, Crash)>,
+    /// Each with whether it belongs to [`Noticed::exits`].
+    waiting: Vec<(Instant, Crash, bool)>,
+    /// Whether the end of a process was recorded since the last start.
+    has_ended: bool,
 }
 
 struct Log {
     file: File,
     /// Where the output of the process that was started last begins.
     start: u64,
+    /// The session that this process leads.
+    session: i32,
     searched: u64,
+    /// The length at the last look.
+    length: u64,
+    /// The last line that announced an exit, and when it was seen.
+    exit_message: Option<(Instant, String)>,
     last_match: Option<Instant>,
     is_trimmed: bool,
 }
@@ -81,6 +92,16 @@ pub(super) enum Cause {
     Killed,
 }
 
+/// The end of a process that nobody asked for.
+pub(super) struct Exit {
+    /// `None` for an orphan, such as a server that has put itself into the background.
+    pub(super) name: Option<String>,
+    pub(super) session: i32,
+    pub(super) status: ExitStatus,
+    /// Whether no process of the target is left.
+    pub(super) is_last: bool,
+}
+
 /// Whether a process died of a failure of its program.
 pub(super) fn is_fatal(status: ExitStatus) -> bool {
     FATAL.iter().any(|&signal| status.signal() == Some(signal as i32))
@@ -92,7 +113,24 @@ impl Crashes {
         self.tend();
         let start = file.metadata().map_or(0, |metadata| metadata.len());
         let is_trimmed = self.logs.get(name).is_some_and(|log| log.is_trimmed);
-        self.logs.insert(name.to_owned(), Log { file, start, searched: start, last_match: None, is_trimmed });
+        let (session, last_match, exit_message) = Default::default();
+        let log = Log {
+            file,
+            start,
+            session,
+            searched: start,
+            length: start,
+            exit_message,
+            last_match,
+            is_trimmed,
+        };
+        self.logs.insert(name.to_owned(), log);
+        self.has_ended = false;
+    }
+
+    /// The process has started, in this session.
+    pub(super) fn leads(&mut self, session: i32, name: &str) {
+        self.logs.get_mut(name).into_iter().for_each(|log| log.session = session);
     }
 
     /// Whether there are logs to [`tend`](Crashes::tend).
@@ -107,13 +145,19 @@ impl Crashes {
             // The target may have emptied its log.
             let from = log.searched.min(length).max(length.saturating_sub(SEARCH_MAX));
             let mut text = read(&log.file, from, length);
-            text.truncate(memchr::memrchr(b'\n', &text).map_or(0, |end| end + 1));
+            // An unfinished line is searched once it has stopped growing.
+            if std::mem::replace(&mut log.length, length) != length {
+                text.truncate(memchr::memrchr(b'\n', &text).map_or(0, |end| end + 1));
+            }
+            if let Some(at) = first_match(&text, &self.exit_messages, &[]) {
+                log.exit_message = quoted(&text[at..]).into_iter().next().map(|line| (Instant::now(), line));
+            }
             log.searched = from + text.len() as u64;
             if log.last_match.is_none_or(|last| last.elapsed() > SAME_REPORT)
                 && let Some(at) = first_match(&text, &self.patterns, &self.ignore)
             {
                 log.last_match = Some(Instant::now());
-                self.waiting.push((Instant::now(), crash(name, quoted(&text[at..]))));
+                self.waiting.push((Instant::now(), crash(name, quoted(&text[at..])), false));
             }
             if let Some(removed) = logs::trim(&log.file) {
                 let moved = |offset: u64| offset.saturating_sub(removed);
@@ -123,15 +167,22 @@ impl Crashes {
         self.waiting.truncate(WAITING_MAX);
     }
 
-    /// Records the end of a process. One without a name is the child of another process, whose log it shares.
-    pub(super) fn ended(&mut self, name: Option<&str>, status: ExitStatus) {
+    /// Records the end of a process.
+    pub(super) fn ended(&mut self, exit: &Exit) {
+        let Exit { status, is_last, .. } = *exit;
+        // Servers leave helpers behind, which end as they like.
+        if exit.name.is_none() && !is_fatal(status) && (!is_last || self.has_ended) {
+            return;
+        }
         self.tend();
-        let log = self.logs.iter().find(|(own, _)| name.is_none_or(|name| name == *own));
-        let Some((name, log)) = log else { return };
+        // An orphan writes to the log of its session or, if it has left that, probably to the newest one.
+        let likelihood = |(name, log): &(&String, &Log)| {
+            let modified = log.file.metadata().and_then(|metadata| metadata.modified()).ok();
+            (exit.name.as_ref() == Some(*name), log.session == exit.session, modified)
+        };
+        let Some((name, log)) = self.logs.iter().max_by_key(likelihood) else { return };
         let length = log.file.metadata().map_or(0, |metadata| metadata.len());
         let text = read(&log.file, log.start.max(length.saturating_sub(CAUSE_MAX)), length);
-        let end = &text[text.len().saturating_sub(MESSAGE_WITHIN)..];
-        let message = first_match(end, &self.exit_messages, &[]);
         let lines = match first_match(&text, &self.patterns, &self.ignore) {
             Some(at) => quoted(&text[at..]),
             None => last_error(&String::from_utf8_lossy(&text)),
@@ -139,19 +190,29 @@ impl Crashes {
         let mut crash = crash(name, lines);
         let signal =
             |number| Signal::try_from(number).map_or(format!("signal {number}"), |it| it.to_string());
-        crash.excused =
-            message.and_then(|at| quoted(&end[at..]).into_iter().next()).map(|line| format!("after: {line}"));
         (crash.signal, crash.exit_code) = (status.signal().map(signal), status.code());
-        self.waiting.push((Instant::now(), crash));
+        // A program that stops on purpose exits or aborts.
+        let may_be_meant = status.signal().is_none_or(|signal| signal == Signal::SIGABRT as i32);
+        let message =
+            log.exit_message.as_ref().filter(|(at, _)| may_be_meant && at.elapsed() < MESSAGE_WITHIN);
+        crash.excused = message.map(|(_, line)| format!("after: {line}"));
+        if status.success() && !is_last {
+            crash.excused = Some("while other processes ran on".to_owned());
+        }
+        self.has_ended |= !status.success() || is_last;
+        self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
     }
 
     /// Hands over what was noticed since the last call.
     pub(super) fn take(&mut self) -> Noticed {
         self.tend();
-        let crashes =
-            self.waiting.drain(..).map(|(at, crash)| (at.elapsed().as_millis() as u64, crash)).collect();
         let trimmed = self.logs.iter().filter(|(_, log)| log.is_trimmed).map(|(name, _)| name.clone());
-        Noticed { crashes, trimmed: trimmed.collect() }
+        let mut noticed = Noticed { trimmed: trimmed.collect(), ..Noticed::default() };
+        for (at, crash, is_exit) in self.waiting.drain(..) {
+            let list = if is_exit { &mut noticed.exits } else { &mut noticed.crashes };
+            list.push((at.elapsed().as_millis() as u64, crash));
+        }
+        noticed
     }
 }
 

@@ -15,7 +15,7 @@ use squall_history::Receipt;
 use squall_history::text;
 
 use super::adopted;
-use super::crashes::{Cause, is_fatal};
+use super::crashes::{Cause, Exit, is_fatal};
 use super::node::Node;
 use super::process_table::{self, Entry};
 
@@ -40,12 +40,11 @@ impl Node {
                 // A process may notice that another was killed, and give up before its own signal arrives.
                 Cause::Killed => false,
                 Cause::Terminated => is_fatal(status),
-                Cause::Itself if name.is_none() => is_fatal(status),
-                // A launcher or a set-up job succeeds, and the server runs on.
-                Cause::Itself => !status.success() || process_table::target_pids().is_empty(),
+                Cause::Itself => true,
             };
             if is_crash {
-                self.crashes.ended(name.as_deref(), status);
+                let is_last = process_table::target_pids().is_empty();
+                self.crashes.ended(&Exit { name, session: entry.session, status, is_last });
             }
             self.ended.insert(entry.pid, status);
         }

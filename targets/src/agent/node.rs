@@ -199,7 +199,9 @@ impl Node {
         let faults = &mut self.faults;
         let started = start.run(watched.then(|| Box::new(|pid| show(pid, faults)) as BeforeFirst<'_>));
         let pid = started.with_context(|| self.cannot_start(program))?;
-        eprintln!("{} started as pid {pid}: {}", spawn.name, argv.join(" "));
+        // Not the arguments, which may hold a secret.
+        eprintln!("{} started as pid {pid}: {program}", spawn.name);
+        self.crashes.leads(pid, &spawn.name);
         self.spawned.insert(pid, spawn.name.clone());
         if manner.spared {
             process_table::spare(pid);

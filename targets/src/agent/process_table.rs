@@ -13,7 +13,7 @@ use nix::unistd::{Pid, getpid, getsid};
 pub(super) struct Entry {
     pub(super) pid: i32,
     pub(super) parent: i32,
-    session: i32,
+    pub(super) session: i32,
     state: char,
 }
 

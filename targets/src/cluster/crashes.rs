@@ -11,7 +11,7 @@ use crate::agent::crashes::Noticed;
 use crate::agent::{Message, Reply};
 
 /// The reports of panics, failed assertions and sanitizers that runtimes print.
-const PATTERNS: [&str; 22] = [
+const PATTERNS: [&str; 26] = [
     // Rust
     "' panicked at ",
     ") panicked at ",
@@ -25,11 +25,16 @@ const PATTERNS: [&str; 22] = [
     "Assertion failed",
     "Assertion failure",
     "ASSERTION FAILED",
-    "Check failed: ",
+    "] Check failed: ",
     "^terminate called ",
     "*** stack smashing detected",
-    // Sanitizers: address, leak, thread and memory; undefined behaviour
-    "Sanitizer: ",
+    // A shell or PostgreSQL, about a child
+    "Segmentation fault",
+    // Sanitizers; the last is that of undefined behaviour
+    "AddressSanitizer: ",
+    "LeakSanitizer: ",
+    "ThreadSanitizer: ",
+    "MemorySanitizer: ",
     ": runtime error: ",
     // Java
     "^Exception in thread \"",
@@ -77,13 +82,13 @@ impl NodeHandle {
         rules: &CrashRules,
         now: impl Fn() -> Duration,
     ) -> Result<(Vec<Crash>, Vec<String>)> {
-        let Noticed { crashes, trimmed } =
+        let Noticed { crashes, mut exits, trimmed } =
             match self.accepted(self.agent.send_message(Message::Crashes).await?)? {
                 Reply::Observed { what } => serde_json::from_value(what)?,
                 other => return self.unexpected("crashes", &other),
             };
         // A process that had ended before the node was ready is a set-up job, and may fail when it is run again.
-        let is_job = |crash: &Crash| crash.exit_code.is_some() && !self.wanted().is_standing(&crash.process);
+        exits.retain(|(_, exit)| self.wanted().is_standing(&exit.process));
         let placed = |(age_ms, mut crash): (u64, Crash)| {
             crash.node = self.name().to_owned();
             crash.time_ns = now().saturating_sub(Duration::from_millis(age_ms)).as_nanos() as u64;
@@ -92,6 +97,6 @@ impl NodeHandle {
             }
             crash
         };
-        Ok((crashes.into_iter().filter(|(_, crash)| !is_job(crash)).map(placed).collect(), trimmed))
+        Ok((crashes.into_iter().chain(exits).map(placed).collect(), trimmed))
     }
 }

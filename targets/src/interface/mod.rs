@@ -121,6 +121,11 @@ pub trait Target: Send + Sync {
         CrashRules::default()
     }
 
+    /// Whether an option takes one of a few listed values. Such a value is no secret, whatever the option is called.
+    fn is_choice(&self, _option: &str) -> bool {
+        false
+    }
+
     /// If it knows which nodes lead.
     fn primaries(&self) -> Option<&dyn Primaries> {
         None

@@ -20,7 +20,7 @@ def misbehave():
         print("ERROR index out of range in apply()\nflushing \x1b[2J", flush=True)
         os.kill(os.getpid(), signal.SIGSEGV)
     elif mode == "exit":
-        print("lost the lease\nbye", flush=True)
+        print("lost the lease\nbye from", sys.argv, flush=True)
         os._exit(75)
     elif mode == "panic":
         print("thread 'gc' panicked at src/gc.rs:7:1:\nno such page \x1b[2J", flush=True)

@@ -35,6 +35,7 @@ fn log_lines_and_exits_are_findings_as_the_target_file_says() {
         ("panic", "", Some("thread 'gc' panicked at src/gc.rs:7:1: | no such page \\u001b[2J")),
         ("custom", "patterns = ['^checksum mismatch']", Some("db on n1 logged a crash at ")),
         ("exit", "", Some("db on n1 exited with code 75 at ")),
+        ("segfault", "exit-messages = ['index out of range']", Some("died of SIGSEGV")),
         ("exit", "exit-codes = [75]", None),
         ("exit", "exit-messages = ['lost the lease']", None),
     ] {
@@ -48,6 +49,26 @@ fn log_lines_and_exits_are_findings_as_the_target_file_says() {
     let folder = misbehaving("[crashes]\nignore = [\"thread 'gc'\"]");
     let has_logged = |_: &Said| folder.latest().holds("nodes/n1/db.log", "panicked");
     assert!(has_logged(&folder.squall_until(&format!("{RUN} -o mode=panic"), has_logged).code(0)));
+}
+
+#[test]
+fn a_server_in_the_background_or_behind_a_wrapper_is_watched_too() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let idle = "{ name = 'a', argv = ['sleep', '1000'] }, ";
+    for (others, script, mode, finding) in [
+        ("", "python3 \"$@\" &", "exit", "db on n1 exited with code 75"),
+        (idle, "python3 \"$@\" &", "segfault", "db on n1 died of SIGSEGV"),
+        (idle, "python3 \"$@\"; echo stopped", "segfault", "Segmentation fault"),
+    ] {
+        let folder = misbehaving("");
+        let target = std::fs::read_to_string(folder.path().join("db.toml")).unwrap();
+        let wrapped = format!("{others}{{ name = 'db', argv = ['sh', '-c', '{script}', 'sh',");
+        folder.write("db.toml", target.replace(r#"{ name = "db", argv = ["python3","#, &wrapped));
+        let said = run(&folder, &format!("-o mode={mode}")).code(1);
+        assert!(said.stdout.contains(finding), "{said:#?}");
+    }
 }
 
 #[test]

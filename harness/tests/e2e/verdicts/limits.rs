@@ -26,11 +26,13 @@ fn a_secret_option_is_stored_nowhere_and_a_rerun_asks_for_it() {
         return;
     }
     let folder = misbehaving("");
-    let said = folder.squall(&format!("{RUN} -o password=hunter2")).code(0);
+    let said = folder.squall_finds(&format!("{RUN} -o mode=exit -o password=hunter2 -o fencing-token=off"));
+    assert!(said.line("again").contains("fencing-token=off"), "a listed value is no secret: {said:#?}");
     assert!(!format!("{said:?}").contains("hunter2"), "{said:#?}");
     ended(folder.command("grep").args(["-r", "hunter2", "results"])).code(1);
     let again = said.line("again").strip_prefix("squall ").unwrap();
     assert!(folder.squall(again).code(254).stderr.contains("set the variable SQUALL_SECRET_PASSWORD"));
+    folder.squall("rerun latest").code(254);
     let mut dry_run = folder.command(SQUALL);
     ended(dry_run.args(again.split(' ')).arg("--dry-run").env("SQUALL_SECRET_PASSWORD", "hunter2")).code(0);
     let said = folder.squall("test -t redis --running me:hunter2@127.0.0.1:1").code(254);

@@ -13,10 +13,10 @@ fn misbehaving(more: &str) -> Folder {
     folder.write("client.py", page.split("```python\n").nth(1).unwrap().split("```").next().unwrap());
     folder.write("db.py", include_str!("../mydb/misbehaving.py"));
     let target = r#"nodes = 1
-        options = { mode = "none", password = "" }
+        options = { mode = "none", password = "", fencing-token = ["on", "off"] }
         ready = { tcp = 7000 }
         client = { op-sets = ["register"], argv = ["python3", "client.py"] }
-        process = [{ name = "db", argv = ["python3", "{folder}/db.py", "{ip}", "{mode}", "{password}"] }]
+        process = [{ name = "db", argv = ["python3", "{folder}/db.py", "{ip}", "{mode}", "{password}{fencing-token}"] }]
     "#;
     folder.write("db.toml", format!("{target}{more}"));
     folder

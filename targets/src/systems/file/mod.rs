@@ -29,7 +29,7 @@ use self::places::Places;
 use self::question::{Asker, Question};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
-use self::spec::{Process, Spec};
+use self::spec::{Choice, Process, Spec};
 use super::drivers::{self, Purpose};
 use super::endpoints::Endpoints;
 use super::login::{self, Login};
@@ -390,6 +390,10 @@ impl Target for FileTarget {
 
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
         self.make_client(op_set, run, Some(logs))
+    }
+
+    fn is_choice(&self, option: &str) -> bool {
+        matches!(self.spec.options.get(option), Some(Choice::OneOf(_)))
     }
 
     fn crash_rules(&self) -> CrashRules {

@@ -85,8 +85,8 @@ fn is_filled(name: &str, key: &str) -> bool {
             "url" | "body" | "say" | "run" | "contains" | "same",
         ] => off_node,
         ["running", ..] => ["node", "id"].contains(&name),
-        // Hints and log lines are plain text.
-        ["needs" | "crashes", ..] => true,
+        // A hint is plain text.
+        ["needs", ..] => true,
         _ => false,
     }
 }

@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use nix::sys::signal::{Signal, raise};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -98,7 +100,17 @@ impl MaelstromNode {
                 Event::Closed(connection) => drop(relay.connections.remove(&connection)),
                 Event::Heard(connection, line) => relay.hear(connection, line),
                 Event::Said(line) => relay.pass_on(line)?,
-                Event::Ended(status) => return Err(how_it_ended(status, last_lines).await),
+                Event::Ended(status) => {
+                    let signal = status.as_ref().ok().and_then(ExitStatus::signal);
+                    let error = how_it_ended(status, last_lines).await;
+                    if let Some(signal) = signal.and_then(|signal| Signal::try_from(signal).ok()) {
+                        // The agent sees only the relay, which so dies as its program did. Rust's own handler of
+                        // SIGSEGV takes the first one.
+                        eprintln!("error: {error}");
+                        let _ = raise(signal).and_then(|()| raise(signal));
+                    }
+                    return Err(error);
+                }
             }
         }
         bail!("nobody attends to the program")

@@ -92,6 +92,10 @@ impl Target for Running {
         self.target.promises(op_set)
     }
 
+    fn is_choice(&self, option: &str) -> bool {
+        self.target.is_choice(option)
+    }
+
     fn seed(&self, seed: u64) {
         self.target.seed(seed);
     }
