@@ -23,6 +23,7 @@ use crate::parts::clocks::Vector;
 use crate::parts::ring::Ring;
 use crate::parts::{Core, Kept, Requests, Rules};
 use crate::protocol::{NodeId, Status};
+use crate::scale::is_large;
 use crate::state::objects::Call;
 use crate::state::store::{Command, Query, Reply};
 use serde::{Deserialize, Serialize};
@@ -96,6 +97,12 @@ fn seen(siblings: &Siblings) -> Vector {
     clock
 }
 
+/// The owners of the carts of which no owner has answered.
+fn unheard_owners(ring: &Ring, replicas: usize, heard: &BTreeSet<NodeId>) -> impl Iterator<Item = NodeId> {
+    let owners = (0..CARTS).map(move |cart| ring.first(&cart.to_string(), replicas));
+    owners.filter(|owners| !owners.iter().any(|node| heard.contains(node))).flatten()
+}
+
 impl Sloppy {
     fn owners(&self, core: &Core, cart: &str) -> Vec<NodeId> {
         self.ring.first(cart, core.setup.replicas)
@@ -153,8 +160,11 @@ impl Sloppy {
                 nodes.filter(|node| !heard.contains(node)).for_each(|node| core.send(&node, &message));
             }
             Some(Work::Read { heard, .. }) => {
-                let silent = core.nodes.iter().filter(|node| !heard.contains(*node)).cloned();
-                silent.collect::<Vec<_>>().iter().for_each(|node| core.send(node, &Message::Ask(id)));
+                let silent: BTreeSet<NodeId> = match is_large(core.nodes.len()) {
+                    true => unheard_owners(&self.ring, replicas, heard).collect(),
+                    false => core.nodes.iter().filter(|node| !heard.contains(*node)).cloned().collect(),
+                };
+                silent.iter().for_each(|node| core.send(node, &Message::Ask(id)));
             }
             None => {}
         }
@@ -175,11 +185,16 @@ impl Sloppy {
         }
     }
 
-    /// All but one node have answered, or the time for it is up.
+    /// Answers a read when all but one node have answered, or the time for it is up. In a large cluster the nodes that
+    /// answer in time may have no copy of a cart, so there it waits for one owner of each.
     fn finish_read(&mut self, core: &mut Core, id: u64) {
         let patience = core.setup.request_timeout_ms / 2;
         let Some(Work::Read { heard, since_ms, .. }) = self.requests.get(id) else { return };
-        if heard.len() + 1 < core.nodes.len() && core.now.ms < *since_ms + patience {
+        let waits = match is_large(core.nodes.len()) {
+            true => unheard_owners(&self.ring, core.setup.replicas, heard).next().is_some(),
+            false => heard.len() + 1 < core.nodes.len() && core.now.ms < *since_ms + patience,
+        };
+        if waits {
             return;
         }
         if let Some((ticket, Work::Read { carts, .. })) = self.requests.close(id) {
