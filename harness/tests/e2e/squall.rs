@@ -101,7 +101,8 @@ impl Folder {
         for factor in [2, 4, 8] {
             let new: Vec<RunDir> =
                 self.runs().into_iter().filter(|run| !before.contains(&run.id())).collect();
-            let is_starved = new.iter().any(|run| run.holds("verdict.json", "too few to say anything"));
+            let says = |text: &str| new.iter().any(|run| run.holds("verdict.json", text));
+            let is_starved = says("too few to say anything") || said.code == 2 && says(" was ok");
             if new.is_empty() || ![0, 2].contains(&said.code) || !is_starved && enough(&said) {
                 break;
             }
