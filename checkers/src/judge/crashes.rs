@@ -17,7 +17,7 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
         let quotes = |exit: &Crash| {
             exit.is_exit() && exit.node == logged.node && exit.log.first() == logged.log.first()
         };
-        !logged.is_exit() && crashes.iter().any(|(_, other)| quotes(other))
+        !logged.is_exit() && crashes.iter().any(|(_, other)| other.excused.is_none() && quotes(other))
     };
     let findings = crashes.iter().filter(|(_, crash)| crash.excused.is_none() && !is_repeated(crash));
     let anomalies: Vec<Anomaly> =
