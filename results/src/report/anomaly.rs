@@ -58,7 +58,9 @@ impl Found<'_> {
     /// From the first beginning to the last end among the witness.
     pub(crate) fn extent(&self) -> Option<(u64, u64)> {
         let start = self.rows.iter().map(|row| row.start_ns).min()?;
-        Some((start, self.rows.iter().map(|row| row.end_ns).max()?))
+        // An event such as a crash has no duration, so the second around it is shown.
+        let margin = if self.rows.iter().any(|row| row.client) { 0 } else { 500_000_000 };
+        Some((start.saturating_sub(margin), self.rows.iter().map(|row| row.end_ns).max()? + margin))
     }
 }
 

@@ -1,13 +1,13 @@
 //! The section of the anomalies: the first one in full, the others as lines that open.
 
 use maud::{Markup, html};
-use squall_history::Fault;
 use squall_history::text::{count, thousands};
+use squall_history::{Crash, Fault};
 
 use super::anomaly::{CARDS, Found};
 use super::blame::When;
 
-use super::html::{capitalized, prose, shortened};
+use super::html::{capitalized, percent_encoded, prose, shortened};
 use super::ops::Ops;
 use super::words::Words;
 use super::{graph, sketch, units};
@@ -47,6 +47,10 @@ fn card(data: &RunData, ops: &Ops, found: &Found<'_>, keyed: bool, nth: usize) -
     let anomaly = found.anomaly;
     let words = Words::of(&data.history, found, keyed);
     let (first, then) = found.headline();
+    let crash = Crash::all(&data.history)
+        .into_iter()
+        .find(|(event, _)| anomaly.witness == [*event])
+        .map(|(_, it)| it);
     let graph = graph::draw(&data.config, &data.history, ops, &anomaly.edges, &words);
     html! {
         details.card.anomaly id=(format!("anomaly-{nth}")) name="anomaly" open[nth == 1] data-anomaly=(nth) {
@@ -59,16 +63,26 @@ fn card(data: &RunData, ops: &Ops, found: &Found<'_>, keyed: bool, nth: usize) -
                     @if !then.is_empty() { ". " (prose(&capitalized(&then))) }
                 }
             }
-            div.replay {}
+            @if let Some(crash) = &crash { (log_of(crash)) }
+            div hidden[crash.is_some()] { div.replay {} }
             @if let Some(graph) = &graph {
                 figure { div.scroll tabindex="0" { (graph) } }
             }
-            @if !found.rows.is_empty() && graph.is_none() { (in_order(data, found, &words)) }
+            @if !found.rows.is_empty() && graph.is_none() && crash.is_none() { (in_order(data, found, &words)) }
             (proof(found))
             // The faults of a foreign history are unknown.
             @if !data.faults.is_empty() || !data.config.argv.is_empty() { (active_faults(found)) }
             (operations(data, found, &words, graph.is_some()))
         }
+    }
+}
+
+/// The log lines of a crash, and a link to the whole log.
+fn log_of(crash: &Crash) -> Markup {
+    let path = format!("nodes/{}/{}.log", crash.node, crash.process);
+    html! {
+        @for line in &crash.log { p { code { (line) } } }
+        p { a href=(percent_encoded(&path)) { (path) } }
     }
 }
 

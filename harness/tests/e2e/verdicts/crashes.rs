@@ -22,6 +22,7 @@ fn a_node_that_dies_of_a_signal_is_a_finding_with_its_cause() {
     let said = run(&folder, "-o mode=segfault --schedule late.toml").code(1);
     assert!(said.stdout.contains(": db on n1 died of SIGSEGV at "), "{said:#?}");
     assert!(said.stdout.contains("\n  db.log says: ERROR index out of range in apply()\n"), "{said:#?}");
+    assert!(folder.run().holds("report.html", "<code>ERROR index out of range in apply()</code>"));
     assert_eq!(said.line("next"), "squall explain crash");
     crate::agreement::assert_all_agree(&folder.run().path(""));
 }
