@@ -58,9 +58,9 @@ impl Found<'_> {
     /// From the first beginning to the last end among the witness.
     pub(crate) fn extent(&self) -> Option<(u64, u64)> {
         let start = self.rows.iter().map(|row| row.start_ns).min()?;
-        // An event such as a crash has no duration, so the second around it is shown.
+        // An event such as a crash has no duration, so the half second before it is shown.
         let margin = if self.rows.iter().any(|row| row.client) { 0 } else { 500_000_000 };
-        Some((start.saturating_sub(margin), self.rows.iter().map(|row| row.end_ns).max()? + margin))
+        Some((start.saturating_sub(margin), self.rows.iter().map(|row| row.end_ns).max()?))
     }
 }
 
