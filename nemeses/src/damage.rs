@@ -1,4 +1,4 @@
-//! What the fault journal excuses: data that was damaged for good, and processes that were right to stop.
+//! Excuses from the fault journal: data that was damaged for good, and processes that were right to stop.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What the sentence of an anomaly claims is true of its history.
+//! Each claim in the sentence of an anomaly is true of its history.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What counts as a crash of a target, and how the controller learns of one.
+//! The rules that define a crash of a target, and the requests by which the controller learns of one.
 
 use std::time::Duration;
 

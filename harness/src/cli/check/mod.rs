@@ -355,7 +355,7 @@ impl Checking<'_> {
     }
 }
 
-/// What is missing from the history of a run, compared with the totals that were stored with its verdict.
+/// A description of the damage, if a run's history is shorter than the totals stored with its verdict say.
 fn damage(run: &Run, history: &History) -> Option<String> {
     let events = |totals: Totals| totals.ops + totals.ok + totals.fail;
     let (stored, found) = (run.totals()?, Totals::of(history, &[]));

@@ -62,7 +62,7 @@ struct Acting {
     is_healed: bool,
 }
 
-/// What the fault and its keeper share.
+/// The state that the fault and its keeper share.
 struct Shared {
     vdso: Vdso,
     skews: Skews,
@@ -303,7 +303,7 @@ impl Clock {
         if let Some(calls) = &self.calls {
             calls.skew(None);
         }
-        // Those that it knows, and their children, who inherited the skew.
+        // The skewed processes, and their children, which inherited the skew.
         let known = shared.skewed.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let all: BTreeSet<i32> = known.into_iter().chain(target_pids()).collect();
         let mut restored = 0;

@@ -12,7 +12,7 @@ use super::*;
 
 const READER: &str = "faults::clock::fault::tests::a_process_that_tells_the_time";
 
-/// What the target sees: run in a process of its own, it answers each line with its two clocks.
+/// The target of these tests: run in a process of its own, it answers each line with its two clocks.
 #[test]
 fn a_process_that_tells_the_time() {
     if !squall_testkit::is_child("SQUALL_TEST_CLOCK") {
@@ -96,7 +96,7 @@ fn a_process_sees_the_clock_that_it_is_given() {
         let (mut one, mut other) = (Reader::start(), Reader::start());
         let mut clock = Clock::default();
         near(one.ahead_ms()[0], 0.0, 500.0);
-        // What is sampled without stopping the process is what it sees, before and while it is skewed.
+        // A sample taken without stopping the process matches its own clock, before and while it is skewed.
         let sampled = |clock: &mut Clock, pid: i32| {
             let seen = clock.observe(&[pid]).unwrap();
             ["offset_ns", "monotonic_ns"].map(|key| seen[key].as_f64().unwrap() / 1e6)
