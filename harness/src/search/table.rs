@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use squall_checkers::history::text::count;
-use squall_checkers::history::text::printable;
+use squall_checkers::history::text::{count, printable};
 
 use super::tally::Tally;
 

@@ -8,8 +8,7 @@ use squall_results::ANY_ANOMALY;
 use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
-use super::case::Case;
-use super::case::redacted;
+use super::case::{Case, redacted};
 use super::{Options, Suite};
 use crate::controller::environment::Environment;
 use crate::controller::plan::plan;

@@ -9,8 +9,7 @@ use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use squall_results::{TestRecord, seed_hex};
 
-use super::case::Case;
-use super::case::redacted;
+use super::case::{Case, redacted};
 
 /// The first line: what the suite was started with.
 #[derive(Serialize, Deserialize)]

@@ -200,9 +200,11 @@ impl Checking<'_> {
             let _ = read.send(parsed);
         });
         loop {
-            let grown = crate::sys::resident_bytes().saturating_sub(resident_before);
-            if let Some(cap) = self.args.memory_cap.filter(|&cap| grown > cap.max(HISTORY_ALLOWED)) {
-                return Ok(Judged::unread(name, Spent::Memory { wanted: grown, cap }));
+            if let Some(cap) = self.args.memory_cap {
+                let grown = crate::sys::resident_bytes().saturating_sub(resident_before);
+                if grown > cap.max(HISTORY_ALLOWED) {
+                    return Ok(Judged::unread(name, Spent::Memory { wanted: grown, cap }));
+                }
             }
             match reading.recv_timeout(LISTEN) {
                 Ok(parsed) => return self.foreign(parsed?, name, begun),
