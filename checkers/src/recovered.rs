@@ -8,7 +8,8 @@ use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 /// limit.
 ///
 /// It judges the last `recover` event of the nemesis, and only if that says what was [`Expected`]. Nodes whose data a
-/// fault has damaged for good are excused; where they leave no majority, so is the cluster.
+/// fault has damaged for good are excused; where they leave no majority, so is the cluster. If such a node stays down
+/// and the others run but do not serve, the verdict is unknown: a system without replicas needs every node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovered;
 
@@ -56,6 +57,14 @@ impl Checker for Recovered {
             return Verdict::valid("recovered", format!("not recovered ({why}): {}", summary.join("; ")));
         }
         let summary = format!("not recovered: {}", summary.join("; "));
+        let (lost, others): (Vec<_>, Vec<_>) =
+            silent.iter().partition(|(node, _)| expected.excused.contains_key(*node));
+        let has_ended = others.iter().any(|(_, said)| Silence::decode(said) == Silence::Ended);
+        if let Some((node, _)) = lost.first().filter(|_| !has_ended) {
+            let why = &expected.excused[*node];
+            let reason = format!("{summary}; the system may need {node}, which is down because {why}");
+            return Verdict::unknown("recovered", reason);
+        }
         let anomaly =
             |failure| Anomaly::new("not-recovered", format!("not recovered{Detail}{failure}"), [event]);
         Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect()).rendered()
@@ -130,13 +139,21 @@ mod tests {
         let two = json!({"n2": "damaged", "n3": "damaged"});
         for (excused, error, valid) in [
             (one.clone(), Value::Null, Valid::True),
-            (one, json!("no quorum"), Valid::False),
+            (one, json!("no quorum"), Valid::Unknown),
+            (json!({"n2": "damaged"}), json!("no quorum"), Valid::False),
             (two, json!("no quorum"), Valid::True),
             (json!({"n2": "damaged"}), Value::Null, Valid::False),
         ] {
             let verdict = check([recovery(silent.clone(), expected(excused.clone(), error))]);
             assert_eq!(verdict.valid, valid, "{excused}: {}", verdict.summary);
         }
+    }
+
+    #[test]
+    fn a_damaged_node_that_is_down_does_not_excuse_the_exit_of_another() {
+        let silent = json!({"n3": "it has ended", "n4": "it has ended"});
+        let expected = json!({"within_s": 30.0, "excused": {"n3": "its files were damaged"}});
+        assert_eq!(check([recovery(silent, expected)]).valid, Valid::False);
     }
 
     /// Histories of earlier versions, and waits between faults, hold no word of what was expected.
