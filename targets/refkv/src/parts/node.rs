@@ -61,6 +61,8 @@ pub struct Core {
     /// All nodes in the order of their names, this one too.
     pub nodes: Vec<NodeId>,
     to_itself: VecDeque<Vec<u8>>,
+    /// The values to keep since the last output, as a JSON array without its closing bracket.
+    to_keep: Vec<u8>,
     out: Output,
 }
 
@@ -74,6 +76,7 @@ impl Core {
             nodes: setup.members.keys().cloned().collect(),
             setup,
             to_itself: VecDeque::new(),
+            to_keep: Vec::new(),
             out: Output::default(),
         }
     }
@@ -141,14 +144,17 @@ impl Core {
     }
 
     /// Keeps a value on disk, in place of the one that had this name before; `null` removes that one. Nothing that
-    /// follows from this step leaves the node earlier.
+    /// follows from this step leaves the node earlier. The values of a step are one record, so that a torn write keeps
+    /// all of them or none.
     pub fn keep(&mut self, name: &str, value: &impl Serialize) {
-        self.out.records.push(Record { json: json(&(name, value)), replaces_all: false });
+        self.to_keep.push(if self.to_keep.is_empty() { b'[' } else { b',' });
+        self.to_keep.extend(json(&(name, value)));
         self.out.sync = true;
     }
 
     /// Keeps these values, and forgets all others.
     pub fn keep_only(&mut self, values: &impl Serialize) {
+        self.to_keep.clear();
         self.out.records.push(Record { json: json(values), replaces_all: true });
         self.out.sync = true;
     }
@@ -251,6 +257,11 @@ impl<R: Rules> Protocol for Node<R> {
     fn output(&mut self) -> Output {
         self.rules.flush(&mut self.core);
         self.settle();
+        let mut json = std::mem::take(&mut self.core.to_keep);
+        if !json.is_empty() {
+            json.push(b']');
+            self.core.out.records.push(Record { json, replaces_all: false });
+        }
         std::mem::take(&mut self.core.out)
     }
 
@@ -279,12 +290,22 @@ impl Kept {
         #[serde(untagged)]
         enum Step {
             One(String, Value),
+            Many(Vec<(String, Value)>),
             All(BTreeMap<String, Value>),
         }
-        match serde_json::from_slice(json)? {
-            Step::One(name, Value::Null) => drop(self.0.remove(&name)),
-            Step::One(name, value) => drop(self.0.insert(name, value)),
-            Step::All(values) => self.0 = values,
+        let values = match serde_json::from_slice(json)? {
+            Step::One(name, value) => vec![(name, value)],
+            Step::Many(values) => values,
+            Step::All(values) => {
+                self.0 = values;
+                return Ok(());
+            }
+        };
+        for (name, value) in values {
+            match value {
+                Value::Null => self.0.remove(&name),
+                value => self.0.insert(name, value),
+            };
         }
         Ok(())
     }
@@ -312,10 +333,37 @@ impl Kept {
 mod tests {
     use super::*;
 
+    /// A power failure between the records of one write made the design `causal` lose the write's causes.
+    #[test]
+    fn the_values_of_one_step_are_one_record() {
+        let setup = Setup {
+            id: "n1".into(),
+            members: [("n1".to_owned(), String::new())].into(),
+            election_timeout_ms: 100,
+            heartbeat_ms: 10,
+            snapshot_every: 100,
+            request_timeout_ms: 100,
+            replicas: 1,
+            places: 1,
+            lease_drift_ppm: 0,
+            seed: 1,
+            boot: 1,
+            bugs: Default::default(),
+        };
+        let mut node = Node::<crate::designs::causal::Causal>::new(setup, Kept::default());
+        let op = Op::Write(Command::Put { key: "k".into(), value: 7.into() });
+        let request = crate::protocol::Request { key: None, after: None, op };
+        node.step(Now::default(), Input::Request { ticket: 1, request });
+        let [record] = &node.output().records[..] else { panic!("not one record") };
+        let mut kept = Kept::default();
+        kept.replay(&record.json).unwrap();
+        assert_eq!(Vec::from_iter(kept.0.keys()), ["key/k", "own/00000000000000000001", "seen"]);
+    }
+
     #[test]
     fn named_values_replace_each_other_and_come_back() {
         let mut kept = Kept::default();
-        for json in [r#"["a/1",1]"#, r#"["a/2",2]"#, r#"["b",3]"#, r#"["a/1",4]"#] {
+        for json in [r#"["a/1",1]"#, r#"[["a/2",2],["c",1]]"#, r#"[["b",3],["c",null]]"#, r#"["a/1",4]"#] {
             kept.replay(json.as_bytes()).unwrap();
         }
         let mut again = Kept::default();
