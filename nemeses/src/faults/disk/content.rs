@@ -38,7 +38,7 @@ pub(super) struct Content {
 }
 
 /// What a power failure took.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lost {
     /// Bytes of data.
     pub(super) bytes: u64,
@@ -48,6 +48,39 @@ pub(super) struct Lost {
     pub(super) names: u64,
     /// Unsaved pages that survived, whole or in part.
     pub(super) survived: u64,
+    /// The files that differ from what the target had written.
+    pub(super) changed: Vec<ChangedFile>,
+}
+
+/// A file that a power failure changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct ChangedFile {
+    /// Its path in the data directory.
+    pub(super) file: String,
+    /// The byte ranges whose contents were lost, each from its first byte to the byte after its last.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) ranges: Vec<[u64; 2]>,
+    /// The change of its name that was lost: `creation`, `removal` or `replacement`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) undone: Option<String>,
+}
+
+/// The most ranges that are listed for a file. The last one covers all further ones.
+const RANGES_MAX: usize = 16;
+
+/// Sorts ranges, and joins those that are less than a sector apart.
+fn joined(mut ranges: Vec<[u64; 2]>) -> Vec<[u64; 2]> {
+    ranges.sort_unstable();
+    let mut joined: Vec<[u64; 2]> = Vec::new();
+    for [from, to] in ranges {
+        let is_full = joined.len() == RANGES_MAX;
+        match joined.last_mut() {
+            Some([_, end]) if is_full || from < *end + SECTOR => *end = to.max(*end),
+            _ => joined.push([from, to]),
+        }
+    }
+    joined
 }
 
 impl Content {
@@ -201,7 +234,14 @@ impl Content {
             // The end of a page whose beginning survives.
             lost.bytes += self.size.min((size / PAGE + 1) * PAGE) - size;
         }
+        let mut ranges = Vec::from_iter((size < self.size).then_some([size, self.size]));
         for (page, saved) in unsaved {
+            let [written, on_disk] = [self.pages.get(&page), saved.as_ref()].map(|it| it.unwrap_or(&ZEROS));
+            let differs = |(written, on_disk): (&u8, &u8)| written != on_disk;
+            let bytes = || written.iter().zip(on_disk.iter());
+            if let Some((first, last)) = bytes().position(differs).zip(bytes().rposition(differs)) {
+                ranges.push([first, last + 1].map(|at| page * PAGE + at as u64));
+            }
             // Room that was never written to is no loss.
             if self.pages.get(&page).is_none_or(|data| !Arc::ptr_eq(data, &ZEROS)) {
                 lost.bytes += PAGE.min(extent.saturating_sub(page * PAGE));
@@ -220,6 +260,9 @@ impl Content {
         }
         (self.size, self.saved_size, self.journal_size, self.truncated_to) = (size, size, size, None);
         lost.files = u64::from(lost.bytes > 0);
+        if !ranges.is_empty() {
+            lost.changed.push(ChangedFile { ranges: joined(ranges), ..ChangedFile::default() });
+        }
         lost
     }
 

@@ -303,9 +303,12 @@ fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
         .with("delay_ms_mean", (mean_ms * 1000.0).round() / 1000.0)
 }
 
+/// The most files that the receipt of a power failure lists.
+const CHANGED_FILES_MAX: usize = 32;
+
 /// A power failure that found everything saved is one all the same.
 fn lost_receipt(lost: &Lost) -> Receipt {
-    let Lost { bytes, files, names, survived } = *lost;
+    let Lost { bytes, files, names, survived, ref changed } = *lost;
     let mut evidence = match (bytes, names) {
         (0, 0) if survived == 0 => "nothing was there to lose, all was fsynced".to_owned(),
         (0, 0) => "nothing lost".to_owned(),
@@ -321,6 +324,7 @@ fn lost_receipt(lost: &Lost) -> Receipt {
         .with("files", files)
         .with("names", names)
         .with("survived", survived)
+        .with("changed_files", serde_json::json!(changed[..changed.len().min(CHANGED_FILES_MAX)]))
 }
 
 #[cfg(test)]

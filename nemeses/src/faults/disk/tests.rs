@@ -95,7 +95,7 @@ fn what_was_not_fsynced_is_gone_and_all_else_is_there() {
         assert_eq!(bench.read("f").unwrap(), b"saved and not", "programs see what was written");
         drop(file);
         let lost = bench.lose(None);
-        assert_eq!(lost, Lost { bytes: 13 + 5, files: 2, names: 1, survived: 0 });
+        assert_eq!((lost.bytes, lost.files, lost.names, lost.survived), (13 + 5, 2, 1, 0));
         assert_eq!((bench.read("f").unwrap(), bench.read("g")), (b"saved".to_vec(), None));
         assert_eq!(fs::metadata(bench.path("f")).unwrap().len(), 5);
         assert_eq!(bench.lose(None), Lost::default());

@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::content::{Content, Lost, PAGE};
+use super::content::{ChangedFile, Content, Lost, PAGE};
 
 /// The number of the root directory.
 pub(super) const ROOT: u64 = 1;
@@ -345,7 +345,7 @@ impl Tree {
     /// The power fails: what is not on disk is gone, or, with `tearing`, some of it: see [`Content::lose`]. Of the
     /// journal a beginning survives.
     pub(super) fn lose(&mut self, mut tearing: Option<ChaCha8Rng>) -> Lost {
-        let mut lost = Lost::default();
+        let (mut lost, written) = (Lost::default(), self.paths());
         let kept = tearing.as_mut().map_or(0, |rng| rng.random_range(0..=self.journal.len()));
         lost.survived += kept as u64;
         for change in self.journal.split_off(kept).into_iter().rev() {
@@ -356,6 +356,8 @@ impl Tree {
             self.forget(&change);
         }
         self.resized.clear();
+        let on_disk = self.paths();
+        let mut ranges = HashMap::new();
         // In an order that a seed can repeat.
         let mut numbers: Vec<u64> = self.inodes.keys().copied().collect();
         numbers.sort_unstable();
@@ -367,10 +369,39 @@ impl Tree {
                 lost.bytes += own.bytes;
                 lost.files += own.files;
                 lost.survived += own.survived;
+                ranges.extend(own.changed.into_iter().map(|changed| (number, changed.ranges)));
             }
             self.free(number);
         }
+        for file in BTreeSet::from_iter(written.keys().chain(on_disk.keys())) {
+            let undone = match (written.get(file), on_disk.get(file)) {
+                (Some(_), None) => Some("creation"),
+                (None, Some(_)) => Some("removal"),
+                (before, after) => (before != after).then_some("replacement"),
+            };
+            let ranges = on_disk.get(file).and_then(|number| ranges.remove(number)).unwrap_or_default();
+            if undone.is_some() || !ranges.is_empty() {
+                lost.changed.push(ChangedFile { file: file.clone(), ranges, undone: undone.map(Into::into) });
+            }
+        }
         lost
+    }
+
+    /// The inode of each path.
+    fn paths(&self) -> BTreeMap<String, u64> {
+        let (mut paths, mut folders) = (BTreeMap::new(), vec![(String::new(), ROOT)]);
+        while let Some((folder, number)) = folders.pop() {
+            let Some(Body::Directory { entries, .. }) = self.inodes.get(&number).map(|inode| &inode.body)
+            else {
+                continue;
+            };
+            for (name, &number) in entries {
+                let path = format!("{folder}{}", name.to_string_lossy());
+                folders.push((format!("{path}/"), number));
+                paths.insert(path, number);
+            }
+        }
+        paths
     }
 
     fn undo(&mut self, change: Change) {
@@ -422,7 +453,10 @@ mod tests {
         assert!(tree.save(saved));
         file(&mut tree, ROOT, "c", b"later");
         let lost = tree.lose(None);
-        assert_eq!(lost, Lost { bytes: 9, files: 2, names: 1, survived: 0 });
+        assert_eq!((lost.bytes, lost.files, lost.names, lost.survived), (9, 2, 1, 0));
+        let changed =
+            serde_json::json!([{"file": "a", "ranges": [[0, 4]]}, {"file": "c", "undone": "creation"}]);
+        assert_eq!(serde_json::json!(lost.changed), changed);
         assert_eq!(read(&tree, ROOT, "a"), Some(vec![]), "a name without data: the zero-length file of ext4");
         assert_eq!(read(&tree, ROOT, "b").unwrap(), b"saved");
         assert_eq!(read(&tree, ROOT, "c"), None);

@@ -149,6 +149,8 @@ impl Files {
         let size = file.metadata()?.len();
         let receipt = Receipt { confirmed: flipped == places.len(), ..Receipt::confirmed(evidence) };
         let receipt = receipt.with("file", json!(path)).with("bits", flipped).with("places", listed);
+        let ranges = places.iter().take(PLACES_MAX).map(|(offset, _)| [*offset, offset + 1]);
+        let receipt = with_ranges(receipt, &path, ranges);
         self.done = Some(Done::Damaged { path, bytes, size });
         Ok(receipt)
     }
@@ -163,6 +165,7 @@ impl Files {
             format!("{}: {} bytes instead of {}", path.display(), thousands(after), thousands(before));
         let receipt = Receipt { confirmed: after < before, ..Receipt::confirmed(evidence) };
         let receipt = receipt.with("file", json!(path)).with("was", before).with("is", after);
+        let receipt = with_ranges(receipt, &path, [[after, before]]);
         self.done = Some(Done::Damaged { path, bytes: Vec::new(), size: after });
         Ok(receipt)
     }
@@ -195,6 +198,7 @@ impl Files {
         );
         let receipt = Receipt { confirmed: changed > 0 && after == copied, ..Receipt::confirmed(evidence) };
         let receipt = receipt.with("file", json!(path)).with("from", from * block).with("to", to * block);
+        let receipt = with_ranges(receipt, &path, [[to * block, (to + 1) * block]]);
         let bytes = (to * block..).zip(after).collect();
         self.done = Some(Done::Damaged { path, bytes, size });
         Ok(receipt.with("bytes", block).with("changed", changed))
@@ -251,7 +255,19 @@ impl Files {
             bytes_of(bytes),
             thousands(changed as u64)
         );
-        Ok(Receipt { confirmed: changed > 0, ..Receipt::confirmed(evidence) }.with("changed", changed))
+        let receipt = Receipt { confirmed: changed > 0, ..Receipt::confirmed(evidence) };
+        let same = now.iter().zip(bytes).take_while(|(a, b)| a == b).count();
+        let range = [same, now.len().max(bytes.len())].map(|offset| offset as u64);
+        Ok(with_ranges(receipt.with("changed", changed), path, [range]))
+    }
+}
+
+/// Adds the file and the byte ranges that were changed, in the form that a power failure uses too.
+fn with_ranges(receipt: Receipt, file: &Path, ranges: impl IntoIterator<Item = [u64; 2]>) -> Receipt {
+    let ranges: Vec<_> = ranges.into_iter().filter(|[from, to]| from < to).collect();
+    match ranges.is_empty() {
+        true => receipt,
+        false => receipt.with("changed_files", json!([{ "file": file, "ranges": ranges }])),
     }
 }
 
