@@ -117,6 +117,13 @@ impl Setting {
 }
 
 impl Package {
+    /// The package of one item of a list, such as `partition:n1`; `None` if it breaks nothing.
+    #[doc(hidden)]
+    pub fn of_item(item: &str, setting: &Setting, known: &[Entry]) -> Result<Option<Package>> {
+        let (entry, parameter) = parse(item, known)?;
+        entry.package(parameter, setting)
+    }
+
     /// A nemesis that injects what a function draws, and heals, in turns.
     pub fn new(nemesis: impl Nemesis + 'static, interval: Duration, draw: Draw) -> Package {
         let name = nemesis.fault().to_owned();

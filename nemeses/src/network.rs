@@ -1,13 +1,14 @@
 //! Chooses and finds the mechanism that makes network faults between local nodes. Shared with `squall`; not stable.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
+use serde_json::{Value, json};
 use squall_history::text::count;
 use squall_targets::{Cluster, NodeHandle};
 
-use crate::faults::{KERNEL, SWITCH};
+use crate::faults::{KERNEL, SWITCH, TRAFFIC};
 
 /// How often a run checks that the switch still forwards.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -56,6 +57,20 @@ pub async fn warning(cluster: &Cluster) -> Option<String> {
          net.core.rmem_max or --network kernel avoids that.",
         count(lost, "packet")
     ))
+}
+
+/// Begins to count the packets between local nodes, and to write them to a capture file if one is named. Call it after
+/// the faults were probed, which decides whether the switch forwards.
+pub async fn count_traffic(cluster: &Cluster, pcap: Option<&Path>) -> Result<()> {
+    let Some(agent) = &cluster.switch else { return Ok(()) };
+    agent.inject(TRAFFIC, json!({ "pcap": pcap })).await.map(drop)
+}
+
+/// Ends the counting, and returns the contents of `traffic.json`; null if nothing was counted.
+pub async fn traffic(cluster: &Cluster) -> Result<Value> {
+    let Some(agent) = &cluster.switch else { return Ok(Value::Null) };
+    agent.heal(TRAFFIC).await?;
+    agent.observe(TRAFFIC).await
 }
 
 async fn counters(cluster: &Cluster) -> Option<Value> {

@@ -27,7 +27,7 @@ pub(crate) use packets::CORRUPT;
 pub use packets::{Flow, Gilbert, PacketArgs, Packets, Profile, Spread};
 pub use signal::Signal;
 use squall_targets::agent::NodeFault;
-pub(crate) use switch::{KERNEL, SWITCH, SwitchPackets};
+pub(crate) use switch::{KERNEL, SWITCH, SwitchPackets, TRAFFIC};
 pub use throttle::{Share, Throttle};
 
 /// What should have come about so often, and never did, does not work.
@@ -53,6 +53,7 @@ pub fn all() -> Vec<Box<dyn NodeFault>> {
         Box::new(switch_packets),
         Box::new(switch_regions),
         Box::new(switch::Tracing(switch.clone())),
+        Box::new(switch::Counting::new(switch.clone())),
         Box::new(switch),
     ]
 }

@@ -5,20 +5,18 @@ use std::io;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use nix::libc::{self, sock_filter};
 use squall_targets::cluster::local::Port;
 
 use super::connections::{Connections, Direction};
-use super::frame::{self, ACK, ETHERNET, Endpoint, Headers, IP, RST, Tcp};
+use super::frame::{self, ACK, Endpoint, Headers, IP, RST, Tcp};
+use super::ports::{open_ring, route};
 use super::trace::{Fate, Trace};
+use super::traffic::Traffic;
 use crate::faults::CutOptions;
 use crate::faults::cut::Pair;
 use crate::faults::packets::{Backlog, BySender, Decision, Flow};
 use crate::sys::PacketRing;
 
-/// Slots of the ring for each node, and at least. A slot takes 2 kB.
-const SLOTS_PER_NODE: usize = 256;
-const SLOTS_MIN: usize = 2048;
 /// The most packets that are held for one receiver. Further ones are dropped.
 const HELD_MAX: usize = 65_535;
 
@@ -28,6 +26,7 @@ pub(super) struct Forwarding {
     pub(super) ports: Vec<Port>,
     pub(super) cuts: Cuts,
     pub(super) trace: Option<Trace>,
+    pub(super) traffic: Option<Traffic>,
     /// Frames that were sent to nodes.
     pub(super) sent: u64,
     /// By receiver.
@@ -60,11 +59,12 @@ impl Forwarding {
     /// Begins to receive on these ports.
     pub(super) fn open(ports: Vec<Port>) -> io::Result<Forwarding> {
         Ok(Forwarding {
-            ring: PacketRing::open(SLOTS_MIN.max(ports.len() * SLOTS_PER_NODE), &mut between_nodes())?,
+            ring: open_ring(&ports)?,
             backlogs: ports.iter().map(|_| Backlog::new()).collect(),
             ports,
             cuts: Cuts::default(),
             trace: None,
+            traffic: None,
             sent: 0,
             next_due: None,
             connections: Connections::default(),
@@ -79,17 +79,7 @@ impl Forwarding {
         for _ in 0..frames {
             self.send_due();
             let Some(interface) = self.ring.receive(&mut frame) else { break };
-            let from = self.ports.iter().position(|port| port.index == interface);
-            let (Some(from), Some(mac)) = (from, frame.get(ETHERNET..IP).map(|header| &header[..6])) else {
-                continue;
-            };
-            let to = usize::from(mac[5]).wrapping_sub(1);
-            // Broadcast, multicast and addresses that a node added itself are flooded.
-            let receivers = match self.ports.get(to) {
-                Some(port) if port.mac == mac => to..to + 1,
-                _ => 0..self.ports.len(),
-            };
-            receivers.filter(|&to| to != from).for_each(|to| self.forward([from, to], &frame));
+            route(&self.ports, interface, &frame).for_each(|nodes| self.forward(nodes, &frame));
         }
         self.buffer = frame;
         self.next_due
@@ -229,6 +219,9 @@ impl Forwarding {
         if let Some(trace) = &mut self.trace {
             trace.record(nodes, frame, fate, delay);
         }
+        if let Some(traffic) = &self.traffic {
+            traffic.record(nodes, frame, fate);
+        }
     }
 
     fn send(&mut self, to: usize, frame: &[u8]) {
@@ -243,17 +236,4 @@ impl Forwarding {
 /// The addresses of one IP version of two nodes.
 fn pair(ports: &[Port], nodes: [usize; 2], is_ipv4: bool) -> Pair {
     nodes.map(|node| if is_ipv4 { ports[node].ip.into() } else { IpAddr::from(ports[node].ip6) }).into()
-}
-
-/// A filter that leaves out the frames to the controller and those on loopback, whose MAC addresses are zero.
-fn between_nodes() -> [sock_filter; 5] {
-    let [_, _, controller @ ..] = Port::controller_mac();
-    let step = |code: u32, k, jt| sock_filter { code: code as u16, jt, jf: 0, k };
-    [
-        step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 2, 0),
-        step(libc::BPF_JMP | libc::BPF_JEQ, u32::from_be_bytes(controller), 2),
-        step(libc::BPF_JMP | libc::BPF_JEQ, 0, 1),
-        step(libc::BPF_RET, u32::MAX, 0),
-        step(libc::BPF_RET, 0, 0),
-    ]
 }

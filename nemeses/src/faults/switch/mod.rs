@@ -8,10 +8,13 @@ mod connections;
 mod faults;
 mod forwarding;
 mod frame;
+mod pcap;
+mod ports;
 #[cfg(test)]
 mod tests;
 mod thread;
 mod trace;
+mod traffic;
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -24,6 +27,7 @@ use squall_targets::cluster::local::Port;
 
 pub(crate) use self::faults::{SwitchPackets, Tracing};
 use self::thread::Running;
+pub(crate) use self::traffic::{Counting, TRAFFIC};
 
 /// The kind of the request that controls the switch.
 pub(crate) const SWITCH: &str = "switch";

@@ -31,6 +31,25 @@ pub(super) enum Fate {
     Overflowed,
 }
 
+impl Fate {
+    pub(super) fn is_dropped(self) -> bool {
+        matches!(self, Fate::Cut | Fate::Reset | Fate::Lost | Fate::Overflowed)
+    }
+
+    /// The comment on such a packet in a capture.
+    pub(super) fn comment(self) -> Option<&'static str> {
+        Some(match self {
+            Fate::Forwarded => return None,
+            Fate::Cut => "dropped by a partition",
+            Fate::Reset => "dropped by a partition and answered with a reset",
+            Fate::Lost => "dropped by a packet fault",
+            Fate::Corrupted => "corrupted by a packet fault",
+            Fate::Duplicate => "duplicated by a packet fault",
+            Fate::Overflowed => "dropped because too many packets were delayed",
+        })
+    }
+}
+
 struct Record {
     time: SystemTime,
     nodes: [usize; 2],
