@@ -42,9 +42,12 @@ impl Node {
                 Cause::Terminated => is_fatal(status),
                 Cause::Itself => true,
             };
-            if is_crash {
+            if is_crash && entry.session != 0 {
                 let is_last = process_table::target_pids().is_empty();
                 self.crashes.ended(&Exit { name, session: entry.session, status, is_last });
+            }
+            if is_fatal(status) {
+                self.collect_core();
             }
             self.ended.insert(entry.pid, status);
         }

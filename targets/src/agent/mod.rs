@@ -33,6 +33,8 @@ pub(crate) use control::VARIABLE as CONTROL_VARIABLE;
 pub use fault::NodeFault;
 pub use guard::Guard;
 pub use helper::helper;
+#[doc(hidden)]
+pub use logs::{data::CopiedData, stamps::LogStamps};
 pub use network::Network;
 pub use process_table::target_pids;
 pub use protocol::{Message, Numbered, Prepare, Reply, Request, Setup, Spawn};

@@ -17,7 +17,8 @@ use squall_history::Unknown;
 use super::adopted::{self, Adopted};
 use super::calls::{Calls, Observer};
 use super::crashes::{Cause, Crashes};
-use super::logs::{log, reopen};
+use super::logs::stamps::{LogStamps, unix_ns};
+use super::logs::{self, cores, data, log, reopen};
 use super::points::{POINTS, Points};
 use super::prepare::{Manner, prepare};
 use super::process_table;
@@ -30,6 +31,8 @@ pub(super) struct Node {
     data: PathBuf,
     /// Held open, since a node's own mounts may hide its path.
     logs: File,
+    /// `None` for a local node, whose logs the controller stamps.
+    stamps: Option<LogStamps>,
     /// Names of the processes that were spawned and have not been reaped.
     pub(super) spawned: BTreeMap<i32, String>,
     /// How those of the processes that the last `kill` or `terminate` met ended.
@@ -84,9 +87,25 @@ impl Node {
         }
         let observer = points.clone().map(|points| points as Arc<dyn Observer>);
         let observed_calls = Calls::observed(faults.iter().filter_map(|fault| fault.calls()), observer)?;
-        let (spawned, ended, crashes, manners) = Default::default();
+        if service.is_none() {
+            cores::allow();
+        }
+        let (stamps, spawned, ended, crashes, manners) = Default::default();
         let Setup { node: name, data, .. } = setup;
-        Ok(Node { name, data, logs, spawned, ended, crashes, manners, faults, calls, observed_calls, points })
+        Ok(Node {
+            name,
+            data,
+            logs,
+            stamps,
+            spawned,
+            ended,
+            crashes,
+            manners,
+            faults,
+            calls,
+            observed_calls,
+            points,
+        })
     }
 
     pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
@@ -95,7 +114,9 @@ impl Node {
             self.reap(Cause::Itself);
         }
         let request = match message {
-            Message::Prepare(_) | Message::Request(Request::Wipe) if adopted::is_there() => {
+            Message::Prepare(_) | Message::KeepData { .. } | Message::Request(Request::Wipe)
+                if adopted::is_there() =>
+            {
                 bail!("squall did not start this system: its data stays as it is")
             }
             Message::Prepare(wanted) => {
@@ -110,6 +131,15 @@ impl Node {
             }
             Message::Crashes => {
                 return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.take())? });
+            }
+            Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),
+            Message::StampLogs { offset_ns } => {
+                self.stamps = Some(LogStamps::start(vec![logs::path_of(&self.logs)], offset_ns)?);
+                return Ok(Reply::Done);
+            }
+            Message::KeepData { bytes_max } => {
+                let copied = data::copy(&self.data, &logs::path_of(&self.logs).join("data"), bytes_max);
+                return Ok(Reply::Observed { what: serde_json::to_value(copied)? });
             }
             Message::Points(request) => {
                 let points = self.points.as_ref().context("this run does not record crash points")?;
@@ -173,6 +203,12 @@ impl Node {
             eprintln!("ending the target: {error:#}");
         }
         self.faults.clear();
+        self.stamps = None;
+    }
+
+    /// Moves a core dump from the data directory to the log folder.
+    pub(super) fn collect_core(&self) {
+        cores::collect(&self.data, &logs::path_of(&self.logs));
     }
 
     /// Ends what faults leave alone, too. A system that somebody else started is left as it was.
@@ -210,6 +246,9 @@ impl Node {
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output);
+        if program == "squall" {
+            command.env(logs::FOLDER_VARIABLE, logs::path_of(&self.logs));
+        }
         let mut start = Start::new(command)?;
         let calls = if manner.spared { &self.calls } else { &self.observed_calls };
         if !calls.is_empty() {

@@ -64,13 +64,17 @@ pub(super) fn target() -> Vec<Entry> {
 }
 
 /// All processes of the system under test: the agent's descendants, zombies included, without those in the agent's own
-/// session, which are the helpers of its faults.
+/// session, which are the helpers of its faults. Processes of `squall shell` are in session 0, which lies outside.
 pub(super) fn started() -> Vec<Entry> {
     let own = getsid(None).unwrap_or(getpid()).as_raw();
     let all = all();
     let ours = if getpid() == Pid::from_raw(1) { None } else { Some(descendants(&all, getpid().as_raw())) };
-    let is_ours = |pid| ours.as_ref().is_none_or(|ours| ours.contains(&pid));
-    all.into_iter().filter(|entry| entry.session != own && is_ours(entry.pid)).collect()
+    let is_ours = |entry: &Entry| match &ours {
+        Some(ours) => ours.contains(&entry.pid),
+        // An orphan of a shell must be reaped all the same.
+        None => entry.session != 0 || entry.is_zombie() && entry.parent == 1,
+    };
+    all.into_iter().filter(|entry| entry.session != own && is_ours(entry)).collect()
 }
 
 /// All descendants of this process, zombies included.

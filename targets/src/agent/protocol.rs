@@ -185,6 +185,18 @@ pub enum Message {
     },
     /// The crashes since the last such request. Reply: `Observed`.
     Crashes,
+    /// The agent's wall time in nanoseconds since 1970. Reply: `Observed`.
+    Time,
+    /// From now on, record when the logs grow. Reply: `Done`.
+    StampLogs {
+        /// How far the controller's clock is ahead of the agent's, in nanoseconds.
+        offset_ns: i64,
+    },
+    /// Copy the node's data to `data` in its log folder. Reply: `Observed`.
+    KeepData {
+        /// The most bytes to copy.
+        bytes_max: u64,
+    },
     /// Arm, claim or list crash points. Reply: `Observed`.
     #[doc(hidden)]
     Points(PointsRequest),

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use squall_history::Crash;
 
 use super::NodeHandle;
+use crate::agent::Message;
 use crate::agent::crashes::Noticed;
-use crate::agent::{Message, Reply};
 
 /// The reports of panics, failed assertions and sanitizers that runtimes print.
 const PATTERNS: [&str; 26] = [
@@ -82,11 +82,7 @@ impl NodeHandle {
         rules: &CrashRules,
         now: impl Fn() -> Duration,
     ) -> Result<(Vec<Crash>, Vec<String>)> {
-        let Noticed { crashes, mut exits, trimmed } =
-            match self.accepted(self.agent.send_message(Message::Crashes).await?)? {
-                Reply::Observed { what } => serde_json::from_value(what)?,
-                other => return self.unexpected("crashes", &other),
-            };
+        let Noticed { crashes, mut exits, trimmed } = self.observed("crashes", Message::Crashes).await?;
         // A process that had ended before the node was ready is a set-up job, and may fail when it is run again.
         exits.retain(|(_, exit)| self.wanted().is_standing(&exit.process));
         let placed = |(age_ms, mut crash): (u64, Crash)| {

@@ -1,6 +1,7 @@
 //! Clusters: nodes, each with its agent, in an environment.
 
 mod crashes;
+mod evidence;
 pub mod local;
 mod pipe;
 pub mod ssh;
@@ -276,9 +277,14 @@ impl NodeHandle {
     /// Sends a request about crash points, and parses the reply.
     #[doc(hidden)]
     pub async fn points<T: serde::de::DeserializeOwned>(&self, request: PointsRequest) -> Result<T> {
-        match self.accepted(self.agent.send_message(Message::Points(request)).await?)? {
+        self.observed("points", Message::Points(request)).await
+    }
+
+    /// Sends a message whose reply is `Observed`, and parses the reply.
+    async fn observed<T: serde::de::DeserializeOwned>(&self, asked: &str, message: Message) -> Result<T> {
+        match self.accepted(self.agent.send_message(message).await?)? {
             Reply::Observed { what } => Ok(serde_json::from_value(what)?),
-            other => self.unexpected("points", &other),
+            other => self.unexpected(asked, &other),
         }
     }
 

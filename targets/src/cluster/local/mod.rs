@@ -12,6 +12,7 @@
 mod ports;
 mod probe;
 mod start;
+mod visit;
 
 use std::env;
 
@@ -22,6 +23,8 @@ pub use crate::isolation::node::LocalNode;
 pub use ports::Port;
 pub use probe::{Probe, probe};
 pub use start::{BRIDGE, CONTROLLER_IP, CONTROLLER_IP6, LocalCluster, NODES_MAX, ip, ip6};
+#[doc(hidden)]
+pub use visit::run_in_node;
 
 /// `nft` and its like lie where the path of an ordinary user may not lead.
 pub(crate) fn path_with_sbin() -> String {

@@ -27,7 +27,7 @@ pub const CONTROLLER_IP6: Ipv6Addr = Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, 0xf
 /// The largest number of nodes in a local cluster.
 pub const NODES_MAX: usize = 100;
 /// A file system of its own in each node.
-const NODE_DATA: &str = "/run/data";
+pub(super) const NODE_DATA: &str = "/run/data";
 const SWITCH_DATA: &str = "/run/squall/switch";
 
 /// The address of the `number`-th node, from 1.
@@ -109,6 +109,7 @@ async fn start_agent(ip: IpAddr, setup: Setup) -> Result<NodeHandle> {
     let node = Node { name: setup.node.clone(), ip, other_ips };
     let mut command = Command::new("/proc/self/exe");
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
+    command.env(super::visit::NODE_VARIABLE, &node.name);
     let link = PipeLink::start(&node.name, &mut command)?;
     match link.call(Request::Setup(setup)).await? {
         Reply::Done => Ok(NodeHandle::new(node, Arc::new(link))),

@@ -6,6 +6,7 @@ mod client;
 mod loss;
 mod message;
 mod peer;
+mod record;
 mod relay;
 mod services;
 mod topology;

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 
 use super::loss::Loss;
 use super::message::{CONTROLLER, Envelope, Message, PORT, RELAY, home};
+use super::record::{Record, split_number};
 use super::{SERVICES, peer};
 use crate::systems::lines::next_line;
 
@@ -29,6 +30,9 @@ const LAST_LINES: usize = 3;
 
 /// How long what it wrote may take to be read then.
 const GOODBYE: Duration = Duration::from_millis(200);
+
+/// A busy relay writes its record of messages after this many events.
+const EVENTS_PER_WRITE: u64 = 64;
 
 /// A node of a cluster that speaks Maelstrom's protocol.
 #[derive(Clone, Debug)]
@@ -93,24 +97,33 @@ impl MaelstromNode {
             open: false,
             held: Vec::new(),
             loss: Loss::default(),
+            record: Record::open(),
         };
+        let mut handled = 0_u64;
         while let Some(event) = told.recv().await {
             match event {
                 Event::Opened(connection, lines) => drop(relay.connections.insert(connection, lines)),
                 Event::Closed(connection) => drop(relay.connections.remove(&connection)),
-                Event::Heard(connection, line) => relay.hear(connection, line),
+                Event::Heard(connection, line) => relay.hear(connection, &line),
                 Event::Said(line) => relay.pass_on(line)?,
                 Event::Ended(status) => {
+                    relay.record.flush();
                     let signal = status.as_ref().ok().and_then(ExitStatus::signal);
                     let error = how_it_ended(status, last_lines).await;
                     if let Some(signal) = signal.and_then(|signal| Signal::try_from(signal).ok()) {
                         // The agent sees only the relay, which so dies as its program did. Rust's own handler of
                         // SIGSEGV takes the first one.
                         eprintln!("error: {error}");
+                        // A dump of the relay would replace that of the program.
+                        let _ = nix::sys::prctl::set_dumpable(false);
                         let _ = raise(signal).and_then(|()| raise(signal));
                     }
                     return Err(error);
                 }
+            }
+            handled += 1;
+            if told.is_empty() || handled.is_multiple_of(EVENTS_PER_WRITE) {
+                relay.record.flush();
             }
         }
         bail!("nobody attends to the program")
@@ -156,18 +169,24 @@ struct Relay {
     /// What came for it before that.
     held: Vec<String>,
     loss: Loss,
+    record: Record,
 }
 
 impl Relay {
     /// A line from the network.
-    fn hear(&mut self, connection: usize, line: String) {
-        let envelope: Envelope = match serde_json::from_str(&line) {
+    fn hear(&mut self, connection: usize, line: &str) {
+        let (line, number) = split_number(line);
+        let envelope: Envelope = match serde_json::from_str(line) {
             Ok(envelope) => envelope,
             Err(error) => return eprintln!("squall: no message came in ({error}): {line}"),
         };
         if envelope.dest == RELAY {
-            return self.answer(connection, &line);
+            return self.answer(connection, line);
         }
+        if envelope.dest == self.id {
+            self.record.received(&envelope.src, &envelope.dest, number, line);
+        }
+        let line = format!("{line}\n");
         // Nodes may pass on what a client asked in its name.
         if home(&envelope.src, &self.nodes) == Some(&self.id) {
             self.routes.insert(envelope.src.clone(), connection);
@@ -219,10 +238,14 @@ impl Relay {
             )
         })?;
         let dest = envelope.dest;
-        if self.peers.contains_key(&dest) && self.loss.drops(id, &dest) {
+        let is_for_peer = self.peers.contains_key(&dest);
+        let is_lost = is_for_peer && self.loss.drops(id, &dest);
+        let number = self.record.sent(&envelope.src, &dest, &line, is_lost);
+        if is_lost {
             return Ok(());
         }
-        if !self.forward(&dest, format!("{line}\n")) {
+        let numbered = if is_for_peer { format!("{line}\t{number}\n") } else { format!("{line}\n") };
+        if !self.forward(&dest, numbered) {
             let services = SERVICES.join(", ");
             bail!(
                 "{id} sent a message to {dest:?}, which is no node, no client and none of the services \

@@ -1,8 +1,13 @@
-//! Where processes log, and the limit on the size of a log.
+//! A node's log folder: the logs and their size limit, the times of their lines, core dumps, and a copy of the data.
+
+pub(super) mod cores;
+pub(crate) mod data;
+pub(crate) mod stamps;
 
 use std::fs::{File, OpenOptions};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 
@@ -11,6 +16,16 @@ const LOG_MAX: u64 = 64 << 20;
 
 /// How much of its beginning and of its end it keeps.
 const KEPT: u64 = 8 << 20;
+
+/// The variable in which the relay of a Maelstrom node finds the log folder.
+pub(crate) const FOLDER_VARIABLE: &str = "SQUALL_LOGS";
+
+/// A path to the open log folder, for this process and its children. The node's own mounts may hide its real path.
+pub(super) fn path_of(directory: &File) -> PathBuf {
+    // `/proc` may belong to another pid namespace than this process.
+    let own = std::fs::read_link("/proc/self").unwrap_or_else(|_| "self".into());
+    format!("/proc/{}/fd/{}", own.display(), directory.as_raw_fd()).into()
+}
 
 /// Opens `<name>.log` to append to.
 pub(super) fn log(directory: &File, name: &str) -> Result<File> {

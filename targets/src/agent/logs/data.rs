@@ -1,0 +1,104 @@
+//! Copies a node's data directory into its log folder, up to a size.
+
+use std::cmp::Reverse;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+/// Blocks of this size that hold only zeros become holes in the copy, and do not count. Servers preallocate their logs.
+const BLOCK: usize = 4096;
+const CHUNK: u64 = 1 << 20;
+
+/// The time limit of a copy, below the 30 s for which the controller waits.
+const COPY_MAX: Duration = Duration::from_secs(15);
+
+/// The result of a copy. Shared with `squall`; not a stable interface.
+#[doc(hidden)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CopiedData {
+    /// The number of files that were copied.
+    pub files: u64,
+    /// Their size, without blocks of zeros.
+    pub bytes: u64,
+    /// The files that did not fit or could not be read.
+    pub left_out: Vec<String>,
+}
+
+/// Copies the regular files below `data` to `to`, those that were modified last first.
+pub(in crate::agent) fn copy(data: &Path, to: &Path, bytes_max: u64) -> CopiedData {
+    let (mut files, mut copied, deadline) = (Vec::new(), CopiedData::default(), Instant::now() + COPY_MAX);
+    list(data, Path::new(""), &mut files);
+    files.sort_by_key(|(_, metadata)| Reverse(metadata.modified().ok()));
+    for (file, _) in files {
+        match copy_file(&data.join(&file), &to.join(&file), bytes_max - copied.bytes, deadline) {
+            Ok(bytes) => (copied.files, copied.bytes) = (copied.files + 1, copied.bytes + bytes),
+            Err(_) => copied.left_out.push(file.display().to_string()),
+        }
+    }
+    copied.left_out.sort();
+    copied
+}
+
+fn list(data: &Path, folder: &Path, files: &mut Vec<(PathBuf, Metadata)>) {
+    for entry in fs::read_dir(data.join(folder)).into_iter().flatten().flatten() {
+        let path = folder.join(entry.file_name());
+        match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => list(data, &path, files),
+            Ok(metadata) if metadata.is_file() => files.push((path, metadata)),
+            _ => {}
+        }
+    }
+}
+
+/// Copies a whole file or nothing, and returns the size of its blocks that are not zero.
+pub(super) fn copy_file(from: &Path, to: &Path, bytes_max: u64, deadline: Instant) -> io::Result<u64> {
+    let copy = || {
+        let source = File::open(from)?;
+        to.parent().map(fs::create_dir_all).transpose()?;
+        let mode = source.metadata()?.permissions().mode() & 0o777 | 0o600;
+        let target = File::options().write(true).create(true).truncate(true).mode(mode).open(to)?;
+        let (mut offset, mut bytes, mut chunk) = (0, 0, Vec::new());
+        while (&source).take(CHUNK).read_to_end(&mut chunk)? > 0 {
+            for block in chunk.chunks(BLOCK) {
+                if block != &[0; BLOCK][..block.len()] {
+                    bytes += block.len() as u64;
+                    target.write_all_at(block, offset)?;
+                }
+                offset += block.len() as u64;
+            }
+            if bytes > bytes_max || Instant::now() > deadline {
+                return Err(io::ErrorKind::FileTooLarge.into());
+            }
+            chunk.clear();
+        }
+        target.set_len(offset).map(|()| bytes)
+    };
+    copy().inspect_err(|_| drop(fs::remove_file(to)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn the_newest_files_that_fit_are_copied_whole_and_zeros_do_not_count() {
+        let [data, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        fs::create_dir(data.path().join("wal")).unwrap();
+        let preallocated = [vec![7; 10], vec![0; 3 << 20]].concat();
+        fs::write(data.path().join("wal/0"), &preallocated).unwrap();
+        fs::write(data.path().join("old"), [1; 3000]).unwrap();
+        File::open(data.path().join("old")).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        std::os::unix::fs::symlink("wal/0", data.path().join("link")).unwrap();
+        let copied = copy(data.path(), to.path(), 5000);
+        assert_eq!(copied, CopiedData { files: 1, bytes: 4096, left_out: vec!["old".into()] });
+        assert_eq!(fs::read(to.path().join("wal/0")).unwrap(), preallocated);
+        assert_eq!(fs::read_dir(to.path()).unwrap().count(), 1);
+    }
+}

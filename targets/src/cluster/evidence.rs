@@ -1,0 +1,31 @@
+//! The requests by which the controller has an agent keep evidence: the times of log lines, and the node's data.
+
+use anyhow::Result;
+
+use super::NodeHandle;
+use crate::agent::logs::stamps::unix_ns;
+use crate::agent::{CopiedData, Message};
+
+/// How often the agent's clock is read. The reading with the shortest round trip counts.
+const READINGS: usize = 3;
+
+impl NodeHandle {
+    /// Has the agent of a remote node stamp its logs on the controller's clock, exact to half a round trip.
+    #[doc(hidden)]
+    pub async fn stamp_logs(&self) -> Result<()> {
+        let mut best = (i64::MAX, 0);
+        for _ in 0..READINGS {
+            let sent_ns = unix_ns();
+            let theirs_ns: i64 = self.observed("time", Message::Time).await?;
+            let round_trip_ns = unix_ns() - sent_ns;
+            best = best.min((round_trip_ns, sent_ns + round_trip_ns / 2 - theirs_ns));
+        }
+        self.accepted(self.agent.send_message(Message::StampLogs { offset_ns: best.1 }).await?).map(drop)
+    }
+
+    /// Has the agent copy the node's data to `data` in its log folder.
+    #[doc(hidden)]
+    pub async fn keep_data(&self, bytes_max: u64) -> Result<CopiedData> {
+        self.observed("keep-data", Message::KeepData { bytes_max }).await
+    }
+}

@@ -1,0 +1,66 @@
+//! Runs a command inside a node of a local cluster that another process of the same user controls.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use nix::sched::{CloneFlags, setns};
+use nix::sys::signal::Signal;
+
+use super::start::NODE_DATA;
+use crate::sys;
+
+/// Names the node in the environment of its agent.
+pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
+
+/// The namespaces of a node. The user namespace comes first, because it gives the right to enter the others.
+const NAMESPACES: [&str; 6] = ["user", "ipc", "uts", "net", "pid", "mnt"];
+
+/// Runs a command in the data directory of a node, and returns its exit code. `controller` is the pid of the cluster's
+/// controller. The calling process must have one thread, and stays in the node's namespaces.
+///
+/// # Errors
+/// The node is gone or cannot be entered. The command cannot be started: the cause is then an [`std::io::Error`].
+pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &[OsString]) -> Result<i32> {
+    let init = find_init(controller, node).with_context(|| format!("the agent of {node} is gone"))?;
+    let mut namespaces = Vec::new();
+    for name in NAMESPACES {
+        let theirs = File::open(init.join("ns").join(name))
+            .map_err(|error| anyhow::anyhow!("opening the {name} namespace of {node}: {error}"))?;
+        // A cell that root has made has no user namespace of its own.
+        if theirs.metadata()?.ino() != fs::metadata(format!("/proc/self/ns/{name}"))?.ino() {
+            namespaces.push((name, theirs));
+        }
+    }
+    for (name, namespace) in namespaces {
+        setns(namespace, CloneFlags::empty())
+            .with_context(|| format!("entering the {name} namespace of {node}"))?;
+    }
+    let mut command = Command::new(program);
+    command.args(arguments).current_dir(NODE_DATA).env("PWD", NODE_DATA).env("PATH", super::path_with_sbin());
+    let child = command.env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA).spawn();
+    let mut child = child.with_context(|| format!("starting {} on {node}", program.display()))?;
+    // The terminal sends these to the command too, which decides what they mean.
+    sys::ignore(Signal::SIGINT)?;
+    sys::ignore(Signal::SIGQUIT)?;
+    let status = child.wait()?;
+    Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
+}
+
+/// The folder of the node's init in the `/proc` of the cell.
+fn find_init(controller: i32, node: &str) -> Option<PathBuf> {
+    let variable = format!("{NODE_VARIABLE}={node}");
+    let is_init = |process: &Path| {
+        let status = fs::read_to_string(process.join("status")).unwrap_or_default();
+        let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
+        let environment = || fs::read(process.join("environ")).unwrap_or_default();
+        matches!(Vec::from_iter(pids.split_whitespace())[..], [_, "1"])
+            && environment().split(|&byte| byte == 0).any(|entry| entry == variable.as_bytes())
+    };
+    let processes = fs::read_dir(format!("/proc/{controller}/root/proc")).ok()?;
+    processes.flatten().map(|entry| entry.path()).find(|process| is_init(process))
+}
