@@ -137,7 +137,7 @@ fn confirmed(faults: &FaultCount) -> String {
 /// The fields of `run.toml` that say how the run was made. The command line repeats them, and notes are results.
 fn settings(config: &RunConfig) -> Vec<(String, String)> {
     let mut all = vec![("command".to_owned(), config.test()), ("seed".to_owned(), seed_hex(config.seed))];
-    let left_out: BTreeSet<&str> = ["argv", "seed", "notes", "refused"].into();
+    let left_out: BTreeSet<&str> = ["argv", "seed", "notes", "refused", "zero_unix_ns", "inputs"].into();
     let table = toml::Table::try_from(config).unwrap_or_default();
     for (name, value) in table.iter().filter(|(name, _)| !left_out.contains(name.as_str())) {
         match value {

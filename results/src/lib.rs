@@ -22,6 +22,10 @@ pub use comparison::{Comparison, Row};
 #[expect(deprecated)]
 pub use compat::{RunSummary, Status};
 pub use coverage::{Coverage, Reach};
+#[doc(hidden)]
+pub use report::context::listing::{Around, Entry, Listing, Selection};
+#[doc(hidden)]
+pub use report::context::reread::Reread;
 pub use report::{Availability, Losses, Outline, Report, halves};
 pub use serve::{router, serve};
 pub use stats::activity::Activity;
@@ -30,6 +34,10 @@ pub use stats::totals::Totals;
 pub use store::clocks::ClockSample;
 pub use store::config::{RunConfig, client_node, seed_hex, shell_quoted};
 pub use store::data::{RunData, RunFile};
+#[doc(hidden)]
+pub use store::evidence::{
+    AfterHealing, Evidence, KeptData, Reruns, line_kinds::line_kind, logs::target_logs,
+};
 pub use store::leaders::Leadership;
 pub use store::points::{CrashPoint, PointHit};
 pub use store::remarks::Remarks;

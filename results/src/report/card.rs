@@ -6,7 +6,7 @@ use squall_history::{Crash, Fault};
 
 use super::anomaly::{CARDS, Found};
 use super::blame::When;
-
+use super::context::Context;
 use super::html::{percent_encoded, prose, shortened};
 use super::ops::Ops;
 use super::words::Words;
@@ -19,14 +19,21 @@ const LINES: usize = 8;
 const FAULTS: usize = 6;
 
 /// Cards for these anomalies, of `counted` that there are.
-pub(crate) fn section(data: &RunData, ops: &Ops, found: &[Found<'_>], keyed: bool, counted: u64) -> Markup {
+pub(crate) fn section(
+    data: &RunData,
+    ops: &Ops,
+    found: &[Found<'_>],
+    context: &Context<'_>,
+    keyed: bool,
+    counted: u64,
+) -> Markup {
     if found.is_empty() {
         return html! {};
     }
     let shown = found.len().min(CARDS);
     let (first, rest) = found[..shown].split_at(shown.min(LINES));
     let cards = |found: &[Found<'_>], from: usize| {
-        html! { @for (nth, one) in found.iter().enumerate() { (card(data, ops, one, keyed, from + nth)) } }
+        html! { @for (nth, one) in found.iter().enumerate() { (card(data, ops, one, context, keyed, from + nth)) } }
     };
     html! {
         section #anomalies aria-label="Anomalies" {
@@ -43,7 +50,14 @@ pub(crate) fn section(data: &RunData, ops: &Ops, found: &[Found<'_>], keyed: boo
 }
 
 /// The card of the `nth` anomaly, from 1. Only one is open at a time.
-fn card(data: &RunData, ops: &Ops, found: &Found<'_>, keyed: bool, nth: usize) -> Markup {
+fn card(
+    data: &RunData,
+    ops: &Ops,
+    found: &Found<'_>,
+    context: &Context<'_>,
+    keyed: bool,
+    nth: usize,
+) -> Markup {
     let anomaly = found.anomaly;
     let words = Words::of(&data.history, found, keyed);
     let (first, then) = found.headline();
@@ -70,6 +84,7 @@ fn card(data: &RunData, ops: &Ops, found: &Found<'_>, keyed: bool, nth: usize) -
             // The faults of a foreign history are unknown.
             @if !data.faults.is_empty() || !data.config.argv.is_empty() { (active_faults(found)) }
             (crash_points(&PointHit::before(anomaly, data)))
+            (context.card(data, found, nth))
             @if crash.is_none() { (operations(data, found, &words, graph.is_some())) }
         }
     }

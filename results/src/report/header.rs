@@ -8,7 +8,7 @@ use super::anomaly::Found;
 
 use super::html::{capitalized, prose};
 use super::units;
-use crate::{RunConfig, RunData, RunStatus, Totals};
+use crate::{Evidence, RunConfig, RunData, RunStatus, Timestamp, Totals};
 
 /// Below this many ok operations a key says little.
 const FEW: u64 = 10;
@@ -67,6 +67,7 @@ pub(crate) fn render(
     verdict: Option<&Verdict>,
     bands: &[Fault],
     found: &[Found<'_>],
+    evidence: &Evidence,
     keyed: bool,
 ) -> Markup {
     let status = status(data);
@@ -94,6 +95,9 @@ pub(crate) fn render(
                     span { "receipt: " (near.fault.evidence()) }
                 }
             }
+            @if let Some(after) = worst.and_then(|worst| evidence.after_healing_of(worst.anomaly)) {
+                p.during { "after healing, " b { (after.sentence) } }
+            }
             p.coverage {
                 @if worst.is_some() && told(&&found.to_owned()) { (prose(found)) br; }
                 (coverage)
@@ -112,6 +116,13 @@ pub(crate) fn settings(data: &RunData) -> Markup {
                 div.again {
                     code #again tabindex="0" { (data.config.again()) }
                     button.button type="button" data-copy="again" { "Copy" }
+                }
+                @if let Some(again) = data.config.again_in_folder() {
+                    p.quiet.elsewhere { "On another machine, inside a copy of this run's folder:" }
+                    div.again {
+                        code #again-in-folder tabindex="0" { (again) }
+                        button.button type="button" data-copy="again-in-folder" { "Copy" }
+                    }
                 }
                 (facts(&data.config))
             }
@@ -178,6 +189,7 @@ fn facts(config: &RunConfig) -> Markup {
     let rate = config.rate_hz.filter(|rate| rate.is_finite()).map(|rate| format!("{rate} ops/s"));
     let clock = |seconds: f64| (seconds > 0.0 && seconds.is_finite()).then(|| format!("{seconds} s"));
     let started = (config.started.unix_ms > 0).then(|| config.started.human());
+    let zero = config.zero_unix_ns().map(|ns| Timestamp::from_unix_ms(ns / 1_000_000).to_string());
     let facts = [
         ("Target", config.target.clone()),
         ("Workload", config.workload.clone()),
@@ -189,6 +201,7 @@ fn facts(config: &RunConfig) -> Markup {
         ("Options", options.join(" ")),
         ("Seed", if started.is_some() { crate::seed_hex(config.seed) } else { String::new() }),
         ("Started", started.unwrap_or_default()),
+        ("Second 0", zero.unwrap_or_default()),
         ("squall", config.version.clone()),
     ];
     html! {

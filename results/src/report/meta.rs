@@ -8,11 +8,12 @@ use squall_history::{Raw, Verdict, node_names};
 use super::anomaly::{self, CARDS, Found};
 use super::bands::{Band, bands};
 use super::columns::Layout;
+use super::context::lanes::{Span, lanes};
 use super::html::shortened;
 use super::ops::{OpRow, Ops};
 use super::words::{Words, brief};
 use super::{columns, sketch};
-use crate::{ClockSample, RunConfig, RunData};
+use crate::{ClockSample, Leadership, RunConfig, RunData};
 
 /// Operations of an anomaly that are replayed.
 const REPLAYED: usize = sketch::OPS;
@@ -33,6 +34,8 @@ pub(crate) struct Meta<'a> {
     /// Events of anomalies that have no card.
     also: Vec<u32>,
     nodes: &'a [String],
+    /// The states of each node other than up.
+    states: Vec<Vec<Span>>,
     concurrency: u32,
     clients_move: bool,
     clocks: Vec<ClockLine<'a>>,
@@ -72,13 +75,18 @@ impl<'a> Meta<'a> {
         verdict: Option<&Verdict>,
         found: &[Found<'a>],
         layout: &'a Layout,
+        leaders: &[Leadership],
     ) -> Meta<'a> {
         let (cards, others) = found.split_at(found.len().min(CARDS));
         let mut also: Vec<u32> = others.iter().filter_map(|found| Some(found.rows.last()?.first)).collect();
         also.extend(verdict.map(anomaly::unexplained).unwrap_or_default());
+        // The faults of a held cluster may be healed hours later.
+        let healed = faults.iter().filter(|_| !data.config.was_held()).map(|fault| fault.end_ns);
+        let end_ns = healed.max().unwrap_or(0).max(ops.end_ns);
         Meta {
             id: &data.id,
-            end_ns: faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0).max(ops.end_ns),
+            end_ns,
+            states: lanes(data, faults, leaders, end_ns),
             timed: data.history.is_timed(),
             layout,
             bands: bands(faults, &data.faults, &data.config.nodes),

@@ -10,10 +10,12 @@ mod bands;
 mod blame;
 mod card;
 mod columns;
+pub(crate) mod context;
 mod graph;
 mod header;
 
 mod html;
+mod issue;
 mod meta;
 pub(crate) mod nodes;
 mod ops;
@@ -37,6 +39,7 @@ pub(crate) use anomaly::{counted as anomalies_counted, with_parts};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 pub(crate) use blame::Witnesses;
 use blame::{Near, When};
+use context::Context;
 pub(crate) use html::{json_in_script, percent_encoded, prose, shortened};
 use meta::Meta;
 use ops::Ops;
@@ -47,8 +50,9 @@ pub(crate) use units::span;
 const PAGE: &str = include_str!("../web/report/report.html");
 const STYLE: &str = include_str!("../web/report/report.css");
 /// In order: later parts use earlier ones.
-const SCRIPTS: [&str; 16] = [
+const SCRIPTS: [&str; 19] = [
     include_str!("../web/report/data.js"),
+    include_str!("../web/report/rows.js"),
     include_str!("../web/report/words.js"),
     include_str!("../web/report/charts/density.js"),
     include_str!("../web/report/charts/axis.js"),
@@ -57,6 +61,8 @@ const SCRIPTS: [&str; 16] = [
     include_str!("../web/report/charts/latency.js"),
     include_str!("../web/report/charts/clocks.js"),
     include_str!("../web/report/charts/timeline.js"),
+    include_str!("../web/report/charts/nodes.js"),
+    include_str!("../web/report/logs.js"),
     include_str!("../web/report/search.js"),
     include_str!("../web/report/filter.js"),
     include_str!("../web/report/inspect.js"),
@@ -69,6 +75,8 @@ const SCRIPTS: [&str; 16] = [
 /// The report of one run.
 pub struct Report<'a> {
     data: &'a RunData,
+    /// The folder with the logs and other evidence.
+    run: Option<&'a Run>,
 }
 
 /// A run in a few lines.
@@ -106,7 +114,13 @@ pub struct Availability {
 impl<'a> Report<'a> {
     /// The report of that data. Nothing is computed yet.
     pub fn new(data: &'a RunData) -> Report<'a> {
-        Report { data }
+        Report { data, run: None }
+    }
+
+    /// Adds the logs, messages and other evidence in the folder of the run.
+    #[must_use]
+    pub fn with_evidence_of(self, run: &'a Run) -> Report<'a> {
+        Report { run: Some(run), ..self }
     }
 
     /// What the page says first, for a terminal: so both say the same.
@@ -213,6 +227,7 @@ impl<'a> Report<'a> {
         let found = found.unwrap_or_default();
         let columns = columns::encode(&data.history, &ops);
         let keyed = columns.layout.keyed;
+        let context = Context::of(self.run, data, found.first());
         for (nth, piece) in PAGE.split("{{").enumerate() {
             let (name, rest) =
                 if nth == 0 { ("", piece) } else { piece.split_once("}}").unwrap_or(("", piece)) };
@@ -221,10 +236,22 @@ impl<'a> Report<'a> {
                 "title" => write!(out, "{}", maud::html! { (header::status(data)) " · " (data.id) }.0)?,
                 "id" => write!(out, "{}", maud::html! { (data.id) }.0)?,
                 "style" => out.write_all(STYLE.as_bytes())?,
-                "header" => write!(out, "{}", header::render(data, verdict, &bands, &found, keyed).0)?,
+                "header" => {
+                    write!(
+                        out,
+                        "{}",
+                        header::render(data, verdict, &bands, &found, &context.evidence, keyed).0
+                    )?;
+                }
                 "anomalies" => {
                     let counted = verdict.map_or(0, anomaly::counted);
-                    write!(out, "{}", card::section(data, &ops, &found, keyed, counted).0)?;
+                    write!(out, "{}", card::section(data, &ops, &found, &context, keyed, counted).0)?;
+                }
+                "logs" => write!(out, "{}", sections::logs(&context.logs, &data.config.nodes).0)?,
+                "log-lines" => {
+                    out.write_all(
+                        json_in_script(&context::lanes::log_columns(&context.logs).to_string()).as_bytes(),
+                    )?;
                 }
                 "settings" => write!(out, "{}", header::settings(data).0)?,
                 // Without times nothing lasted, and nothing was late.
@@ -235,11 +262,18 @@ impl<'a> Report<'a> {
                 }
                 "sections" => {
                     write!(out, "{}", sections::checkers(data.verdict.as_ref()).0)?;
-                    write!(out, "{}{}", sections::faults(data, &bands).0, sections::files(data).0)?;
+                    write!(out, "{}", sections::faults(data, &bands).0)?;
+                    write!(
+                        out,
+                        "{}",
+                        context::links::section(context.traffic.as_ref(), &data.config.nodes).0
+                    )?;
+                    write!(out, "{}", sections::files(data, &context.evidence).0)?;
                 }
                 "version" => out.write_all(env!("CARGO_PKG_VERSION").as_bytes())?,
                 "meta" => {
-                    let meta = Meta::of(data, &ops, &bands, verdict, &found, &columns.layout);
+                    let meta =
+                        Meta::of(data, &ops, &bands, verdict, &found, &columns.layout, &context.leaders);
                     out.write_all(json_in_script(&serde_json::to_string(&meta)?).as_bytes())?;
                 }
                 "texts" => write_texts(out, &columns.texts)?,
@@ -269,7 +303,7 @@ impl Run {
     /// Renders `report.html` from data that is already in memory, and returns its path.
     pub fn write_report_of(&self, data: &RunData) -> anyhow::Result<PathBuf> {
         let path = self.report_path();
-        Report::new(data).save(&path)?;
+        Report::new(data).with_evidence_of(self).save(&path)?;
         Ok(path)
     }
 }

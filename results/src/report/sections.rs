@@ -1,4 +1,4 @@
-//! The sections below the timeline: checkers, faults, files.
+//! The sections below the timeline: logs, checkers, faults, files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,12 +10,56 @@ use squall_history::{Fault, Phase, Verdict};
 
 use super::html::{prose, shortened};
 use super::{percent_encoded, units};
-use crate::{RunData, RunFile, RunStatus};
+use crate::store::evidence::logs::Logs;
+use crate::{Evidence, RunData, RunFile, RunStatus};
 
 /// More faults than this are in the journal only.
 const FAULTS: usize = 500;
 /// The sides of a partition that are spelled out.
 const SIDES: usize = 4;
+
+/// The controls of the log viewer, which `logs.js` fills.
+pub(crate) fn logs(logs: &Logs, nodes: &[String]) -> Markup {
+    html! {
+        @if !logs.lines.is_empty() {
+            section.card #logs {
+                h2 { "Logs" }
+                p.quiet {
+                    "Each line has the time at which it arrived, on the clock of the history."
+                    @if logs.omitted > 0 {
+                        " " (count(logs.omitted, "line")) " of long logs are only in the files, and in " code { "squall logs" } "."
+                    }
+                }
+                div.tools {
+                    div.group.filters {
+                        label {
+                            span { "node" }
+                            select #log-node {
+                                option value="" { "all" }
+                                @for (index, node) in nodes.iter().enumerate() { option value=(index) { (node) } }
+                            }
+                        }
+                        label {
+                            span { "level" }
+                            select #log-level {
+                                option value="0" { "all" }
+                                option value="1" { "warnings and errors" }
+                                option value="2" { "errors" }
+                            }
+                        }
+                        label.grow { span { "search" } input #log-text type="search" autocomplete="off"; }
+                    }
+                }
+                div.told {
+                    p #log-count role="status" {}
+                    button.link #log-earlier type="button" { "earlier" }
+                    button.link #log-later type="button" { "later" }
+                }
+                ul.lines #log-list tabindex="0" aria-label="Log lines" {}
+            }
+        }
+    }
+}
 
 pub(crate) fn checkers(verdict: Option<&Verdict>) -> Markup {
     html! {
@@ -143,13 +187,17 @@ fn all_nodes(data: &RunData, band: &Fault) -> Markup {
     }
 }
 
-pub(crate) fn files(data: &RunData) -> Markup {
+pub(crate) fn files(data: &RunData, evidence: &Evidence) -> Markup {
     let about = |path: &str| match path {
         "run.toml" => "how it was started, ",
         "history.jsonl.zst" => "every operation, ",
         "faults.jsonl" => "the fault journal, ",
         "verdict.json" => "the verdict, ",
         "squall.log" => "what the controller did, ",
+        "evidence.json" => "the reads after healing, ",
+        "traffic.json" => "packets per link, ",
+        "packets.pcapng" => "for Wireshark, ",
+        _ if path.ends_with("/core") => "a core dump, ",
         _ => "",
     };
     let list = |files: &[&RunFile]| {
@@ -174,6 +222,24 @@ pub(crate) fn files(data: &RunData) -> Markup {
                 (list(&shown))
                 @if !folded.is_empty() {
                     details { summary { "The logs of " (count(nodes, "node")) } (list(&folded)) }
+                }
+                @if !evidence.data.is_empty() {
+                    details #data open[nodes <= FEW] {
+                        summary { "The data of " (count(evidence.data.len(), "node")) " at the end of the run" }
+                        ul.files {
+                            @for (node, kept) in data.config.nodes.iter().filter_map(|it| evidence.data.get_key_value(it)) {
+                                li {
+                                    code { "nodes/" (node) "/data/" } " "
+                                    span {
+                                        (count(kept.files, "file")) ", " (units::bytes(kept.bytes))
+                                        @if !kept.left_out.is_empty() {
+                                            "; left out: " (shortened(&kept.left_out.join(", "), 200))
+                                        }
+                                    }
+                                }
+                            }
+                        }
+                    }
                 }
             }
         }

@@ -44,10 +44,10 @@ struct Written {
 }
 
 /// A step of a transaction: `["append", 26, 65]`.
-struct Step<'v> {
-    f: &'v str,
-    key: Option<&'v Value>,
-    value: &'v Value,
+pub(super) struct Step<'v> {
+    pub(super) f: &'v str,
+    pub(super) key: Option<&'v Value>,
+    pub(super) value: &'v Value,
 }
 
 impl<'a> Words<'a> {
@@ -80,6 +80,12 @@ impl<'a> Words<'a> {
         }
         words.one_key = keys.first().is_some_and(|first| keys.iter().all(|key| key == first));
         words
+    }
+
+    /// The words for a list of the operations on one key: long transactions show their steps on that key.
+    pub(super) fn about(mut self, key: Option<&Value>) -> Words<'a> {
+        self.keys.extend(key.cloned());
+        self
     }
 
     /// The keys that the proof names, or else those that two of its transactions share.
@@ -229,7 +235,7 @@ impl Step<'_> {
 }
 
 /// The steps of a transaction, where a value is one.
-fn steps(value: &Value) -> Option<Vec<Step<'_>>> {
+pub(super) fn steps(value: &Value) -> Option<Vec<Step<'_>>> {
     let steps = value.as_array().filter(|steps| !steps.is_empty())?.iter().map(|step| {
         let (f, rest) = step.as_array()?.split_first()?;
         let f = f.as_str().filter(|f| !f.is_empty() && f.chars().all(|c| c.is_ascii_lowercase()))?;

@@ -22,7 +22,7 @@ pub(super) fn open(store: &Store, id: &str, path: &str) -> Result<Option<Served>
     let Some(run) = store.run(id)? else { return Ok(None) };
     if path == "report.html" && is_stale(&run) && run.write_report().is_err() {
         // A store that cannot be written to can still be read.
-        let page = Report::new(&run.load()?).render();
+        let page = Report::new(&run.load()?).with_evidence_of(&run).render();
         return Ok(Some(Served {
             content_type: content_type(path),
             bytes: with_links(page.into_bytes(), id),
@@ -82,7 +82,9 @@ fn content_type(path: &str) -> &'static str {
         Some("html") => "text/html; charset=utf-8",
         Some("json") => "application/json",
         Some("zst") => "application/zstd",
-        Some("toml" | "jsonl" | "log" | "txt" | "md" | "out" | "err") | None => "text/plain; charset=utf-8",
+        Some("toml" | "jsonl" | "log" | "tsv" | "txt" | "md" | "out" | "err") | None => {
+            "text/plain; charset=utf-8"
+        }
         Some(_) => "application/octet-stream",
     }
 }

@@ -81,7 +81,40 @@ const REFUSED: &str = "refused";
 /// Among [`RunConfig::extra`]: see [`RunConfig::is_cut_off`].
 const CUT_OFF: &str = "cut_off";
 
+/// Among [`RunConfig::extra`]: see [`RunConfig::zero_unix_ns`].
+pub(crate) const ZERO: &str = "zero_unix_ns";
+/// Among [`RunConfig::extra`]: whether the cluster was held after a violation.
+const HELD: &str = "held";
+
 impl RunConfig {
+    /// The wall time of the history's second 0, in nanoseconds since 1970. Runs of earlier versions lack it.
+    pub fn zero_unix_ns(&self) -> Option<u64> {
+        self.extra.get(ZERO)?.as_integer()?.try_into().ok()
+    }
+
+    /// Records the wall time of the history's second 0.
+    #[doc(hidden)]
+    pub fn set_zero(&mut self, zero: std::time::SystemTime) {
+        let since = zero.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        self.extra.insert(ZERO.to_owned(), (since.as_nanos() as i64).into());
+    }
+
+    /// The time from which log lines are counted. A run whose clients never began has no second 0.
+    pub(crate) fn zero_or_start_unix_ns(&self) -> i64 {
+        self.zero_unix_ns().unwrap_or(self.started.unix_ms.saturating_mul(1_000_000)) as i64
+    }
+
+    /// Whether the cluster was held after a violation, so that its faults were healed long after the history's end.
+    pub(crate) fn was_held(&self) -> bool {
+        self.extra.contains_key(HELD)
+    }
+
+    /// Records that the cluster is held.
+    #[doc(hidden)]
+    pub fn set_held(&mut self) {
+        self.extra.insert(HELD.to_owned(), true.into());
+    }
+
     /// The key in [`extra`](RunConfig::extra) of the model that the system promised.
     #[doc(hidden)]
     pub const MODEL: &str = "model";

@@ -267,6 +267,7 @@ fn sort_key(id: &str) -> (&str, usize, &str) {
 pub(crate) mod clocks;
 pub(crate) mod config;
 pub(crate) mod data;
+pub(crate) mod evidence;
 pub(crate) mod files;
 pub(crate) mod index;
 pub(crate) mod leaders;

@@ -288,6 +288,9 @@ impl Run {
             "clocks.jsonl",
             "points.json",
             "verdict.json",
+            "evidence.json",
+            "traffic.json",
+            "packets.pcapng",
             "squall.log",
         ]
         .map(str::to_owned);
@@ -295,6 +298,7 @@ impl Run {
         nodes.sort_by(|a, b| node_names::order(a).cmp(&node_names::order(b)));
         let logs = nodes.into_iter().flat_map(|node| {
             let files = entries(&self.dir.join("nodes").join(&node)).into_iter();
+            let files = files.filter(|file| !file.ends_with(".times"));
             files.map(move |file| format!("nodes/{node}/{file}"))
         });
         for path in kept.into_iter().chain(logs) {

@@ -160,21 +160,11 @@ function nodeOf(run, process) {
   return nodes[(id % concurrency + generation) % nodes.length];
 }
 
-/** Rows of the timeline: the nemesis, then the client threads, or each process where threads are not known. */
-function layLanes(run) {
-  const { n, process, outcome, start, end } = run, { concurrency, nodes, clients_move } = run.meta;
-  const idOf = process => !process ? -1 : concurrency ? (process - 1) % concurrency : process - 1;
-  // Processes of a foreign history may have any number.
-  const laneOf = new Map(), lane = new Uint32Array(n);
-  for (let op = 0; op < n; op++) if (!laneOf.has(process[op])) laneOf.set(process[op], 0);
-  const ids = [...new Set([...laneOf.keys()].map(idOf))].sort((a, b) => a - b), place = new Map(ids.map((id, i) => [id, i]));
-  for (const known of laneOf.keys()) laneOf.set(known, place.get(idOf(known)));
-  const lanes = ids.map(id => {
-    if (id < 0) return { name: "nemesis", from: 0, to: 0, open: [] };
-    // A thread whose processes move has no node of its own.
-    const node = clients_move ? "" : nodeOf(run, id + 1);
-    return { name: node ? `${id} · ${node}` : String(id), from: 0, to: 0, open: [] };
-  });
+/** Rows of the timeline: see rows.js. `folded` has the nodes whose clients share one row. */
+function layLanes(run, folded) {
+  const { n, process, outcome, start, end } = run, lane = new Uint32Array(n);
+  const { rows, rowOf: laneOf } = rowsOfProcesses(run, folded);
+  const lanes = rows.map(row => ({ ...row, from: 0, to: 0, open: [] }));
   const next = new Uint32Array(lanes.length + 1);
   for (let op = 0; op < n; op++) next[(lane[op] = laneOf.get(process[op])) + 1]++;
   lanes.forEach((row, i) => { row.from = next[i]; row.to = next[i + 1] += next[i]; });

@@ -6,7 +6,9 @@ function seek(run, op, direction, test) {
   return -1;
 }
 
-const sameProcess = (run, op, direction) => seek(run, op, direction, i => run.lane[i] === run.lane[op]);
+/** A process that ends is followed by the next one of its thread. */
+const threadOf = ({ process, meta }, op) => process[op] && meta.concurrency ? 1 + (process[op] - 1) % meta.concurrency : process[op];
+const sameProcess = (run, op, direction) => seek(run, op, direction, i => threadOf(run, i) === threadOf(run, op));
 const sameKey = (run, op, direction) => run.key[op] ? seek(run, op, direction, i => run.key[i] === run.key[op]) : -1;
 
 class Inspector {

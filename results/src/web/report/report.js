@@ -1,8 +1,9 @@
 // The page: joins data, axis, tracks and panels.
 
 class App {
-  constructor(run) {
+  constructor(run, logColumns) {
     this.run = run;
+    this.logs = new Logs(this, logColumns);
     this.bands = run.meta.bands;
     this.axis = new Axis(run.meta.end_ns);
     this.selected = this.current = this.cursor = -1;
@@ -29,6 +30,7 @@ class App {
     this.timeline = new Timeline(this);
     this.tracks = [
       ...some(n, Overview), ...some(n || this.bands.length, Ruler), ...some(this.anomalyOps.length, Marks), ...some(this.bands.length, Faults),
+      ...some(meta.nodes.length && (n || this.bands.length), NodeLanes), ...some(n && meta.nodes.length && meta.concurrency, ClientsHeading),
       this.timeline, ...some(n && clock.timed, Throughput, Latency), ...some(meta.clocks.length, Clocks),
     ];
     for (const track of this.tracks) this.stack.append(track.element);
@@ -152,6 +154,16 @@ class App {
 
   showTimeline() { document.getElementById("run").scrollIntoView({ block: "start" }); }
 
+  /** Gives the clients of a node one row, or a row each again. */
+  fold(node) {
+    const { run } = this;
+    if (!run.folded.delete(node)) run.folded.add(node);
+    layLanes(run, run.folded);
+    this.density = new Density(run, this.shown);
+    this.timeline.measure();
+    this.axis.invalidate();
+  }
+
   /** Brings an operation's row into the visible part of the timeline. */
   reveal(op) {
     const { element, row } = this.timeline, y = this.run.lane[op] * row;
@@ -258,7 +270,7 @@ function listenToTheme(redraw) {
 }
 
 function fillNavigation() {
-  const sections = [["anomalies", "Anomalies"], ["run", "Timeline"], ["settings", "Run again"], ["scorecard", "Scorecard"], ["checkers", "Checkers"], ["faults", "Faults"], ["files", "Files"]];
+  const sections = [["anomalies", "Anomalies"], ["run", "Timeline"], ["logs", "Logs"], ["settings", "Run again"], ["scorecard", "Scorecard"], ["checkers", "Checkers"], ["faults", "Faults"], ["traffic", "Packets"], ["files", "Files"]];
   const nav = document.querySelector(".bar nav");
   for (const [id, name] of sections) {
     if (document.getElementById(id)) nav.append(Object.assign(document.createElement("a"), { href: `#${id}`, textContent: name }));
@@ -270,12 +282,13 @@ function start() {
   const began = performance.now();
   const run = decodeRun(JSON.parse(text("meta")), bytesFromBase64(text("columns")), text("texts"));
   clock.timed = run.meta.timed || !run.n;
-  layLanes(run);
+  run.folded = foldedAtFirst(run);
+  layLanes(run, run.folded);
   orderByEnd(run);
   layLatencies(run);
   fillNavigation();
   readTheme();
-  const app = new App(run);
+  const app = new App(run, JSON.parse(text("log-lines")));
   app.inspector.hide();
   if (app.anomaly >= 0) app.opened(app.anomaly);
   listenToTheme(() => app.redraw());

@@ -1,4 +1,4 @@
-// The operations themselves: a row for each client thread, boxes when there is room and densities when there is not.
+// The operations themselves: rows of client processes, boxes when there is room and densities when there is not.
 
 const BOXES = 6000, LEVELS = 6;
 
@@ -7,14 +7,18 @@ class Timeline extends Track {
     super(app, "", 300);
     this.caption.remove();
     this.element.classList.add("lanes");
-    const n = app.run.lanes.length;
-    this.row = n > 60 ? 14 : n > 24 ? 18 : 24;
-    this.full = Math.max(48, n * this.row + 6);
+    this.measure();
     // The canvas is as tall as what is visible and sticks to the top of a taller box, which scrolls.
     this.spacer = document.createElement("div");
     this.spacer.append(this.canvas);
     this.element.append(this.spacer);
     this.element.addEventListener("scroll", () => app.axis.invalidate(), { passive: true });
+  }
+
+  measure() {
+    const n = this.app.run.lanes.length;
+    this.row = n > 60 ? 14 : n > 12 ? 18 : 24;
+    this.full = Math.max(48, n * this.row + 6);
   }
 
   paint() {
@@ -219,7 +223,11 @@ class Timeline extends Track {
     return `${key}${text.length > 160 ? text.slice(0, 160) + "…" : text}\nprocess ${processText(run.process[op])} · ${OUTCOMES[run.outcome[op]]}${took}${error ? "\n" + error : ""}`;
   }
 
-  clickAt(x, y) { this.app.select(this.opAt(x, y)); }
+  clickAt(x, y) {
+    const { axis, run } = this.app, node = run.lanes[Math.floor((y + this.scroll - 3) / this.row)]?.node;
+    if (x < axis.gutter && node) this.app.fold(node);
+    else this.app.select(this.opAt(x, y));
+  }
 }
 
 /** A CSS colour as the 24 low bits of a little-endian pixel. */

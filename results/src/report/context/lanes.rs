@@ -1,0 +1,75 @@
+//! The states of each node over time, and the log lines, as the scripts of the page get them.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use squall_history::{Crash, Fault};
+
+use crate::store::evidence::logs::Logs;
+use crate::{Leadership, RunData};
+
+/// A state other than up. A later variant is drawn over an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(in crate::report) enum State {
+    Leader,
+    Paused,
+    /// The fault stops and starts the node at times that the journal does not record.
+    Restarting,
+    Crashed,
+    Down,
+}
+
+/// A state with its start and its end.
+pub(in crate::report) type Span = (State, u64, u64);
+
+fn state_under(fault: &Fault) -> Option<State> {
+    match fault.fault.as_str() {
+        _ if fault.failed => None,
+        "kill" | "term" | "power" => Some(State::Down),
+        "restart" | "rolling" | "crash-loop" | "flags" | "replace" | "files" => Some(State::Restarting),
+        "pause" => Some(State::Paused),
+        _ => None,
+    }
+}
+
+/// The spans of each node.
+pub(in crate::report) fn lanes(
+    data: &RunData,
+    faults: &[Fault],
+    leaders: &[Leadership],
+    end_ns: u64,
+) -> Vec<Vec<Span>> {
+    let crashes = Crash::all(&data.history);
+    let lane = |node: &String| {
+        let own = faults.iter().filter(|fault| fault.nodes.contains(node));
+        let mut spans: Vec<Span> =
+            own.filter_map(|it| Some((state_under(it)?, it.start_ns, it.end_ns))).collect();
+        let stops: Vec<Span> = spans.iter().filter(|span| span.0 != State::Paused).copied().collect();
+        for (_, crash) in crashes.iter().filter(|(_, crash)| crash.node == *node && crash.is_exit()) {
+            // Only the end of a fault, or that of the run, starts it again.
+            let started = stops.iter().map(|span| span.2).filter(|&ns| ns > crash.time_ns).min();
+            spans.push((State::Crashed, crash.time_ns, started.unwrap_or(end_ns)));
+        }
+        let gone = spans.iter().filter(|span| matches!(span.0, State::Down | State::Crashed));
+        let gone: Vec<u64> = gone.map(|span| span.1).collect();
+        for (at, leader) in leaders.iter().enumerate().filter(|(_, leader)| leader.node == *node) {
+            let successor = leaders.get(at + 1).map(|next| next.time_ns);
+            let ended = gone.iter().copied().filter(|&ns| ns > leader.time_ns).chain(successor).min();
+            spans.push((State::Leader, leader.time_ns, ended.unwrap_or(end_ns)));
+        }
+        spans.sort_unstable();
+        spans
+    };
+    data.config.nodes.iter().map(lane).collect()
+}
+
+/// The log lines as columns: times in microseconds, nodes, levels from 0 to 2, and texts.
+pub(in crate::report) fn log_columns(logs: &Logs) -> Value {
+    let lines = || logs.lines.iter();
+    json!({
+        "times": lines().map(|line| line.time_ns / 1_000).collect::<Vec<_>>(),
+        "nodes": lines().map(|line| line.node).collect::<Vec<_>>(),
+        "levels": lines().map(|line| line.level as u8).collect::<Vec<_>>(),
+        "texts": lines().map(|line| line.text.as_str()).collect::<Vec<_>>(),
+    })
+}

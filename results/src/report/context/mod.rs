@@ -1,0 +1,129 @@
+//! The context of an anomaly: what the nodes logged, sent and lost around it, and what they held after healing.
+
+mod accesses;
+pub(super) mod changes;
+pub(super) mod clues;
+pub(super) mod lamport;
+pub(super) mod lanes;
+pub(super) mod links;
+pub(crate) mod listing;
+pub(crate) mod reread;
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+use squall_history::node_names::FEW;
+
+use self::clues::Clues;
+use super::anomaly::Found;
+use super::html::{capitalized, prose};
+use crate::store::evidence::Evidence;
+use crate::store::evidence::logs::Logs;
+use crate::store::evidence::traffic::Traffic;
+use crate::{Leadership, Run, RunData};
+
+/// How long before and after the operations of an anomaly its context reaches.
+const BEFORE_NS: i64 = 1_000_000_000;
+const AFTER_NS: i64 = 200_000_000;
+
+/// The context reaches back to the start of a fault that is named with the anomaly, but no further than this.
+const FAULT_WITHIN_NS: i64 = 5_000_000_000;
+
+/// The cards that get log lines and packets, and those that get a diagram. Both are large.
+const CARDS_WITH_CONTEXT: usize = 8;
+const CARDS_WITH_DIAGRAM: usize = 2;
+
+/// The evidence of a stored run, read for its report. A history without a run has none.
+#[derive(Default)]
+pub(super) struct Context<'a> {
+    run: Option<&'a Run>,
+    pub(super) evidence: Evidence,
+    pub(super) logs: Logs,
+    pub(super) leaders: Vec<Leadership>,
+    pub(super) traffic: Option<Traffic>,
+    clues: Clues,
+}
+
+/// The time and the nodes around an anomaly.
+pub(super) struct Window {
+    pub(super) times: [i64; 2],
+    /// The indices of the nodes that its operations and its faults touched. In a small cluster all nodes count.
+    pub(super) nodes: BTreeSet<usize>,
+}
+
+impl Window {
+    /// `None` for an anomaly without operations.
+    pub(super) fn of(data: &RunData, found: &Found<'_>, leaders: &[Leadership]) -> Option<Window> {
+        let (start_ns, end_ns) = found.extent().map(|(start, end)| (start as i64, end as i64))?;
+        let fault_ns = found.faults.iter().map(|near| near.fault.start_ns as i64).min().unwrap_or(start_ns);
+        // A cluster that has not recovered is reported long after its last fault.
+        let reach_ns = if found.anomaly.kind == "not-recovered" { end_ns } else { FAULT_WITHIN_NS };
+        let last_fault_ns = data.faults.last().map(|event| event.time_ns as i64);
+        let fault_ns =
+            last_fault_ns.filter(|_| reach_ns == end_ns).map_or(fault_ns, |it| fault_ns.min(it - BEFORE_NS));
+        let from_ns = fault_ns.max(start_ns - reach_ns).min(start_ns - BEFORE_NS).max(0);
+        let times = [from_ns, end_ns.saturating_add(AFTER_NS)];
+        let all = &data.config.nodes;
+        if all.len() <= FEW {
+            return Some(Window { times, nodes: (0..all.len()).collect() });
+        }
+        let asked = found.rows.iter().map(|row| data.history.get(row.first as usize).process());
+        let mut names: BTreeSet<&str> = asked.filter_map(|process| data.config.node_of(process)).collect();
+        let small = found.faults.iter().filter(|near| near.fault.nodes.len() <= FEW);
+        names.extend(small.flat_map(|near| &near.fault.nodes).map(String::as_str));
+        names.extend(found.crash.iter().map(|crash| crash.node.as_str()));
+        let [first, end] = times.map(|time| leaders.partition_point(|leader| leader.time_ns as i64 <= time));
+        names.extend(
+            leaders.iter().take(end).skip(first.saturating_sub(1)).map(|leader| leader.node.as_str()),
+        );
+        let is_involved = |node: &usize| names.is_empty() || names.contains(all[*node].as_str());
+        Some(Window { times, nodes: (0..all.len()).filter(is_involved).collect() })
+    }
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn of(run: Option<&'a Run>, data: &RunData, worst: Option<&Found<'_>>) -> Context<'a> {
+        let Some(run) = run else { return Context::default() };
+        let focus_ns = worst.and_then(Found::extent).map_or(i64::MAX, |(_, end_ns)| end_ns as i64);
+        let (evidence, logs) = (run.evidence(), run.logs_for_report(&data.config, focus_ns));
+        let clues = if worst.is_some() { Clues::of(&logs.lines, &evidence) } else { Clues::default() };
+        Context {
+            run: Some(run),
+            evidence,
+            logs,
+            leaders: run.leaders(),
+            traffic: run.traffic(&data.config),
+            clues,
+        }
+    }
+
+    /// The log lines around an anomaly that are most likely to name its cause.
+    pub(super) fn clues(&self, window: &Window) -> Vec<clues::Clue<'_>> {
+        self.clues.around(&self.logs.lines, window)
+    }
+
+    /// The context in the card of the `nth` anomaly, from 1.
+    pub(super) fn card(&self, data: &RunData, found: &Found<'_>, nth: usize) -> Markup {
+        let window = Window::of(data, found, &self.leaders).filter(|_| nth <= CARDS_WITH_CONTEXT);
+        let Some(window) = window else { return html! {} };
+        html! {
+            @if let Some(after) = self.evidence.after_healing_of(found.anomaly) {
+                h4 { "After healing" }
+                p.after-healing { (prose(&capitalized(&after.sentence))) "." }
+            }
+            (changes::render(&changes::before(&data.faults, window.times[1])))
+            @if !self.logs.lines.is_empty() {
+                (clues::render(&self.clues(&window), &self.logs.lines, &window, &data.config.nodes))
+            }
+            @if let Some(run) = self.run.filter(|_| nth <= CARDS_WITH_DIAGRAM) {
+                (lamport::render(data, found, &window, &run.messages_between(&data.config, lamport::times(&window))))
+            }
+            @if let Some(traffic) = &self.traffic { (links::in_card(traffic, &window, &data.config.nodes)) }
+        }
+    }
+}
+
+/// A time on the clock of the history, which is negative during start-up: `-0.250 s`.
+pub(super) fn moment(time_ns: i64) -> String {
+    format!("{:.3} s", time_ns as f64 / 1e9)
+}

@@ -1,0 +1,324 @@
+//! Decides what to read from every node after a violation, and what the answers mean.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use squall_history::text::list;
+use squall_history::{Anomaly, History, Op, OpRef, Type, node_names};
+
+use super::accesses::{Access, Kind, accesses};
+use crate::RunConfig;
+use crate::report::ops::{OpRow, Ops, Outcome};
+use crate::report::words::brief;
+use crate::store::evidence::AfterHealing;
+
+/// The most keys that are read.
+const KEYS_MAX: usize = 8;
+
+/// The most different results that a sentence names.
+const RESULTS_MAX: usize = 3;
+
+/// The read that shows whether the writes of an anomaly have survived.
+pub struct Reread {
+    /// The operation to invoke on every node.
+    pub op: Op,
+    witness: Vec<usize>,
+    keyed: bool,
+    keys: Vec<Option<Value>>,
+    writes: Vec<Write>,
+}
+
+/// A write of the witness that every node must have in the end.
+struct Write {
+    key: Option<Value>,
+    value: Value,
+    is_element: bool,
+    /// The nodes at which a read missed it, after it was known to have happened.
+    missed_on: Vec<String>,
+}
+
+impl Reread {
+    /// `probe` is an operation of the workload that changes nothing. `None` if it cannot read the anomaly's keys.
+    pub fn of(config: &RunConfig, history: &History, anomaly: &Anomaly, probe: &Op) -> Option<Reread> {
+        let (ops, keyed) = (Ops::of(history), history.is_keyed());
+        let witness: Vec<OpRow> = ops.witness(anomaly).into_iter().filter(|row| row.client).collect();
+        let events: Vec<(OpRef<'_>, Value)> = witness.iter().map(|row| last_event(history, row)).collect();
+        let touched: Vec<(&OpRow, Access<'_>)> = (witness.iter().zip(&events))
+            .flat_map(|(row, (event, value))| {
+                accesses(event.f(), value, keyed).into_iter().map(move |it| (row, it))
+            })
+            .filter(|(_, access)| {
+                anomaly.key.is_none() || access.key.is_none() || access.key == anomaly.key.as_ref()
+            })
+            .collect();
+        let mut keys: Vec<Option<Value>> = Vec::new();
+        // Keys that were written come first.
+        let (reads, changes): (Vec<_>, Vec<_>) =
+            touched.iter().partition(|(_, access)| access.kind == Kind::Read);
+        for (_, access) in changes.iter().chain(&reads) {
+            if keys.len() < KEYS_MAX && !keys.iter().any(|key| key.as_ref() == access.key) {
+                keys.push(access.key.cloned());
+            }
+        }
+        let value = match (&*probe.f, &probe.value, keys.first()?) {
+            ("txn", _, Some(_)) => keys.iter().map(|key| json!(["r", key, null])).collect(),
+            ("read", Value::Array(_), Some(key)) => json!([key, null]),
+            ("read", Value::Null, None) => Value::Null,
+            _ => return None,
+        };
+        keys.truncate(if probe.f == "txn" { KEYS_MAX } else { 1 });
+        let mut writes = Vec::new();
+        for (row, access) in
+            changes.iter().filter(|(_, access)| keys.contains(&access.key.cloned())).take(KEYS_MAX)
+        {
+            let (key, value, is_element) =
+                (access.key.cloned(), access.value.clone(), access.kind == Kind::Add);
+            let write = Write { key, value, is_element, missed_on: Vec::new() };
+            // A write of unknown outcome has happened once a read has returned it.
+            let seen = reads
+                .iter()
+                .filter(|(read, it)| read.outcome == Outcome::Ok && write.is_in(it) == Some(true));
+            let acknowledged = (row.outcome == Outcome::Ok).then_some(row.end_ns);
+            let known_ns = acknowledged.or_else(|| seen.map(|(read, _)| read.end_ns).min());
+            if let Some(known_ns) = known_ns.filter(|_| matches!(access.kind, Kind::Add | Kind::Write)) {
+                writes.extend(write.followed(config, history, &ops, row, known_ns));
+            }
+        }
+        let op = Op::new(probe.f.clone()).value(value);
+        Some(Reread { op, witness: anomaly.witness.clone(), keyed, keys, writes })
+    }
+
+    /// Whether more reads can show nothing new: all nodes agree, and have every write.
+    pub fn is_settled(&self, answers: &[(String, Result<Value, String>)]) -> bool {
+        answers.iter().all(|(_, answer)| {
+            let has_all = |result| self.writes.iter().all(|write| self.has(result, write) != Some(false));
+            answer.as_ref().is_ok_and(|result| has_all(result) && same(answer, &answers[0].1))
+        })
+    }
+
+    /// What the last answer of each node shows.
+    pub fn conclude(&self, answers: Vec<(String, Result<Value, String>)>) -> AfterHealing {
+        let mut after = AfterHealing { witness: self.witness.clone(), ..AfterHealing::default() };
+        for (node, answer) in answers {
+            match answer {
+                Ok(result) => drop(after.results.insert(node, result)),
+                Err(error) => drop(after.errors.insert(node, error)),
+            }
+        }
+        after.sentence = match (after.results.is_empty(), after.errors.is_empty()) {
+            (true, _) => "no node answered a read".to_owned(),
+            (false, true) => self.sentence(&after.results, "node"),
+            (false, false) => {
+                let silent = names(after.errors.keys());
+                format!("{}; {silent} did not answer", self.sentence(&after.results, "node that answered"))
+            }
+        };
+        after
+    }
+
+    fn sentence(&self, results: &BTreeMap<String, Value>, node: &str) -> String {
+        let with = |write: &Write, has: bool| -> Vec<&String> {
+            results
+                .iter()
+                .filter(|(_, result)| self.has(result, write) == Some(has))
+                .map(|(node, _)| node)
+                .collect()
+        };
+        let judged = || self.writes.iter().map(|write| (write, with(write, true), with(write, false)));
+        if let Some((write, ..)) = judged().find(|(_, have, lack)| have.is_empty() && !lack.is_empty()) {
+            // A node that did not answer may still have it.
+            let fate = if node == "node" { "lost for good" } else { "still missing" };
+            return format!("{fate}: no {node} has {}", write.name());
+        }
+        if let Some((write, have, lack)) = judged().find(|(_, _, lack)| !lack.is_empty()) {
+            return format!("still missing on {}: {} is only on {}", names(lack), write.name(), names(have));
+        }
+        if let Some((write, have, _)) =
+            judged().find(|(write, have, _)| !have.is_empty() && !write.missed_on.is_empty())
+        {
+            let only = if write.missed_on.len() < have.len() { " only" } else { "" };
+            let missed_on = names(&write.missed_on);
+            return format!(
+                "missing for a moment, on {missed_on}{only}: every {node} has {} now",
+                write.name()
+            );
+        }
+        self.agreement(results, node)
+    }
+
+    /// Whether the nodes return the same, where no write says what they should return.
+    fn agreement(&self, results: &BTreeMap<String, Value>, node: &str) -> String {
+        let on = |key: &Option<Value>| {
+            key.as_ref().map(|key| format!(" for key {}", brief(key))).unwrap_or_default()
+        };
+        let mut agreed = Vec::new();
+        for key in &self.keys {
+            let mut groups: Vec<(Value, Vec<&String>)> = Vec::new();
+            for (name, result) in results {
+                let read =
+                    accesses(&self.op.f, result, self.keyed).into_iter().find(|it| it.key == key.as_ref());
+                let value = read.map_or(Value::Null, |read| comparable(read.value, key.is_none()));
+                match groups.iter_mut().find(|(other, _)| *other == value) {
+                    Some((_, nodes)) => nodes.push(name),
+                    None => groups.push((value, vec![name])),
+                }
+            }
+            if let [(value, _)] = &groups[..] {
+                agreed.push(format!("{}{}", brief(value), on(key)));
+                continue;
+            }
+            let told = groups
+                .iter()
+                .take(RESULTS_MAX)
+                .map(|(it, nodes)| format!("{} on {}", brief(it), names(nodes)));
+            return format!("the nodes still disagree{}: {}", on(key), Vec::from_iter(told).join("; "));
+        }
+        match &agreed[..] {
+            [one] => format!("every {node} returns {one}"),
+            _ => format!(
+                "every {node} returns the same for keys {}",
+                list(self.keys.iter().flatten().map(brief))
+            ),
+        }
+    }
+
+    fn has(&self, result: &Value, write: &Write) -> Option<bool> {
+        accesses(&self.op.f, result, self.keyed).iter().find_map(|read| write.is_in(read))
+    }
+}
+
+impl Write {
+    fn name(&self) -> String {
+        let key = self.key.as_ref().map(|key| format!(" in key {}", brief(key)));
+        brief(&self.value) + &key.unwrap_or_default()
+    }
+
+    /// Whether a read returned this write. `None` for another access, and for the sum of a counter.
+    fn is_in(&self, read: &Access<'_>) -> Option<bool> {
+        match read.value {
+            _ if read.kind != Kind::Read || read.key != self.key.as_ref() => None,
+            value if !self.is_element => Some(*value == self.value),
+            Value::Array(elements) => Some(elements.contains(&self.value)),
+            Value::Null => Some(false),
+            _ => None,
+        }
+    }
+
+    /// Finds the reads that missed the write. `None` if another operation may have overwritten or removed it.
+    fn followed(
+        mut self,
+        config: &RunConfig,
+        history: &History,
+        ops: &Ops,
+        own: &OpRow,
+        known_ns: u64,
+    ) -> Option<Write> {
+        let (keyed, mut missed_on) = (history.is_keyed(), BTreeSet::new());
+        // An operation of unknown outcome may take effect at any later time.
+        let may_be_later = |row: &&OpRow| row.outcome != Outcome::Ok || row.end_ns >= own.start_ns;
+        for row in ops.clients().filter(|row| row.outcome != Outcome::Fail).filter(may_be_later) {
+            let (event, value) = last_event(history, row);
+            for access in accesses(event.f(), &value, keyed).iter().filter(|it| it.key == self.key.as_ref()) {
+                match access.kind {
+                    Kind::Remove if *access.value == self.value => return None,
+                    Kind::Write if *access.value != self.value => return None,
+                    _ if row.outcome == Outcome::Ok
+                        && row.start_ns > known_ns
+                        && self.is_in(access) == Some(false) =>
+                    {
+                        missed_on.extend(config.node_of(event.process()));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        self.missed_on = missed_on.into_iter().map(str::to_owned).collect();
+        Some(self)
+    }
+}
+
+/// The completion of an operation that was ok, and else its invocation, with the event's value.
+fn last_event<'a>(history: &'a History, row: &OpRow) -> (OpRef<'a>, Value) {
+    let (first, last) = (history.get(row.first as usize), history.get(row.last as usize));
+    // The answer to a write need not repeat what was written.
+    let is_read = ["read", "get", "txn"].contains(&first.f()) && last.kind() == Type::Ok;
+    let event = if is_read { last } else { first };
+    (event, event.value())
+}
+
+/// The elements of a set come in any order.
+fn comparable(value: &Value, is_set: bool) -> Value {
+    let mut value = value.clone();
+    if let Some(elements) = value.as_array_mut().filter(|_| is_set) {
+        elements.sort_by_cached_key(|element| (element.as_i64(), element.to_string()));
+    }
+    value
+}
+
+fn same(a: &Result<Value, String>, b: &Result<Value, String>) -> bool {
+    let sorted = |answer: &Result<Value, String>| answer.as_ref().ok().map(|value| comparable(value, true));
+    sorted(a) == sorted(b)
+}
+
+fn names(nodes: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let mut nodes: Vec<String> = nodes.into_iter().map(|node| node.as_ref().to_owned()).collect();
+    nodes.sort_by(|a, b| node_names::order(a).cmp(&node_names::order(b)));
+    if nodes.len() > node_names::FEW { node_names::brief(&nodes, ", ") } else { list(nodes) }
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_history::Process;
+
+    use super::*;
+
+    /// Operations one after the other, each by the process of its node. The first two are the witness.
+    fn sentence(probe: Op, ops: &[(u32, &'static str, Value)], results: [Value; 3]) -> String {
+        let events = ops.iter().zip(0..).flat_map(|((process, f, value), at)| {
+            let op = Op::new(*f).process(Process::Client(*process)).value(value.clone());
+            [op.clone().at(10 * at), op.kind(Type::Ok).at(10 * at + 1)]
+        });
+        let nodes = ["n1", "n2", "n3"].map(String::from);
+        let config = RunConfig { nodes: nodes.to_vec(), concurrency: 3, ..RunConfig::default() };
+        let mut history: History = events.collect();
+        history.set_keyed(probe.f == "read" && probe.value.is_array());
+        let reread = Reread::of(&config, &history, &Anomaly::new("any", "", [1, 3]), &probe).unwrap();
+        let answer = |result: Value| if result == "down" { Err("down".to_owned()) } else { Ok(result) };
+        reread.conclude(nodes.into_iter().zip(results.map(answer)).collect()).sentence
+    }
+
+    #[test]
+    fn an_element_is_lost_only_if_every_node_answers_without_it() {
+        let of =
+            |results| sentence(Op::new("read"), &[(0, "add", json!(7)), (1, "read", json!([]))], results);
+        let (with, without) = (|| json!([1, 7]), || json!([1]));
+        assert_eq!(of([without(), without(), without()]), "lost for good: no node has 7");
+        assert_eq!(of([with(), with(), with()]), "missing for a moment, on n2 only: every node has 7 now");
+        assert_eq!(of([with(), without(), with()]), "still missing on n2: 7 is only on n1 and n3");
+        let partly = "still missing: no node that answered has 7; n3 did not answer";
+        assert_eq!(of([without(), without(), json!("down")]), partly);
+        assert_eq!(of([json!(9), json!(9), json!(9)]), "every node returns 9", "a counter has no elements");
+    }
+
+    #[test]
+    fn a_register_that_was_written_again_is_only_compared_between_the_nodes() {
+        let probe = || Op::new("read").value(json!([0, null]));
+        let ops = [(0, "write", json!([4, 7])), (1, "read", json!([4, 6])), (2, "cas", json!([4, [6, 8]]))];
+        let all = |value: i32| [(); 3].map(|()| json!([4, value]));
+        assert_eq!(sentence(probe(), &ops[..2], all(6)), "lost for good: no node has 7 in key 4");
+        assert_eq!(sentence(probe(), &ops, all(8)), "every node returns 8 for key 4");
+        let split = [json!([4, 8]), json!([4, 6]), json!([4, 8])];
+        assert_eq!(
+            sentence(probe(), &ops, split),
+            "the nodes still disagree for key 4: 8 on n1 and n3; 6 on n2"
+        );
+    }
+
+    #[test]
+    fn the_appends_of_a_transaction_are_looked_for_in_their_keys() {
+        let ops =
+            [(0, "txn", json!([["append", 1, 5], ["append", 2, 6]])), (1, "txn", json!([["r", 2, null]]))];
+        let results = [(); 3].map(|()| json!([["r", 1, [5]], ["r", 2, null]]));
+        assert_eq!(sentence(Op::new("txn"), &ops, results), "lost for good: no node has 6 in key 2");
+    }
+}

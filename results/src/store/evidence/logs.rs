@@ -1,0 +1,187 @@
+//! The log lines of the nodes, on the clock of the history.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use squall_history::text::printable;
+
+use super::stamped::Stamped;
+use crate::store::config::RunConfig;
+use crate::store::run::Run;
+
+/// The most lines that a report reads, and the fewest of each log.
+pub(crate) const REPORT_LINES: usize = 120_000;
+const LINES_PER_LOG: usize = 1_000;
+
+/// The most bytes of a line that a report reads.
+const REPORT_LINE_MAX: usize = 1_000;
+
+/// A line's level is looked for in this many of its first bytes.
+const LEVEL_WITHIN: usize = 120;
+
+/// A line of a node's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LogLine {
+    /// Nanoseconds since the run's second 0. Lines of the start-up are negative.
+    pub(crate) time_ns: i64,
+    /// The index of its node.
+    pub(crate) node: usize,
+    pub(crate) level: Level,
+    /// With the name of its process in front, if the node has several logs.
+    pub(crate) text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Level {
+    Normal,
+    Warning,
+    Error,
+}
+
+/// The log lines of a run in order of time.
+#[derive(Debug, Default)]
+pub(crate) struct Logs {
+    pub(crate) lines: Vec<LogLine>,
+    /// The number of lines that were left out because there are too many.
+    pub(crate) omitted: usize,
+}
+
+/// The logs of the target in the folder of a node, by name. The agent and the clients have theirs beside them.
+pub fn target_logs(node: &Path) -> Vec<PathBuf> {
+    let is_of_target = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        name.ends_with(".log") && name != "agent.log" && !name.starts_with("client-")
+    };
+    let entries = fs::read_dir(node).into_iter().flatten().flatten();
+    let mut logs: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_of_target).collect();
+    logs.sort_unstable();
+    logs
+}
+
+impl Run {
+    /// The lines for a report. Of a long log, those are read that were written nearest to `focus_ns`.
+    pub(crate) fn logs_for_report(&self, config: &RunConfig, focus_ns: i64) -> Logs {
+        let mut room = REPORT_LINES;
+        let mut left = config.nodes.iter().map(|node| target_logs(&self.node_dir(node)).len()).sum::<usize>();
+        self.read_logs(config, REPORT_LINE_MAX, |_, lines| {
+            let share = (room / left.max(1)).max(LINES_PER_LOG).min(lines.len());
+            (room, left) = (room.saturating_sub(share), left.saturating_sub(1));
+            // Causes come before the anomaly.
+            let focus = lines.partition_point(|(time_ns, _)| *time_ns < focus_ns);
+            let first = focus.saturating_sub(share * 3 / 4).min(lines.len() - share);
+            first..first + share
+        })
+    }
+
+    /// The whole lines that these nodes wrote between two times.
+    pub(crate) fn logs_between(&self, config: &RunConfig, nodes: &[usize], [from, to]: [i64; 2]) -> Logs {
+        self.read_logs(config, usize::MAX, |node, lines| match nodes.contains(&node) {
+            true => lines.partition_point(|line| line.0 < from)..lines.partition_point(|line| line.0 <= to),
+            false => 0..0,
+        })
+    }
+
+    /// Reads those lines of each log that `choose` selects, each cut to `line_max` bytes.
+    fn read_logs(
+        &self,
+        config: &RunConfig,
+        line_max: usize,
+        mut choose: impl FnMut(usize, &[(i64, &[u8])]) -> std::ops::Range<usize>,
+    ) -> Logs {
+        let mut logs = Logs::default();
+        for (node, name) in config.nodes.iter().enumerate() {
+            let paths = target_logs(&self.node_dir(name));
+            for path in &paths {
+                let Some(file) = Stamped::read(path, config.zero_or_start_unix_ns()) else { continue };
+                let lines: Vec<_> = file.lines().collect();
+                let chosen = lines.get(choose(node, &lines)).unwrap_or_default();
+                let process = path.file_stem().filter(|_| paths.len() > 1);
+                let process = process.map(|name| format!("[{}] ", name.display())).unwrap_or_default();
+                logs.omitted += lines.len() - chosen.len();
+                logs.lines.extend(chosen.iter().map(|&(time_ns, line)| {
+                    let text = without_colours(&String::from_utf8_lossy(&line[..line.len().min(line_max)]));
+                    let cut = if line.len() > line_max { "…" } else { "" };
+                    LogLine {
+                        time_ns,
+                        node,
+                        level: level(&text),
+                        text: [&process, &*printable(&text), cut].concat(),
+                    }
+                }));
+            }
+        }
+        logs.lines.sort_by_key(|line| line.time_ns);
+        logs
+    }
+}
+
+/// Removes the escape sequences that set colours.
+fn without_colours(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').strip_prefix('m') {
+            Some(rest) => text += rest,
+            None => text.extend(["\x1b[", part]),
+        }
+    }
+    text
+}
+
+/// The level that the first of the usual words for one names.
+fn level(line: &str) -> Level {
+    const WORDS: [(Level, &[&str]); 3] = [
+        (Level::Normal, &["info", "inf", "debug", "dbg", "trace", "notice", "note", "log"]),
+        (Level::Warning, &["warn", "warning", "wrn"]),
+        (Level::Error, &["error", "err", "fatal", "ftl", "critical", "panic", "panicked", "traceback"]),
+    ];
+    // etcd 3.4 writes a letter and a bar. Redis writes a sign after the time.
+    const SIGNS: [(Level, &str); 7] = [
+        (Level::Normal, " I | "),
+        (Level::Normal, " N | "),
+        (Level::Warning, " W | "),
+        (Level::Error, " E | "),
+        (Level::Error, " C | "),
+        (Level::Normal, " * "),
+        (Level::Warning, " # "),
+    ];
+    let head = |bytes: usize| (0..=bytes.min(line.len())).rev().find_map(|end| line.get(..end)).unwrap_or("");
+    let named = |word: &str| {
+        let names = |words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word));
+        WORDS.iter().find(|(_, words)| names(words)).map(|(level, _)| *level)
+    };
+    let words = head(LEVEL_WITHIN).split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let signed = SIGNS.iter().find(|(_, sign)| head(40).contains(sign)).map(|(level, _)| *level);
+    signed
+        .or_else(|| words.filter(|word| (3..=9).contains(&word.len())).find_map(named))
+        .unwrap_or(Level::Normal)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_level_of_a_line_is_read_as_servers_write_it() {
+        for (line, expected) in [
+            (r#"{"level":"warn","msg":"slow fdatasync"}"#, Level::Warning),
+            (r#"{"level":"info","msg":"lost peer","error":"EOF"}"#, Level::Normal),
+            ("2026-12-27 04:00:01.123456 E | rafthttp: failed to read", Level::Error),
+            ("[7] 2026/12/27 04:00:01.1 [WRN] Catchup stalled", Level::Warning),
+            ("7:M 27 Dec 2026 04:00:01.123 # Connection with replica lost.", Level::Warning),
+            ("2026-12-27 04:00:01.123 UTC [9] FATAL:  the system is starting up", Level::Error),
+            ("2026-12-27 04:00:01.123 UTC [9] LOG:  error reading", Level::Normal),
+            ("thread 'main' panicked at src/main.rs:2:5:", Level::Error),
+            ("n1 leads term 4 without_error", Level::Normal),
+        ] {
+            assert_eq!(level(line), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn colours_are_removed_and_other_escape_sequences_are_left_to_be_escaped() {
+        assert_eq!(without_colours("\x1b[1;31mERROR\x1b[0m a \x1b[2J"), "ERROR a \x1b[2J");
+    }
+}

@@ -1,0 +1,121 @@
+//! The evidence that a run keeps beside its history: stamped logs, messages, packet counts, and `evidence.json`.
+//!
+//! All of it is optional. Runs of earlier versions have none.
+
+pub(crate) mod inputs;
+pub(crate) mod line_kinds;
+pub(crate) mod logs;
+pub(crate) mod messages;
+mod stamped;
+pub(crate) mod traffic;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use squall_history::Anomaly;
+
+use super::files;
+use super::run::Run;
+
+/// `evidence.json`: what was collected after a violation.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// The kernel and the architecture of the controller's machine.
+    pub machine: String,
+    /// The reads from every node after the faults were healed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_healing: Option<AfterHealing>,
+    /// The copy of each node's data.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub data: BTreeMap<String, KeptData>,
+    /// The kinds of log lines that no earlier valid run of the target had. `None` if there was no such run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unusual_lines: Option<Vec<u32>>,
+    /// How often `squall rerun` found a violation again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reruns: Option<Reruns>,
+}
+
+/// The state of an anomaly's keys on every node, after all faults were healed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AfterHealing {
+    /// The witness of the anomaly. A later `squall check` may find other anomalies.
+    pub witness: Vec<usize>,
+    /// The conclusion, such as `lost for good: no node has 7`.
+    pub sentence: String,
+    /// The result of the read on each node that answered.
+    pub results: BTreeMap<String, Value>,
+    /// The error of each other node.
+    pub errors: BTreeMap<String, String>,
+}
+
+/// The copy of a node's data in `nodes/<node>/data`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeptData {
+    /// The number of files.
+    pub files: u64,
+    /// Their size, without blocks of zeros.
+    pub bytes: u64,
+    /// The files that exceeded the cap or could not be read.
+    pub left_out: Vec<String>,
+}
+
+/// The sums of all calls of `squall rerun` on a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reruns {
+    /// The runs that came to a verdict.
+    pub runs: usize,
+    /// Those that were invalid.
+    pub invalid: usize,
+}
+
+impl Evidence {
+    /// The conclusion of the reads after healing, if they were made for this anomaly.
+    pub fn after_healing_of(&self, anomaly: &Anomaly) -> Option<&AfterHealing> {
+        self.after_healing.as_ref().filter(|after| after.witness == anomaly.witness)
+    }
+}
+
+impl Run {
+    /// `packets.pcapng`: the packets between nodes, of a run with `--pcap`.
+    #[doc(hidden)]
+    pub fn pcap_path(&self) -> PathBuf {
+        self.dir().join("packets.pcapng")
+    }
+
+    /// Reads `evidence.json`. A file that is missing or damaged holds no evidence.
+    #[doc(hidden)]
+    pub fn evidence(&self) -> Evidence {
+        self.optional_json("evidence.json").unwrap_or_default()
+    }
+
+    /// Replaces `evidence.json`.
+    #[doc(hidden)]
+    pub fn write_evidence(&self, evidence: &Evidence) -> Result<()> {
+        files::replace_json(&self.dir().join("evidence.json"), evidence)
+    }
+
+    /// Adds the result of `squall rerun` to the evidence.
+    #[doc(hidden)]
+    pub fn add_reruns(&self, more: Reruns) -> Result<()> {
+        let _lock = self.lock_remarks();
+        let mut evidence = self.evidence();
+        let Reruns { runs, invalid } = evidence.reruns.unwrap_or_default();
+        evidence.reruns = Some(Reruns { runs: runs + more.runs, invalid: invalid + more.invalid });
+        self.write_evidence(&evidence)
+    }
+
+    fn optional_json<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        serde_json::from_slice(&fs::read(self.dir().join(name)).ok()?).ok()
+    }
+}
