@@ -32,6 +32,10 @@ pub struct TestOutcome {
     /// The crash points at which faults were injected before the worst anomaly, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
+    /// What every node returned for the keys of the worst anomaly after all faults were healed, such as
+    /// `lost for good: no node has 7`. Only the run itself can tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_healing: Option<String>,
     /// How the cluster recovered after the last fault.
     pub recovery: Option<FinalRecovery>,
     /// Observations that do not change the verdict, such as a fault that had no effect.
@@ -71,6 +75,7 @@ impl TestOutcome {
             during: outline.during,
             near,
             points: points.unwrap_or_default(),
+            after_healing: None,
             recovery: FinalRecovery::last(&data.history),
             warnings: outline.warnings,
             verdict,

@@ -78,7 +78,7 @@ pub(super) fn of_run(store: &Store, wanted: &str) -> Result<(Command, String), c
         let run = store.find(wanted)?;
         let stored = store.find(run.id()).is_ok_and(|stored| stored == run);
         let name = if stored { run.id().to_owned() } else { run.dir().display().to_string() };
-        anyhow::Ok((name, run.config()?))
+        anyhow::Ok((name, run.repeatable_config()?))
     };
     let (run, config) = find().map_err(|error| wrong(format!("--replay {wanted}: {error:#}")))?;
     let given = Cli::command().try_get_matches_from(&config.argv)?;

@@ -32,15 +32,18 @@ pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
     let file = Path::new(&args.history);
     let run = if file.is_file() { None } else { Some(store.find(&args.history)?) };
     protect_input(args, run.as_ref(), store)?;
-    if args.to == Exported::Zip {
+    if let Exported::Zip | Exported::Issue = args.to {
+        let form = name(args.to);
         let Some(run) = run else {
-            return Err(BadArgument(format!(
-                "{} is a file, and --to zip packs the folder of a run",
-                args.history
-            ))
-            .into());
+            let needs = if args.to == Exported::Zip { "packs" } else { "reads" };
+            let what = format!("{} is a file, and --to {form} {needs} the folder of a run", args.history);
+            return Err(BadArgument(what).into());
         };
-        return to_output(args, |out| export::write_zip(&run, out));
+        if args.to == Exported::Zip {
+            return to_output(args, |out| export::write_zip(&run, out));
+        }
+        let issue = run.issue(&run.load()?).map_err(|error| BadArgument(format!("--to {form}: {error}")))?;
+        return to_output(args, |out| Ok(out.write_all(issue.as_bytes())?));
     }
     let data = load(args, file, run.as_ref())?;
     let history = &data.history;
@@ -76,7 +79,7 @@ pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
                 }),
             }
         }
-        Exported::Zip => unreachable!("a zip file holds no history alone"),
+        Exported::Zip | Exported::Issue => unreachable!("these were written above"),
     }
 }
 
@@ -157,9 +160,10 @@ fn load(args: &ExportArgs, file: &Path, run: Option<&Run>) -> Result<RunData> {
     Ok(data)
 }
 
-/// When the run began, in nanoseconds since 1970. A file without a run was written when its history ended.
+/// The wall time of the history's second 0, in nanoseconds since 1970. Runs of earlier versions have only that of their
+/// start-up. A file without a run was written when its history ended.
 fn began_ns(data: &RunData, path: &Path) -> u64 {
-    let started_ns = data.config.started.unix_ms * 1_000_000;
+    let started_ns = data.config.zero_unix_ns().unwrap_or(data.config.started.unix_ms * 1_000_000);
     let written =
         || fs::metadata(path).and_then(|meta| meta.modified()).ok()?.duration_since(UNIX_EPOCH).ok();
     match started_ns {

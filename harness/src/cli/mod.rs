@@ -3,6 +3,7 @@
 mod args;
 mod check;
 mod client;
+mod debug;
 mod defaults;
 mod doctor;
 #[cfg(test)]
@@ -125,7 +126,16 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         Command::Demo(args) => return test::demo(squall, &args, &store, cli.json, cli.quiet),
         Command::Test(args) if args.dry_run => dry_run::print(squall, &args.spec(), &store, cli.json)?,
         Command::Child { flags } => return test::child(squall, &flags, &store),
-        Command::Test(args) => return test::test(squall, &args.spec(), &store, cli.json, cli.quiet),
+        Command::Test(args) => {
+            let mode = test::Mode { json: cli.json, quiet: cli.quiet, hold: args.hold };
+            return test::test(squall, &args.spec(), &store, mode);
+        }
+        Command::Logs(args) => debug::listings::logs(&args, &store, cli.json)?,
+        Command::Ops(args) => debug::listings::ops(&args, &store, cli.json)?,
+        Command::Up(args) => return debug::held::up(squall, &args, &store),
+        Command::Shell(args) => return debug::held::exec(&args.held, &args.node, &[], &store),
+        Command::Exec(args) => return debug::held::exec(&args.held, &args.node, &args.command, &store),
+        Command::Fault(args) => debug::held::fault(&args, &store)?,
         Command::Hunt(args) => return search::hunt(squall, *args, &store, cli.json, cli.quiet),
         Command::Known(args) => known::known(squall, &args, &store, cli.json)?,
         Command::Merge(args) => merge::merge(squall, &args, &store, cli.json)?,

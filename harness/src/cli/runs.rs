@@ -64,7 +64,7 @@ fn list(store: &Store, json: bool) -> Result<Exit> {
 fn show(store: &Store, wanted: &str, json: bool) -> Result<Exit> {
     let run = store.find(wanted)?;
     let summary = ListedRun::read(&run);
-    let again = run.config().map(|config| config.again()).unwrap_or_default();
+    let again = run.repeatable_config().map(|config| config.again()).unwrap_or_default();
     if json {
         println!("{}", serde_json::to_string_pretty(&json!({ "run": summary, "again": again }))?);
         return Ok(Exit::Valid);

@@ -9,7 +9,7 @@ use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::Valid;
 use squall_checkers::history::text::count;
 use squall_results::hunt::{Header, Hunt};
-use squall_results::{Run, Store, Timestamp, seed_hex, shell_quoted};
+use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
@@ -35,6 +35,10 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let mut base = test.spec();
     if test.replay.is_some() || test.dry_run {
         let what = "hunt draws every run anew: it takes neither --replay nor --dry-run";
+        return Err(BadArgument(what.to_owned()).into());
+    }
+    if test.hold {
+        let what = "hunt takes no --hold: add it to the `again` command of a finding";
         return Err(BadArgument(what.to_owned()).into());
     }
     let (given_seed, keep_going) = (base.seed.take(), std::mem::take(&mut base.keep_going));
@@ -137,7 +141,7 @@ fn side_by_side(jobs: Option<u32>, environment: &Environment) -> usize {
 /// The test of a stored run. A schedule that the seed drew is taken as a file, so that a run with another seed has the
 /// same kinds of fault.
 fn spec_of(run: &Run) -> Result<TestSpec> {
-    let config = run.config()?;
+    let config = run.repeatable_config()?;
     let unknown = || format!("{}: its run.toml does not say how it was started", run.id());
     let spec = TestSpec::of_run(&config).with_context(unknown)?;
     // A secret that is missing would fail every run.
@@ -176,6 +180,10 @@ pub(super) fn rerun(
     };
     let trials = search::trials(&test, None, until, &mut rng, squall, store, progress);
     let trials = super::runtime()?.block_on(trials)?;
+    if was_invalid && trials.runs > 0 {
+        // For `squall export --to issue`. The run's folder may be read-only.
+        let _ = run.add_reruns(Reruns { runs: trials.runs, invalid: trials.hits.len() });
+    }
     if json {
         println!("{}", serde_json::to_string_pretty(&trials.document())?);
     } else {

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::{Budget, Judge, Valid, Verdict};
-use squall_results::{Figures, Run, Store, seed_hex};
+use squall_results::{Evidence, Figures, Run, RunData, Store, seed_hex};
 use squall_targets::cluster::local::{self, Place};
 
 use super::args::DemoArgs;
 use super::{BadArgument, Ended, create_results_dir};
 use crate::controller::environment::Environment;
+use crate::controller::hold::Held;
 use crate::controller::key_cleanup::OwnKeys;
+use crate::controller::open_cluster::{OpenCluster, store_baseline, store_evidence};
 use crate::controller::plan::{JUDGE_MAX, find_bug, plan};
 use crate::controller::run::{Plan, Ran, run};
 use crate::exit::Exit;
@@ -52,7 +54,7 @@ pub(super) fn demo(
     if let Some(design) = args.design.as_deref().filter(|&design| Some(design) != family) {
         spec = spec.option("design", design);
     }
-    let ended = test(squall, &spec, store, json, quiet)?;
+    let ended = test(squall, &spec, store, Mode { json, quiet, hold: false })?;
     if let (Some(bug), Ended::Exit(Exit::Valid)) = (&args.bug, &ended) {
         eprintln!(
             "warning  the bug {bug} was switched on and did not show: try again, or look longer with squall hunt"
@@ -64,26 +66,35 @@ pub(super) fn demo(
 /// A test that the runner has started. An error is reported to the runner as a document, too.
 pub(super) fn child(squall: &Squall, flags: &[String], store: &Store) -> Result<Ended> {
     let spec = TestSpec::from_flags(flags).map_err(|error| BadArgument(error.to_string()).into());
-    spec.and_then(|spec| test(squall, &spec, store, true, true)).or_else(|error| {
-        Document::Failed { error: format!("{error:#}") }.print()?;
-        Err(error)
-    })
+    spec.and_then(|spec| test(squall, &spec, store, Mode { json: true, quiet: true, hold: false })).or_else(
+        |error| {
+            Document::Failed { error: format!("{error:#}") }.print()?;
+            Err(error)
+        },
+    )
 }
 
 /// What a target lacks that cannot tell its primaries.
 const PRIMARIES: &str = "this target does not say which nodes lead (in a target file, [primaries] does)";
 
+/// The flags of `squall test` that are not part of the test, and so not of the command that repeats it.
+#[derive(Clone, Copy)]
+pub(super) struct Mode {
+    pub(super) json: bool,
+    pub(super) quiet: bool,
+    pub(super) hold: bool,
+}
+
 /// `squall test`.
-pub(super) fn test(
-    squall: &Squall,
-    spec: &TestSpec,
-    store: &Store,
-    json: bool,
-    quiet: bool,
-) -> Result<Ended> {
+pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) -> Result<Ended> {
+    let Mode { json, quiet, hold } = mode;
     let seed = spec.seed.unwrap_or_else(seed::fresh);
     // Mistakes in the arguments are found out before the cell is made.
-    let plan = plan(squall, spec, store, seed, quiet || json)?;
+    let plan = Plan { hold, ..plan(squall, spec, store, seed, quiet || json)? };
+    if hold && matches!(plan.environment, Environment::Running(_)) {
+        let what = "--hold would leave faults in force on a cluster that squall did not start: leave it out";
+        return Err(BadArgument(what.to_owned()).into());
+    }
     create_results_dir(store)?;
     if let Environment::Local(_) = plan.environment
         && let Place::Outside { code } = local::enter()?
@@ -117,7 +128,7 @@ pub(super) fn test(
             eprintln!("schedule is cut short: it lasts {length}, the clients run for {limit} (--time-limit)");
         }
     }
-    let exit = super::runtime()?.block_on(run_and_judge(plan, store, json))?;
+    let exit = super::runtime()?.block_on(run_and_judge(squall, plan, store, json))?;
     Ok(Ended::Exit(exit))
 }
 
@@ -125,14 +136,16 @@ pub(super) fn test(
 pub(super) const BROKEN: &str = "run";
 
 /// Runs the plan, and whatever came of it is judged, written down and told.
-async fn run_and_judge(plan: Plan, store: &Store, json: bool) -> Result<Exit> {
+async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -> Result<Exit> {
     // Before there is a folder, so that none is left without a word.
     let stop = Stop::on_signal("healing faults and saving the run", SecondSignal::Exit)?;
     let dir = store.create(&plan.config)?;
     // For lists, which show that it is running. A file system without locks does without.
     let _running = dir.hold().ok();
-    let judge = plan.judge.clone();
-    let mut ran = match (run(plan, &dir, stop.subscribe()).await, stop.signal()) {
+    let (judge, hold, prepared) =
+        (plan.judge.clone(), plan.hold, plan.schedule.preparations(plan.config.seed));
+    let planned = plan.config.clone();
+    let (mut ran, open) = match (run(plan, &dir, stop.subscribe()).await, stop.signal()) {
         (Err(error), Some(exit)) => {
             eprintln!("stopped before it began: {error:#}");
             if json {
@@ -150,13 +163,67 @@ async fn run_and_judge(plan: Plan, store: &Store, json: bool) -> Result<Exit> {
     // On a thread of its own, so that a second signal is heard while a long history is judged.
     let history = std::mem::take(&mut ran.history);
     let judging = move || (judge.judge(&history, &Budget::default().time(JUDGE_MAX)), history);
-    let (mut verdict, history) = tokio::task::spawn_blocking(judging).await?;
+    let (mut judging, mut open) = (tokio::task::spawn_blocking(judging), Some(open));
+    // The cluster stays up for the verdict, unless the run was told to stop.
+    let mut stopped = stop.subscribe();
+    let judged = tokio::select! {
+        biased;
+        _ = stopped.wait_for(|&stop| stop), if !ran.is_interrupted => None,
+        judged = &mut judging, if !ran.is_interrupted => Some(judged),
+        else => None,
+    };
+    if judged.is_none() {
+        close(&mut open, &mut ran).await;
+    }
+    let (mut verdict, history) = if let Some(judged) = judged { judged } else { judging.await }?;
     ran.history = history;
     if let Some(error) = ran.broken.as_ref().filter(|_| verdict.valid != Valid::False) {
         verdict.parts.insert(0, Verdict::unknown(BROKEN, format!("the run broke off: {error}")));
         verdict = Verdict::compose(verdict.checker, verdict.parts);
     }
-    let told = keep_and_tell(&dir, &mut ran, &verdict, json);
+    let mut config = dir.config().unwrap_or(planned);
+    let (mut told, mut evidence) = (None, Evidence::default());
+    let worst = verdict.all_anomalies().first().copied().filter(|_| verdict.valid == Valid::False);
+    if let Some((open, worst)) = open.as_mut().zip(worst) {
+        if hold {
+            open.end_progress();
+            config.set_held();
+            dir.write_config(&config).unwrap_or_else(warn);
+            told = Some(keep(&dir, &mut ran, &verdict, |data, report| tell(data, report, None, json)));
+            let OpenCluster { cluster, target, environment, unhealed, .. } = &*open;
+            let (nemeses, of_run) = (&squall.nemeses, unhealed.as_ref().map(|(chaos, _)| chaos));
+            let held = Held {
+                cluster,
+                target,
+                environment,
+                folder: dir.dir(),
+                nemeses,
+                prepared: &prepared,
+                of_run,
+            };
+            held.hold(stop.subscribe()).await.unwrap_or_else(warn);
+            heal(open, &mut ran).await;
+        }
+        tokio::select! {
+            examined = open.examine(&config, &ran.history, worst) => evidence = examined,
+            _ = stopped.wait_for(|&stop| stop), if !hold => {}
+        }
+    }
+    close(&mut open, &mut ran).await;
+    let after_healing = evidence.after_healing.as_ref().map(|after| after.sentence.clone());
+    match verdict.valid {
+        Valid::False => store_evidence(&dir, &config, evidence).unwrap_or_else(warn),
+        Valid::True => store_baseline(&dir, &config).unwrap_or_else(warn),
+        Valid::Unknown => {}
+    }
+    let was_held = told.is_some();
+    let told = keep(&dir, &mut ran, &verdict, |data, report| match told {
+        None => tell(data, report, after_healing, json),
+        Some(told) => {
+            after_healing.iter().for_each(|sentence| eprintln!("after healing, {sentence}"));
+            told
+        }
+    });
     if let Some(error) = ran.broken {
         let error = error.context("the run broke off; what was recorded until then has been judged");
         // What was proven stays proven.
@@ -175,17 +242,42 @@ async fn run_and_judge(plan: Plan, store: &Store, json: bool) -> Result<Exit> {
         _ if !ran.lacking.is_empty() => Exit::Environment,
         valid => valid.into(),
     };
-    Ok(stop.signal().unwrap_or(judged))
+    // A signal is the usual end of a hold.
+    Ok(stop.signal().filter(|_| !was_held).unwrap_or(judged))
 }
 
-/// Writes verdict and report, and prints the last lines. What cannot be written changes no verdict.
-fn keep_and_tell(dir: &Run, ran: &mut Ran, verdict: &Verdict, json: bool) -> Result<()> {
-    let warn = |error: anyhow::Error| eprintln!("warning  {error:#}");
+fn warn(error: anyhow::Error) {
+    eprintln!("warning  {error:#}");
+}
+
+/// Heals the faults that were left in force for a hold.
+async fn heal(open: &mut OpenCluster, ran: &mut Ran) {
+    let (warnings, journal) = open.heal().await;
+    ran.notes.extend(warnings);
+    ran.faults = journal.unwrap_or_else(|| std::mem::take(&mut ran.faults));
+}
+
+/// Ends the cluster, unless that was done before.
+async fn close(open: &mut Option<OpenCluster>, ran: &mut Ran) {
+    if let Some(mut open) = open.take() {
+        heal(&mut open, ran).await;
+        ran.notes.extend(open.close().await);
+    }
+}
+
+/// Writes verdict and report, and hands the run and the report's path to `then`. What cannot be written changes no
+/// verdict.
+fn keep(
+    dir: &Run,
+    ran: &mut Ran,
+    verdict: &Verdict,
+    then: impl FnOnce(&RunData, Option<String>) -> Result<()>,
+) -> Result<()> {
     dir.write_verdict_with(verdict, Figures::of(&ran.history, &ran.faults)).unwrap_or_else(warn);
     let mut data = dir.load_without_history().unwrap_or_default();
     // What is on disk may be less.
     data.history = std::mem::take(&mut ran.history);
-    data.faults = std::mem::take(&mut ran.faults);
+    data.faults.clone_from(&ran.faults);
     data.verdict = Some(verdict.clone());
     // Somebody may have judged it while it went on, and noted that it was cut short.
     let noted = std::mem::take(&mut data.config.notes);
@@ -194,8 +286,10 @@ fn keep_and_tell(dir: &Run, ran: &mut Ran, verdict: &Verdict, json: bool) -> Res
         data.config.notes.clone_from(&ran.notes);
         data.config.set_cut_off(ran.is_interrupted);
         dir.write_config(&data.config).unwrap_or_else(warn);
-        data.notes.append(&mut ran.notes);
+        data.notes.extend(ran.notes.iter().cloned());
     }
     let report = dir.write_report_of(&data).map_err(warn).ok().map(|path| path.display().to_string());
-    tell(&data, report, json)
+    let done = then(&data, report);
+    ran.history = data.history;
+    done
 }

@@ -133,11 +133,28 @@ fn replays_whole_run(spec: &TestSpec, store: &Store) -> bool {
     config.is_ok_and(|config| config.time_limit_s <= spec.time_limit.as_secs_f64())
 }
 
-/// Everything that a run of this test is made of.
+/// The system of a test, and its nodes.
+pub(crate) struct System {
+    name: String,
+    pub(crate) target: Arc<dyn Target>,
+    pub(crate) environment: Environment,
+    options: TargetOptions,
+    /// The test, with the target and the number of nodes filled in.
+    spec: TestSpec,
+}
+
+impl System {
+    /// The values of options that must not be stored.
+    pub(crate) fn secrets(&self) -> Vec<String> {
+        self.options.split(|option| !self.target.is_choice(option)).0.secrets()
+    }
+}
+
+/// The system that a test names.
 ///
 /// # Errors
-/// Mistakes in the spec, as far as they can be known before a cluster is there.
-pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, quiet: bool) -> Result<Plan> {
+/// Mistakes in the target, its options or its nodes.
+pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
     // Mistakes in it are told first.
     let running = match Environment::of(spec)? {
@@ -178,6 +195,21 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
             (Arc::from(target), spec, environment)
         }
     };
+    Ok(System { name: target_name, target, environment, options: target_options, spec })
+}
+
+/// Everything that a run of this test is made of.
+///
+/// # Errors
+/// Mistakes in the spec, as far as they can be known before a cluster is there.
+pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, quiet: bool) -> Result<Plan> {
+    let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
+    let system = system(squall, spec)?;
+    let secrets = system.secrets();
+    let System { name: target_name, target, environment, options: target_options, spec } = system;
+    if spec.pcap && !matches!(environment, Environment::Local(_)) {
+        return Err(bad(&"--pcap captures between local nodes; on other machines, use tcpdump").into());
+    }
     let wanted =
         spec.workload.clone().unwrap_or_else(|| usual_workload(squall, &spec.bugs, target.op_sets()));
     let spec = &TestSpec { workload: Some(wanted.clone()), ..spec };
@@ -231,7 +263,6 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     };
     schedule.check_maintenance(target.as_ref(), nodes.len()).map_err(|error| bad(&format!("{error:#}")))?;
     let stored = spec.redacted(|option| target.is_choice(option));
-    let secrets = target_options.split(|option| !target.is_choice(option)).0.secrets();
     let config = RunConfig {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         argv: stored.command_line(),
@@ -275,6 +306,11 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         keep_going: spec.keep_going,
         allow_unrecovered: spec.allow_unrecovered,
         quiet,
+        hold: false,
+        pcap: spec.pcap,
+        data_cap: spec.data_cap,
+        target_file: systems::file::file_of(&spec.target),
+        program: target_options.last("bin").filter(|_| spec.target == "maelstrom").map(Into::into),
     })
 }
 

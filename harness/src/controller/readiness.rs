@@ -14,13 +14,13 @@ use squall_checkers::history::Silence;
 use squall_checkers::history::{Expected, FinalRecovery, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
 use squall_nemeses::{Chaos, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery};
+use squall_results::target_logs;
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::secrets::hidden;
-use super::target_logs::target_logs;
 use super::write_probe::Operations;
 use crate::exit::NothingRan;
 

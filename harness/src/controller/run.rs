@@ -1,7 +1,8 @@
 //! The life of a run: cluster up, clients and nemesis at work, heal, recover, final reads, judge, report.
 
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail};
 use squall_checkers::{FaultEvent, History, Judge, Op, Type};
@@ -20,8 +21,9 @@ use tokio::task::JoinSet;
 use super::crashes::{self, CrashWatch};
 use super::ending::Ending;
 use super::environment::Environment;
-use super::key_cleanup::{self, KeysFile, OwnKeys};
+use super::key_cleanup::{KeysFile, OwnKeys};
 use super::live_check::LiveCheck;
+use super::open_cluster::{OpenCluster, not_healed};
 use super::points::Points;
 use super::preopened::PreopenedClients;
 use super::readiness::{NemesisClient, RecoveryWait, start_target, still_runs, why_not_started};
@@ -29,7 +31,7 @@ use super::recorder::Recorder;
 use super::run_log::RunLog;
 use super::watcher::Watcher;
 use super::write_probe::Operations;
-use super::{clocks, overtime, port_owner, secrets};
+use super::{clocks, hold, overtime, port_owner, secrets};
 use crate::event::{All, Event, Sink};
 use crate::exit::NothingRan;
 use crate::interpreter::{Crew, Interpreter};
@@ -68,6 +70,15 @@ pub(crate) struct Plan {
     pub(crate) keep_going: bool,
     /// Whether a cluster that does not recover is worth no more than a warning.
     pub(crate) allow_unrecovered: bool,
+    /// Whether the faults stay in force at a violation.
+    pub(crate) hold: bool,
+    /// Whether the packets between nodes are captured.
+    pub(crate) pcap: bool,
+    /// The most bytes of the nodes' data that an invalid run keeps.
+    pub(crate) data_cap: u64,
+    /// The target file and the program of a Maelstrom node, of which the run keeps copies.
+    pub(crate) target_file: Option<PathBuf>,
+    pub(crate) program: Option<PathBuf>,
 }
 
 /// What came of a run, before it is judged.
@@ -86,51 +97,75 @@ pub(crate) struct Ran {
     pub(crate) broken: Option<anyhow::Error>,
 }
 
-/// Runs a plan, a local one in a cell that was entered before, until it ends or `stop` turns true.
+/// Runs a plan, a local one in a cell that was entered before, until it ends or `stop` turns true. The caller closes
+/// the cluster.
 ///
 /// # Errors
 /// If it could not begin. What breaks later is in [`Ran::broken`], with all that was recorded until then.
-pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) -> Result<Ran> {
+pub(crate) async fn run(
+    mut plan: Plan,
+    run: &Run,
+    stop: watch::Receiver<bool>,
+) -> Result<(Ran, OpenCluster)> {
     let mut display = Display::new(Duration::from_secs_f64(plan.config.time_limit_s), plan.quiet);
-    let [opening, starting, closing] = plan.environment.phases();
+    let [opening, starting, _] = plan.environment.phases();
     display.event(Event::Phase(opening));
     allow_open_files(&plan.config)?;
+    let mut stage = Stage::default();
+    if let Err(error) =
+        run.keep_inputs(&mut plan.config, plan.target_file.as_deref(), plan.program.as_deref())
+    {
+        stage.notes.push(format!("The run has no copy of its input files: {error:#}."));
+    }
     let logs = run.dir().join("nodes");
     secrets::register(&plan.secrets);
     let log_watch = secrets::LogWatch::start(&logs);
     let prepare = plan.schedule.preparations(plan.config.seed);
     let cluster = plan.environment.start(run.id(), &logs, &prepare).await?;
     display.event(Event::Phase(starting));
-    plan.target.seed(plan.config.seed);
-    let scene = Scene { cluster: &cluster, target: plan.target.as_ref() };
-    let mut stage = Stage::default();
-    let mut keys_file = None;
-    let begun = match plan.schedule.probe(plan.config.seed, &scene).await {
-        Ok(left_out) => {
-            stage.notes = left_out;
-            begin(&plan, &cluster, run, stop.clone(), &mut display, &mut keys_file).await
-        }
-        Err(error) => Err(error),
+    let mut open = OpenCluster {
+        cluster: cluster.clone(),
+        target: plan.target.clone(),
+        environment: plan.environment.clone(),
+        unhealed: None,
+        run: run.clone(),
+        op_set: plan.workload.op_set.clone(),
+        op_timeout: plan.op_timeout,
+        data_cap: plan.data_cap,
+        display,
+        keys_file: None,
+        stamps: None,
+        log_watch,
+        log: None,
     };
-    let client = match begun {
+    plan.target.seed(plan.config.seed);
+    let begun = async {
+        if plan.hold {
+            hold::prepare(&cluster, &plan.environment).await;
+        }
+        let scene = Scene { cluster: &cluster, target: plan.target.as_ref() };
+        stage.notes.extend(plan.schedule.probe(plan.config.seed, &scene).await?);
+        stage.notes.extend(open.start_recording(plan.pcap).await?);
+        begin(&plan, &cluster, run, stop.clone(), &mut open.display, &mut open.keys_file).await
+    };
+    let client = match begun.await {
         Ok(client) => client,
         Err(error) => {
-            let client = plan.target.client_of_run(&plan.workload.op_set, run.id(), &logs);
-            let remains = remove_keys(client, &cluster, keys_file).await;
-            remains.iter().for_each(|remains| eprintln!("warning  {remains}"));
-            cluster.close().await;
+            // The error says what happened, without further phases before it.
+            open.end_progress();
+            open.display = Display::new(Duration::ZERO, true);
+            open.close().await.iter().for_each(|warning| eprintln!("warning  {warning}"));
             return Err(error);
         }
     };
     let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
-    let mut log = RunLog::create(&run.log_path())?;
+    let log = open.log.insert(RunLog::create(&run.log_path())?);
     let mut ending = Ending::new(stop, network::switch_failure(cluster.clone()));
     let mut live_check = if plan.keep_going { None } else { LiveCheck::new(&plan.judge, ending.now.clone()) };
-    let mut sinks = All(vec![&mut recorder, &mut log, &mut display]);
+    let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
-    let (target, op_set) = (plan.target.clone(), plan.workload.op_set.clone());
     let ended = stage.perform(plan, run, &cluster, client, &ending, &mut sinks).await;
-    stage.notes.extend(target.warnings());
+    stage.notes.extend(open.target.warnings());
     stage.notes.extend(network::warning(&cluster).await);
     let failure = ending.failure();
     let is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
@@ -139,20 +174,12 @@ pub(crate) async fn run(mut plan: Plan, run: &Run, stop: watch::Receiver<bool>) 
     if is_interrupted {
         stage.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
     }
-    if keys_file.is_some() {
-        display.event(Event::Phase("removing the keys of the run"));
-        let client = target.client_of_run(&op_set, run.id(), &logs);
-        stage.notes.extend(remove_keys(client, &cluster, keys_file).await);
-    }
-    display.event(Event::Phase(closing));
-    cluster.close().await;
-    drop(log_watch);
-    display.finish();
     let recorded = recorder.finish(is_cut_off)?;
     // A verdict on what nobody can look at again is worth little.
     let broken = failure.or(ended.err()).or(recorded.on_disk.err());
-    let Stage { faults, notes, lacking } = stage;
-    Ok(Ran { history: recorded.history, faults, notes, lacking, is_interrupted, broken })
+    let Stage { faults, notes, lacking, unhealed } = stage;
+    open.unhealed = unhealed;
+    Ok((Ran { history: recorded.history, faults, notes, lacking, is_interrupted, broken }, open))
 }
 
 /// Makes room for the pipes to the agents and the connections of the clients: the usual soft limit of 1,024 open files
@@ -168,28 +195,6 @@ fn allow_open_files(config: &RunConfig) -> Result<()> {
         )));
     }
     Ok(())
-}
-
-/// Removes what clients have written to a cluster that outlives the run. A sentence if something remains.
-async fn remove_keys(
-    client: Result<Box<dyn Client>>,
-    cluster: &Cluster,
-    file: Option<KeysFile>,
-) -> Option<String> {
-    let file = file?;
-    let nodes = cluster.nodes.iter().map(|handle| &handle.node);
-    let removed = match client {
-        Ok(client) => key_cleanup::remove(client.as_ref(), nodes).await,
-        Err(error) => Err(error),
-    };
-    let remains = "The keys of this run, which have its name in theirs, are still on the cluster:";
-    match removed {
-        Ok(is_clean) => {
-            file.delete();
-            (!is_clean).then(|| format!("{remains} this client cannot remove them."))
-        }
-        Err(error) => Some(format!("{remains} {error:#}. Once it answers, `squall heal` removes them.")),
-    }
 }
 
 /// Starts the target, and sets up what its clients need.
@@ -258,6 +263,8 @@ struct Stage {
     faults: Vec<FaultEvent>,
     notes: Vec<String>,
     lacking: Vec<(String, Unavailable)>,
+    /// The faults that stay in force, because the cluster is to be held.
+    unhealed: Option<(Chaos, RecoveryWait)>,
 }
 
 impl Stage {
@@ -271,7 +278,9 @@ impl Stage {
         ending: &Ending,
         sink: &mut dyn Sink,
     ) -> Result<()> {
-        let Plan { config, target, workload, schedule, sticky, allow_unrecovered, overtime, .. } = plan;
+        let Plan {
+            mut config, target, workload, schedule, sticky, allow_unrecovered, overtime, hold, ..
+        } = plan;
         let triggers = schedule.triggers();
         let points = schedule.records_points().then(|| Points {
             triggers: triggers.clone(),
@@ -283,6 +292,10 @@ impl Stage {
             points.begin().await?;
         }
         let start = Instant::now();
+        config.set_zero(SystemTime::now());
+        // On another thread, because the file is synced and the clients must not start late.
+        let (folder, stored) = (run.clone(), config.clone());
+        let storing_zero = tokio::task::spawn_blocking(move || folder.write_config(&stored));
         let has_nemesis = !nemeses.is_empty();
         let skews = nemeses.iter().any(|nemesis| nemesis.fault() == "clock");
         let journal = Journal::create(&run.faults_path(), start)?;
@@ -315,7 +328,8 @@ impl Stage {
             interpreter = interpreter.sticky();
         }
         let mut healer = JoinSet::new();
-        healer.spawn(heal_at_the_end(chaos.clone(), points.clone(), ending.now.subscribe(), healing));
+        let held = hold.then(|| ending.stop.clone());
+        healer.spawn(heal_at_the_end(chaos.clone(), points.clone(), ending.now.subscribe(), held, healing));
         let mut sampler = JoinSet::new();
         if skews {
             sampler.spawn(clocks::sample(cluster.clone(), run.clocks_path(), start));
@@ -356,11 +370,23 @@ impl Stage {
         if let Some(points) = &points {
             points.disarm().await;
         }
-        sink.event(Event::Phase(if ending.is_violated() { "violation found, healing" } else { "healing" }));
-        // Whatever happened, nothing stays broken; healing what the generators healed already does nothing.
-        let unhealed = recovery_wait.heal(&chaos, outcome.is_ok() && !ending.is_violated()).await;
-        let told = unhealed.iter().map(|(fault, error)| format!("A {fault} could not be healed: {error:#}."));
-        self.notes.extend(told);
+        if let Err(error) = storing_zero.await? {
+            self.notes.push(format!("The wall time of second 0 was not stored: {error:#}."));
+        }
+        let unhealed = if hold && ending.is_violated() && outcome.is_ok() {
+            sink.event(Event::Phase("violation found"));
+            self.unhealed = Some((chaos.clone(), recovery_wait.clone()));
+            Vec::new()
+        } else {
+            sink.event(Event::Phase(if ending.is_violated() {
+                "violation found, healing"
+            } else {
+                "healing"
+            }));
+            // Whatever happened, nothing stays broken; healing what the generators healed already does nothing.
+            recovery_wait.heal(&chaos, outcome.is_ok() && !ending.is_violated()).await
+        };
+        self.notes.extend(unhealed.iter().map(not_healed));
         self.faults = chaos.events().await;
         self.lacking = chaos.lacking().await;
         outcome?;
@@ -417,18 +443,22 @@ impl Stage {
 }
 
 /// Heals as soon as the run ends before its time: operations under way may last as long as the faults do. What cannot
-/// be healed is tried again, and told, when they have ended.
+/// be healed is tried again, and told, when they have ended. A run that is to be held has its stop in `held`, and is
+/// healed here only if that is the reason.
 async fn heal_at_the_end(
     chaos: Chaos,
     points: Option<Points>,
     mut now: watch::Receiver<bool>,
+    held: Option<watch::Receiver<bool>>,
     healed: watch::Sender<bool>,
 ) {
     if now.wait_for(|&now| now).await.is_ok() {
         if let Some(points) = points {
             points.disarm().await;
         }
-        chaos.heal_all().await;
+        if held.is_none_or(|stop| *stop.borrow()) {
+            chaos.heal_all().await;
+        }
         healed.send_replace(true);
     }
 }

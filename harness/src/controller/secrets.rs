@@ -89,10 +89,26 @@ pub(crate) fn hide_in_logs(nodes: &Path, secrets: &[String]) {
     }
 }
 
+/// Overwrites the secrets in the copies of the nodes' data and in the capture of their packets.
+pub(super) fn hide_in_evidence(run: &squall_results::Run) {
+    let nodes = fs::read_dir(run.dir().join("nodes")).into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> =
+        nodes.map(|node| node.path().join("data")).chain([run.pcap_path()]).collect();
+    while let Some(path) = paths.pop().filter(|_| !all().is_empty()) {
+        paths.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        if let Some(Err(error)) = path.is_file().then(|| hide_in(&path, 0, all())) {
+            eprintln!("warning  {} may still hold a secret: {error}", path.display());
+        }
+    }
+}
+
 fn logs(nodes: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries(nodes).flat_map(move |node| entries(&node.path()));
-    files.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())).map(|entry| entry.path())
+    let paths =
+        files.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())).map(|entry| entry.path());
+    // Stamps are squall's own digits, among which a short secret would be found by chance.
+    paths.filter(|path| path.extension().is_none_or(|extension| extension != "times"))
 }
 
 /// Overwrites the secrets that end after the offset `searched`, in place, and returns the length of the log.

@@ -11,11 +11,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
-use squall_results::Leadership;
+use squall_results::{Leadership, target_logs};
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::{sleep, timeout};
-
-use super::target_logs::target_logs;
 
 /// How long it takes at least from one look at a node to the next. Some bugs need a fault within some milliseconds of
 /// an event.

@@ -24,11 +24,17 @@ const POINTS_MAX: usize = 2;
 const FRAMES_MAX: usize = 8;
 
 /// Prints what there is to say of a judged run: text, or one JSON document.
-pub(crate) fn tell(data: &RunData, report: Option<String>, json: bool) -> Result<()> {
+pub(crate) fn tell(
+    data: &RunData,
+    report: Option<String>,
+    after_healing: Option<String>,
+    json: bool,
+) -> Result<()> {
+    let outcome = TestOutcome { after_healing, ..TestOutcome::of(data, report)? };
     if json {
-        Document::Judged(Box::new(TestOutcome::of(data, report)?)).print()?;
+        Document::Judged(Box::new(outcome)).print()?;
     } else {
-        print!("{}", text(data, report)?);
+        print!("{}", outcome.text(&sentences(data)));
     }
     Ok(())
 }
@@ -44,8 +50,11 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
 
 /// What there is to say of a judged run, for a person.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
-    let sentences = data.verdict_and_sentences().map(|(_, sentences)| sentences).unwrap_or_default();
-    Ok(TestOutcome::of(data, report)?.text(&sentences))
+    Ok(TestOutcome::of(data, report)?.text(&sentences(data)))
+}
+
+fn sentences(data: &RunData) -> Sentences {
+    data.verdict_and_sentences().map(|(_, sentences)| sentences).unwrap_or_default()
 }
 
 impl TestOutcome {
@@ -76,6 +85,7 @@ impl TestOutcome {
         if let Some(again) = &self.again {
             let _ = writeln!(text, "again    {again}");
             if let Some(folder) = self.folder().filter(|_| verdict.valid == Valid::False) {
+                let _ = writeln!(text, "why?     squall logs {} --around anomaly-1", name(folder));
                 let _ = writeln!(text, "often?   squall rerun {}", name(folder));
             }
         }
@@ -113,6 +123,9 @@ impl TestOutcome {
         }
         if let Some(more @ 1..) = self.points.len().checked_sub(POINTS_MAX) {
             let _ = write!(text, "\n  and {}", count(more, "earlier crash point"));
+        }
+        if let Some(sentence) = &self.after_healing {
+            let _ = write!(text, "\n  after healing, {sentence}");
         }
         if anomalies > 1 {
             let _ = write!(text, "\n  and at least {}", count(anomalies - 1, "more anomaly"));

@@ -5,9 +5,7 @@ use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::path::Path;
 
-use squall_results::Run;
-
-use crate::controller::target_logs::target_logs;
+use squall_results::{Run, line_kind, target_logs};
 
 /// A log longer than this is read no further.
 const LINES_MAX: usize = 20_000;
@@ -36,7 +34,7 @@ impl Behaviour {
     fn read(&mut self, log: &str) {
         let mut last = 0;
         for line in log.lines().take(LINES_MAX) {
-            let kind = kind(line);
+            let kind = u64::from(line_kind(line));
             // A line that comes again and again is one event.
             if kind != last {
                 self.0.insert(kind);
@@ -45,13 +43,6 @@ impl Behaviour {
             }
         }
     }
-}
-
-/// The kind of a log line: its words without numbers, addresses and times.
-fn kind(line: &str) -> u64 {
-    let is_word = |word: &&str| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit());
-    let words = line.split(|c: char| c.is_whitespace() || "=:,;()[]{}\"'".contains(c)).filter(is_word);
-    hash(&words.collect::<Vec<_>>())
 }
 
 fn hash(value: &impl Hash) -> u64 {

@@ -9,7 +9,7 @@ use squall_results::{RunConfig, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
-use super::values::{parse_bug, parse_duration, parse_rate, parse_seed};
+use super::values::{format_size, parse_bug, parse_cap, parse_duration, parse_rate, parse_seed};
 use super::{EnvironmentSpec, Faults, LOCAL_NODES, Network, TestSpec};
 
 /// Short flags that are read and written.
@@ -19,7 +19,7 @@ const SHORT: [(&str, &str); 4] = [("-t", "target"), ("-w", "workload"), ("-n", "
 const SHORT_READ: [(&str, &str); 2] = [("-c", "concurrency"), ("-r", "rate")];
 
 /// Flags without a value.
-const SWITCHES: [&str; 6] = ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points"];
+const SWITCHES: [&str; 7] = ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points", "pcap"];
 
 /// Flags or TOML that do not describe a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,6 +166,8 @@ impl TestSpec {
             "keep-going" => self.keep_going = switch()?,
             "allow-unrecovered" => self.allow_unrecovered = switch()?,
             "points" => self.points = switch()?,
+            "pcap" => self.pcap = switch()?,
+            "data-cap" => self.data_cap = parse_cap(text).map_err(bad)?,
             "seed" => self.seed = Some(parse_seed(text).map_err(bad)?),
             _ => {
                 return Err(SpecError(
@@ -177,7 +179,7 @@ impl TestSpec {
     }
 
     /// Every long flag with its values, in the order of the command lines that runs record.
-    fn values(&self) -> [(&'static str, Vec<String>); 31] {
+    fn values(&self) -> [(&'static str, Vec<String>); 33] {
         let one = |value: &dyn ToString| vec![value.to_string()];
         let time = |time: Duration| vec![humantime::format_duration(time).to_string().replace(' ', "")];
         let path = |path: Option<&PathBuf>| Vec::from_iter(path.map(|path| path.display().to_string()));
@@ -219,6 +221,8 @@ impl TestSpec {
             ("keep-going", one(&self.keep_going)),
             ("allow-unrecovered", one(&self.allow_unrecovered)),
             ("points", one(&self.points)),
+            ("pcap", one(&self.pcap)),
+            ("data-cap", vec![format_size(self.data_cap)]),
             ("seed", Vec::from_iter(self.seed.map(seed_hex))),
         ]
     }

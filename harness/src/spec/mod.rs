@@ -65,6 +65,9 @@ pub struct TestSpec {
     pub(crate) keep_going: bool,
     pub(crate) allow_unrecovered: bool,
     pub(crate) points: bool,
+    pub(crate) pcap: bool,
+    /// The most bytes of the nodes' data that an invalid run keeps.
+    pub(crate) data_cap: u64,
 }
 
 /// The source of a test's fault schedule.
@@ -167,6 +170,8 @@ impl Default for TestSpec {
             keep_going: false,
             allow_unrecovered: false,
             points: false,
+            pcap: false,
+            data_cap: 256 << 20,
         }
     }
 }

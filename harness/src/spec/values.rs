@@ -20,6 +20,39 @@ pub(crate) fn parse_rate(text: &str) -> Result<f64, String> {
     }
 }
 
+pub(crate) fn parse_size(text: &str) -> Result<usize, String> {
+    const UNITS: [(&str, usize); 8] = [
+        ("B", 1),
+        ("KiB", 1 << 10),
+        ("MiB", 1 << 20),
+        ("GiB", 1 << 30),
+        ("TiB", 1 << 40),
+        ("kB", 1_000),
+        ("MB", 1_000_000),
+        ("GB", 1_000_000_000),
+    ];
+    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = (text[..digits].parse::<usize>().ok(), text[digits..].trim());
+    let factor = UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit)).map(|(_, factor)| *factor);
+    match number.zip(factor).map(|(number, factor)| number.checked_mul(factor)) {
+        Some(None) => Err("that is more memory than there can be".to_owned()),
+        Some(Some(bytes)) if bytes > 0 => Ok(bytes),
+        _ => Err("a size is written as 512MiB, 2GiB or 1000000B".to_owned()),
+    }
+}
+
+/// A size, or `0`.
+pub(crate) fn parse_cap(text: &str) -> Result<u64, String> {
+    if text == "0" { Ok(0) } else { parse_size(text).map(|bytes| bytes as u64) }
+}
+
+/// A size as [`parse_cap`] reads it.
+pub(crate) fn format_size(bytes: u64) -> String {
+    let mut units = [(30, "GiB"), (20, "MiB"), (10, "KiB"), (0, "B")].into_iter();
+    let unit = units.find(|(bits, _)| bytes > 0 && bytes.trailing_zeros() >= *bits);
+    unit.map_or("0".to_owned(), |(bits, name)| format!("{}{name}", bytes >> bits))
+}
+
 /// The number of client workers: a number, or a multiple of the number of nodes (`2n`).
 pub(crate) fn parse_concurrency(text: &str, nodes: usize) -> Result<usize, String> {
     let max = squall_workloads::generator::Threads::CLIENTS_MAX;

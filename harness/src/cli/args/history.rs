@@ -138,6 +138,8 @@ pub(crate) enum Exported {
     Otlp,
     /// The folder of a run as a zip file.
     Zip,
+    /// A bug report in Markdown, for the maintainers of the system.
+    Issue,
 }
 
 /// `squall serve`.

@@ -1,5 +1,6 @@
 //! The command line, defined once: parsing, help and completions come from here.
 
+mod debug;
 mod environment;
 mod history;
 mod search;
@@ -10,6 +11,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, CommandFactory as _, Parser, Subcommand};
 
+pub(crate) use self::debug::*;
 pub(crate) use self::environment::EnvironmentArgs;
 pub(crate) use self::history::*;
 pub(crate) use self::search::*;
@@ -98,6 +100,40 @@ The verdict of a run depends on timing, which no seed decides: the same seed oft
   squall shrink latest
   squall shrink 7f3a --for 20m")]
     Shrink(ShrinkArgs),
+    /// List the log lines, faults and operations of a run in order of time.
+    #[command(after_help = "Examples:
+  squall logs latest --around anomaly-1
+  squall logs latest --around 0.845s --node n2
+  squall logs 7f3a --no-ops | grep snapshot
+Operations of a witness are marked with a star.")]
+    Logs(LogsArgs),
+    /// List the operations of a run, or those on one key.
+    #[command(after_help = "Examples:
+  squall ops latest --key 4
+  squall ops latest --around anomaly-1 --json
+Operations of a witness are marked with a star.")]
+    Ops(OpsArgs),
+    /// Start a cluster without a workload, and hold it until Ctrl-C.
+    #[command(after_help = "Examples:
+  squall up -t etcd --nodes 3
+  squall up -t my-db.toml -n power   prepared for squall fault power:n1")]
+    Up(Box<UpArgs>),
+    /// Open a shell on a node of a held cluster.
+    #[command(after_help = "Example:
+  squall shell n1                    after squall up, or squall test --hold
+The shell starts in the node's data directory, and sees its network and its processes: gdb -p PID attaches.")]
+    Shell(ShellArgs),
+    /// Run a command on a node of a held cluster.
+    #[command(after_help = "Example:
+  squall exec n1 -- ls -l            the exit code is that of the command")]
+    Exec(ExecArgs),
+    /// Inject a fault into a held cluster, or heal its faults.
+    #[command(after_help = "Examples:
+  squall fault partition:n1
+  squall fault kill:n2 clock:hour
+  squall fault                       list the faults in force
+  squall fault heal")]
+    Fault(FaultArgs),
     /// List the crash points of a run: the places at which nodes write, sync, rename, delete or send.
     #[command(after_help = "Examples:
   squall test -t etcd -n kill --points     record them
@@ -157,6 +193,7 @@ The exit code is that of the worst verdict. See squall list models, squall list 
   squall export latest --to elle -o history.edn    for elle-cli; says which model to judge it by
   squall export latest --to porcupine -o logs      for Porcupine: a log for each key
   squall export latest --to perfetto -o run.json   for ui.perfetto.dev
+  squall export latest --to issue > bug.md         a bug report for the maintainers
   squall export latest --to csv -o history.csv     for a spreadsheet, and for squall check
   squall export latest --endpoint http://127.0.0.1:4318    to an OpenTelemetry collector")]
     Export(ExportArgs),
@@ -246,7 +283,13 @@ The exit code is that of the worst verdict. See squall list models, squall list 
 
 /// The command line. Flags of all commands are hidden where they change nothing, and are still taken there.
 pub(crate) fn command() -> clap::Command {
-    let idle: [(&str, &[&str]); 14] = [
+    let idle: [(&str, &[&str]); 20] = [
+        ("logs", &["quiet"]),
+        ("ops", &["quiet"]),
+        ("up", &["json", "quiet"]),
+        ("shell", &["json", "quiet"]),
+        ("exec", &["json", "quiet"]),
+        ("fault", &["json", "quiet"]),
         ("known", &["quiet"]),
         ("merge", &["quiet"]),
         ("new", &["results", "json", "quiet"]),
@@ -304,7 +347,10 @@ mod tests {
             let long = format!("--{}", arg.get_long().unwrap());
             let short = arg.get_short().map(|short| format!("-{short}"));
             let is_used = used.contains(&long) || short.is_some_and(|short| used.contains(&short));
-            assert!(is_used || long == "--dry-run", "{long} is missing from the round trip");
+            assert!(
+                is_used || long == "--dry-run" || long == "--hold",
+                "{long} is missing from the round trip"
+            );
         }
     }
 

@@ -8,12 +8,13 @@ use clap::Args;
 
 use super::environment::EnvironmentArgs;
 use super::values::parse_member;
-use crate::spec::values::{parse_bug, parse_duration, parse_rate, parse_seed};
+use crate::spec::values::{parse_bug, parse_cap, parse_duration, parse_rate, parse_seed};
 use crate::spec::{Faults, TestSpec};
 
 /// Headings in `squall test --help`.
 const FAULTS: &str = "Faults";
 const CLIENTS: &str = "Clients";
+const DEBUGGING: &str = "Debugging";
 
 /// `squall maelstrom`.
 #[derive(Debug, Args)]
@@ -138,6 +139,16 @@ pub(crate) struct TestArgs {
     /// Print the fault schedule, and for a cluster that runs already what would be done on each node; run nothing.
     #[arg(long, help_heading = FAULTS)]
     pub(crate) dry_run: bool,
+    /// At the first violation, keep the cluster up with its faults in force until Ctrl-C: see `squall shell`.
+    #[arg(long, help_heading = DEBUGGING)]
+    pub(crate) hold: bool,
+    /// Capture the packets between local nodes in packets.pcapng, for Wireshark.
+    #[arg(long, help_heading = DEBUGGING, env = "SQUALL_PCAP")]
+    pub(crate) pcap: bool,
+    /// Size of the nodes' data that an invalid run keeps, of all nodes together; 0 keeps none.
+    #[arg(long, help_heading = DEBUGGING, env = "SQUALL_DATA_CAP", value_name = "SIZE")]
+    #[arg(default_value = TestSpec::default_of("data-cap"), value_parser = parse_cap)]
+    pub(crate) data_cap: u64,
 }
 
 impl TestArgs {
@@ -165,6 +176,8 @@ impl TestArgs {
             keep_going: args.keep_going,
             allow_unrecovered: args.allow_unrecovered,
             points: args.points,
+            pcap: args.pcap,
+            data_cap: args.data_cap,
         }
     }
 }

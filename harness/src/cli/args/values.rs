@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use squall_checkers::history::FileFormat;
 use squall_checkers::{Unknown, Value};
 
+pub(super) use crate::spec::values::parse_size;
+
 pub(super) fn parse_member(text: &str) -> Result<(String, IpAddr), String> {
     let (name, ip) = text.split_once('=').ok_or("a node is written as NAME=IP")?;
     Ok((name.to_owned(), ip.parse().map_err(|error| format!("{ip}: {error}"))?))
@@ -21,27 +23,6 @@ pub(super) fn parse_value(text: &str) -> Result<Value, String> {
             .to_owned()
     };
     serde_json::from_str(text).map_err(how)
-}
-
-pub(super) fn parse_size(text: &str) -> Result<usize, String> {
-    const UNITS: [(&str, usize); 8] = [
-        ("B", 1),
-        ("KiB", 1 << 10),
-        ("MiB", 1 << 20),
-        ("GiB", 1 << 30),
-        ("TiB", 1 << 40),
-        ("kB", 1_000),
-        ("MB", 1_000_000),
-        ("GB", 1_000_000_000),
-    ];
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = (text[..digits].parse::<usize>().ok(), text[digits..].trim());
-    let factor = UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit)).map(|(_, factor)| *factor);
-    match number.zip(factor).map(|(number, factor)| number.checked_mul(factor)) {
-        Some(None) => Err("that is more memory than there can be".to_owned()),
-        Some(Some(bytes)) if bytes > 0 => Ok(bytes),
-        _ => Err("a size is written as 512MiB, 2GiB or 1000000B".to_owned()),
-    }
 }
 
 /// A port alone is one that only this machine reaches.

@@ -56,7 +56,9 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     let mut judged = in_parallel(&args.histories, |name| checking.history(name));
     if let (Some(path), [Ok(judged)]) = (&args.report, &mut judged[..]) {
         // A report that cannot be written changes no verdict.
-        match Report::new(&judged.data).save(path) {
+        let run = store.find(&args.histories[0]).ok().filter(|run| run.id() == judged.data.id);
+        let report = run.iter().fold(Report::new(&judged.data), Report::with_evidence_of);
+        match report.save(path) {
             Ok(()) => judged.report = Some(path.display().to_string()),
             Err(error) => eprintln!("error: {error:#}"),
         }

@@ -1,0 +1,120 @@
+//! `squall logs`, `ops`, `up`, `shell`, `exec` and `fault`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use squall_results::Around;
+
+use super::environment::EnvironmentArgs;
+use crate::spec::values::parse_bug;
+use crate::spec::{Faults, TestSpec};
+
+/// `squall logs`.
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    #[command(flatten)]
+    pub(crate) selection: OpsArgs,
+    /// Leave out the operations of clients.
+    #[arg(long)]
+    pub(crate) no_ops: bool,
+}
+
+/// `squall ops`.
+#[derive(Debug, Args)]
+pub(crate) struct OpsArgs {
+    /// The run: `latest`, the beginning of its id, or its folder.
+    #[arg(default_value = "latest")]
+    pub(crate) run: String,
+    /// Only the time around an anomaly (anomaly-1), or one second before and after a time (0.845s).
+    #[arg(long, value_name = "ANOMALY|TIME", value_parser = parse_around, allow_hyphen_values = true)]
+    pub(crate) around: Option<Around>,
+    /// Only these nodes.
+    #[arg(long, value_name = "NODE,..", value_delimiter = ',')]
+    pub(crate) node: Vec<String>,
+    /// Only the operations on this key, or on this element of a set.
+    #[arg(long, value_name = "KEY", allow_negative_numbers = true)]
+    pub(crate) key: Option<String>,
+}
+
+fn parse_around(text: &str) -> Result<Around, String> {
+    let anomaly = text.trim_start_matches('#').strip_prefix("anomaly-").and_then(|nth| nth.parse().ok());
+    let seconds = text.trim_end_matches('s').trim().parse::<f64>().ok().filter(|seconds| seconds.is_finite());
+    let seconds = seconds.or_else(|| Some(humantime::parse_duration(text).ok()?.as_secs_f64()));
+    let time = seconds.map(|seconds| Around::Time((seconds * 1e9) as i64));
+    anomaly
+        .map(Around::Anomaly)
+        .or(time)
+        .ok_or_else(|| "write anomaly-1, or a time such as 0.845s".to_owned())
+}
+
+/// `squall up`.
+#[derive(Debug, Args)]
+pub(crate) struct UpArgs {
+    /// System to start: a name of `squall list targets`, or a file that describes it.
+    #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = TestSpec::default_of("target"))]
+    target: String,
+    /// Option of the target: see `squall explain TARGET`.
+    #[arg(long, short = 'o', value_name = "KEY=VALUE")]
+    option: Vec<String>,
+    /// Switch on a bug of the reference KV: see `squall list bugs`.
+    #[arg(long, env = "SQUALL_BUG", value_name = "NAME,..", value_parser = parse_bug, value_delimiter = ',')]
+    bug: Vec<String>,
+    /// Faults to prepare the nodes for, without injecting them. `power` and `disk` need that.
+    #[arg(long, short, value_name = "NAME,..", default_value = TestSpec::default_of("nemesis"))]
+    nemesis: String,
+    #[command(flatten)]
+    environment: EnvironmentArgs,
+}
+
+impl UpArgs {
+    pub(crate) fn spec(&self) -> TestSpec {
+        TestSpec {
+            options: self.option.clone(),
+            bugs: self.bug.clone(),
+            faults: Faults::List(self.nemesis.clone()),
+            environment: self.environment.spec(),
+            ..TestSpec::new(&self.target)
+        }
+    }
+}
+
+/// The choice of a held cluster.
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArg {
+    /// Folder of the cluster, if several are held.
+    #[arg(long, env = "SQUALL_CLUSTER", value_name = "DIR")]
+    pub(crate) cluster: Option<PathBuf>,
+}
+
+/// `squall shell`.
+#[derive(Debug, Args)]
+pub(crate) struct ShellArgs {
+    /// The node.
+    #[arg(default_value = "n1")]
+    pub(crate) node: String,
+    #[command(flatten)]
+    pub(crate) held: ClusterArg,
+}
+
+/// `squall exec`.
+#[derive(Debug, Args)]
+pub(crate) struct ExecArgs {
+    /// The node.
+    pub(crate) node: String,
+    /// The program and its arguments.
+    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) held: ClusterArg,
+}
+
+/// `squall fault`.
+#[derive(Debug, Args)]
+pub(crate) struct FaultArgs {
+    /// Faults as in `squall test -n`, or `heal`. Without any, the faults in force are listed.
+    #[arg(value_name = "FAULT|heal")]
+    pub(crate) faults: Vec<String>,
+    #[command(flatten)]
+    pub(crate) held: ClusterArg,
+}

@@ -1,0 +1,118 @@
+//! `squall up`, and the commands for a held cluster: `shell`, `exec` and `fault`.
+
+use std::ffi::OsString;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, bail};
+use squall_checkers::Unknown;
+use squall_nemeses::Setting;
+use squall_results::{Store, Timestamp};
+use squall_targets::cluster::local::{self, Place};
+
+use crate::Squall;
+use crate::cli::args::{ClusterArg, FaultArgs, UpArgs};
+use crate::cli::{Ended, create_results_dir, runtime};
+use crate::controller::environment::Environment;
+use crate::controller::hold::socket::{self, Reply, Request};
+use crate::controller::{hold, plan};
+use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::signals::{SecondSignal, Stop};
+
+/// The folder beside the runs that has a folder for each cluster of `squall up`.
+const UP: &str = "up";
+
+pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Result<Ended> {
+    let spec = args.spec();
+    let system = plan::system(squall, &spec)?;
+    let setting = Setting::of(Some(system.target.as_ref()), system.environment.names().len(), spec.interval);
+    let schedule = squall.schedule_of_list(spec.faults.list().unwrap_or_default(), &setting);
+    let prepared = schedule.map_err(|error| BadArgument(format!("{error:#}")))?.preparations(0);
+    create_results_dir(store)?;
+    // Every controller has the same pid in its cell.
+    let folder = store.dir().join(UP).join(format!("{}-{}", Timestamp::now().compact(), std::process::id()));
+    if let Environment::Local(_) = system.environment
+        && let Place::Outside { code } = local::enter()?
+    {
+        return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
+    }
+    std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    runtime()?.block_on(async {
+        let stop = Stop::on_signal("healing faults and ending the cluster", SecondSignal::Exit)?;
+        hold::up::up(&system, &prepared, &squall.nemeses, &folder, stop.subscribe()).await
+    })?;
+    Ok(Ended::Exit(Exit::Valid))
+}
+
+/// Sends a request to the cluster that was named, or to the only one that is held.
+fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Option<i32>)> {
+    let below =
+        |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    let mut folders: Vec<PathBuf> = match &held.cluster {
+        Some(folder) => vec![folder.clone()],
+        None => below(store.dir().to_owned()).chain(below(store.dir().join(UP))).collect(),
+    };
+    folders.sort();
+    runtime()?.block_on(async {
+        let mut live = Vec::new();
+        for folder in &folders {
+            let unreachable =
+                |error| BadArgument(format!("cannot reach the cluster in {}: {error}", folder.display()));
+            live.extend(socket::connect(folder).await.map_err(unreachable)?.map(|stream| (folder, stream)));
+        }
+        if live.len() > 1 {
+            let names = live.iter().map(|(folder, _)| format!("\n  --cluster {}", folder.display()));
+            bail!(BadArgument(format!("several clusters are held; choose one:{}", String::from_iter(names))));
+        }
+        let place = held.cluster.as_deref().unwrap_or(store.dir()).display();
+        let none = || {
+            NothingRan(format!(
+                "no cluster is held in {place}: start one with squall up or squall test --hold"
+            ))
+        };
+        socket::ask(live.pop().ok_or_else(none)?.1, request).await
+    })
+}
+
+/// `squall exec`, and without a command `squall shell`.
+pub(in crate::cli) fn exec(
+    held: &ClusterArg,
+    node: &str,
+    command: &[OsString],
+    store: &Store,
+) -> Result<Ended> {
+    let (reply, controller) = ask(held, store, &Request::Describe)?;
+    if !reply.nodes.iter().any(|name| name == node) {
+        bail!(BadArgument(Unknown::new("node", node, reply.nodes.iter().map(String::as_str)).to_string()));
+    }
+    if !reply.is_local {
+        bail!(BadArgument(format!("{node} is another machine: reach it with ssh")));
+    }
+    let controller =
+        controller.filter(|&pid| pid > 0).context("the cluster runs in another pid namespace")?;
+    let shell =
+        std::env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
+    let (program, arguments) = command.split_first().unwrap_or((&shell, &[]));
+    let code = local::run_in_node(controller, node, program, arguments).or_else(|error| {
+        // The exit codes of a shell.
+        let code = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
+            Some(ErrorKind::NotFound) => 127,
+            Some(ErrorKind::PermissionDenied) => 126,
+            _ => return Err(error),
+        };
+        eprintln!("error: {error:#}");
+        Ok(code)
+    })?;
+    Ok(Ended::Code(code as u8))
+}
+
+pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store) -> Result<Exit> {
+    let items = args.faults.iter().flat_map(|list| squall_nemeses::registry::items(list));
+    let request = |item: &str| if item == "heal" { Request::Heal } else { Request::Inject(item.to_owned()) };
+    let requests = items.map(request).chain(args.faults.is_empty().then_some(Request::Describe));
+    for request in requests {
+        let lines = ask(&args.held, store, &request)?.0.done.map_err(BadArgument)?;
+        println!("{}", if lines.is_empty() { "no fault is in force".to_owned() } else { lines.join("\n") });
+    }
+    Ok(Exit::Valid)
+}

@@ -1,0 +1,76 @@
+//! Keeps a cluster up until a signal, and serves `squall shell`, `exec` and `fault` meanwhile.
+
+mod faults;
+pub(crate) mod socket;
+pub(crate) mod up;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Result;
+use squall_nemeses::Chaos;
+use squall_nemeses::registry::Entry;
+use squall_targets::{Cluster, Target};
+use tokio::sync::watch;
+
+use self::faults::ManualFaults;
+use self::socket::{Listener, Reply, Request};
+use super::environment::Environment;
+
+/// A cluster to hold.
+pub(crate) struct Held<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) target: &'a Arc<dyn Target>,
+    pub(crate) environment: &'a Environment,
+    /// The folder of the socket and of the journals.
+    pub(crate) folder: &'a Path,
+    pub(crate) nemeses: &'a [Entry],
+    /// The kinds of faults that were prepared on the nodes.
+    pub(crate) prepared: &'a [String],
+    /// The faults of the run, if the cluster had one.
+    pub(crate) of_run: Option<&'a Chaos>,
+}
+
+impl Held<'_> {
+    /// Serves requests until `stop` turns true, and then heals the faults that they injected.
+    pub(crate) async fn hold(&self, mut stop: watch::Receiver<bool>) -> Result<()> {
+        let listener = Listener::bind(self.folder)?;
+        let mut faults = ManualFaults::new(self);
+        let (first, in_force) = (self.cluster.nodes[0].name(), faults.in_force().await);
+        let in_force = if in_force.is_empty() { "no fault".to_owned() } else { in_force.join(", ") };
+        let is_local = matches!(self.environment, Environment::Local(_));
+        let mut lines = vec![format!(
+            "holding  the cluster until Ctrl-C, with {in_force} in force. In another terminal:"
+        )];
+        lines.extend(is_local.then(|| format!("         squall shell {first}")));
+        lines.extend(is_local.then(|| format!("         squall exec {first} -- COMMAND")));
+        lines.push(format!("         squall fault pause:{first}\n         squall fault heal"));
+        eprintln!("{}", lines.join("\n"));
+        loop {
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                _ = stop.wait_for(|&stop| stop) => break,
+            };
+            let Some((request, connection)) = accepted else { continue };
+            let done = match request {
+                Request::Describe => Ok(faults.in_force().await),
+                Request::Inject(item) => faults.inject(&item).await.map(|line| vec![line]),
+                Request::Heal => faults.heal(true).await,
+            };
+            let done = done.map_err(|error| super::secrets::hidden(format!("{error:#}")));
+            connection.answer(&Reply { nodes: self.cluster.names(), is_local, done }).await;
+        }
+        if let Err(error) = faults.heal(false).await {
+            eprintln!("warning  {error:#}");
+        }
+        Ok(())
+    }
+}
+
+/// Starts the switch of a local cluster that is to be held, because any network fault may be asked for later.
+pub(super) async fn prepare(cluster: &Cluster, environment: &Environment) {
+    if let Environment::Local(_) = environment {
+        // Where the switch cannot run, the kernel makes the faults.
+        let _ = squall_nemeses::network::use_switch(cluster).await;
+    }
+}

@@ -1,0 +1,105 @@
+//! The socket of a held cluster: `control.sock` in its folder, with one JSON request and one reply per connection.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::timeout;
+
+const NAME: &str = "control.sock";
+
+/// A connection that is slower than this would keep the others waiting.
+const TRANSFER_MAX: Duration = Duration::from_secs(5);
+const REQUEST_BYTES_MAX: u64 = 1 << 16;
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Request {
+    /// Lists the faults in force.
+    Describe,
+    /// Injects a fault that is written as in `-n`.
+    Inject(String),
+    Heal,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Reply {
+    pub(crate) nodes: Vec<String>,
+    pub(crate) is_local: bool,
+    /// Lines for the user, or an error.
+    pub(crate) done: Result<Vec<String>, String>,
+}
+
+/// A short path to the socket, valid while `folder` is open. The address of a socket holds only 107 bytes.
+fn address(folder: &File) -> String {
+    format!("/proc/self/fd/{}/{NAME}", folder.as_raw_fd())
+}
+
+/// Dropping it removes the socket.
+pub(super) struct Listener(UnixListener, PathBuf);
+
+pub(super) struct Connection(UnixStream);
+
+impl Listener {
+    pub(super) fn bind(folder: &Path) -> Result<Listener> {
+        let bind = || {
+            let listener = Listener(UnixListener::bind(address(&File::open(folder)?))?, folder.join(NAME));
+            fs::set_permissions(&listener.1, Permissions::from_mode(0o600)).map(|()| listener)
+        };
+        bind().with_context(|| format!("cannot make the socket {}", folder.join(NAME).display()))
+    }
+
+    /// The next request. `None` for a connection that sent none.
+    pub(super) async fn accept(&self) -> Option<(Request, Connection)> {
+        let (mut stream, mut text) = (self.0.accept().await.ok()?.0, Vec::new());
+        timeout(TRANSFER_MAX, (&mut stream).take(REQUEST_BYTES_MAX).read_to_end(&mut text))
+            .await
+            .ok()?
+            .ok()?;
+        Some((serde_json::from_slice(&text).ok()?, Connection(stream)))
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.1);
+    }
+}
+
+impl Connection {
+    pub(super) async fn answer(mut self, reply: &Reply) {
+        // The other side may have gone.
+        let _ = timeout(TRANSFER_MAX, self.0.write_all(&serde_json::to_vec(reply).unwrap_or_default())).await;
+    }
+}
+
+/// Connects to the cluster of this folder. `None` if it is not held. Removes the socket of a controller that was killed.
+pub(crate) async fn connect(folder: &Path) -> io::Result<Option<UnixStream>> {
+    if !folder.join(NAME).exists() {
+        return Ok(None);
+    }
+    let open = File::open(folder)?;
+    match UnixStream::connect(address(&open)).await {
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+            let _ = fs::remove_file(folder.join(NAME));
+            Ok(None)
+        }
+        connected => connected.map(Some),
+    }
+}
+
+/// Sends a request, and returns the reply with the pid of the controller.
+pub(crate) async fn ask(mut stream: UnixStream, request: &Request) -> Result<(Reply, Option<i32>)> {
+    let (pid, mut text) = (stream.peer_cred()?.pid(), Vec::new());
+    stream.write_all(&serde_json::to_vec(request)?).await?;
+    stream.shutdown().await?;
+    stream.read_to_end(&mut text).await?;
+    Ok((serde_json::from_slice(&text).context("the cluster ended before it answered")?, pid))
+}

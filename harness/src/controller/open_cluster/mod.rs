@@ -1,0 +1,195 @@
+//! A cluster whose history is complete. It stays up until the verdict is known, so that it can be held and examined.
+
+mod rereads;
+
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use futures_util::future::join_all;
+use squall_checkers::{Anomaly, FaultEvent, History};
+use squall_nemeses::{Chaos, network};
+use squall_results::{Evidence, KeptData, Run, RunConfig};
+use squall_targets::agent::LogStamps;
+use squall_targets::{Cluster, Target};
+use squall_workloads::Client;
+
+use super::environment::Environment;
+use super::key_cleanup::{self, KeysFile};
+use super::readiness::RecoveryWait;
+use super::run_log::RunLog;
+use super::secrets::{self, LogWatch};
+use crate::event::{Event, Sink as _};
+use crate::output::progress::Display;
+
+/// The nodes of a run, and everything that must end with them.
+pub(crate) struct OpenCluster {
+    pub(crate) cluster: Cluster,
+    pub(crate) target: Arc<dyn Target>,
+    pub(crate) environment: Environment,
+    /// The faults of a run that is to be held. They are still in force.
+    pub(crate) unhealed: Option<(Chaos, RecoveryWait)>,
+    pub(super) run: Run,
+    pub(super) op_set: String,
+    pub(super) op_timeout: Duration,
+    /// The most bytes of data that are kept of all nodes together.
+    pub(super) data_cap: u64,
+    pub(super) display: Display,
+    pub(super) keys_file: Option<KeysFile>,
+    pub(super) stamps: Option<LogStamps>,
+    pub(super) log_watch: LogWatch,
+    /// Its lock tells `squall heal` that the run goes on.
+    pub(super) log: Option<RunLog>,
+}
+
+impl OpenCluster {
+    /// Begins to stamp the logs and to count the packets. Returns warnings: a run can do without either.
+    ///
+    /// # Errors
+    /// A capture was asked for and cannot be made.
+    pub(super) async fn start_recording(&mut self, pcap: bool) -> Result<Vec<String>> {
+        let nodes = &self.cluster.nodes;
+        let Environment::Local(_) = self.environment else {
+            // A running cluster may have no agents, and squall has no logs of it.
+            if let Environment::Ssh(_) = self.environment {
+                let stamped = join_all(nodes.iter().map(|node| node.stamp_logs())).await.into_iter();
+                return Ok(Vec::from_iter(stamped.filter_map(Result::err).map(no_times).take(1)));
+            }
+            return Ok(Vec::new());
+        };
+        let stamps = LogStamps::start(nodes.iter().map(|node| self.run.node_dir(node.name())).collect(), 0);
+        let mut warnings =
+            Vec::from_iter(stamps.map(|it| self.stamps = Some(it)).err().map(|it| no_times(it.into())));
+        let capture = pcap.then(|| std::path::absolute(self.run.pcap_path())).transpose()?;
+        if nodes.len() > 1 || pcap {
+            match network::count_traffic(&self.cluster, capture.as_deref()).await {
+                Err(error) if pcap => return Err(error.context("--pcap")),
+                Err(error) => warnings.push(format!("The packets between nodes are not counted: {error:#}.")),
+                Ok(()) => {}
+            }
+        }
+        Ok(warnings)
+    }
+
+    /// Takes the progress line off the terminal.
+    pub(crate) fn end_progress(&self) {
+        self.display.finish();
+    }
+
+    /// Heals the faults of a run that was held. Returns warnings, and the journal if it has grown.
+    pub(crate) async fn heal(&mut self) -> (Vec<String>, Option<Vec<FaultEvent>>) {
+        let Some((chaos, mut recovery_wait)) = self.unhealed.take() else { return Default::default() };
+        let failed = recovery_wait.heal(&chaos, false).await;
+        (failed.iter().map(not_healed).collect(), Some(chaos.events().await))
+    }
+
+    /// After a violation: reads the anomaly's keys from every node, then kills the target and keeps its data.
+    pub(crate) async fn examine(
+        &mut self,
+        config: &RunConfig,
+        history: &History,
+        anomaly: &Anomaly,
+    ) -> Evidence {
+        let mut evidence = Evidence::default();
+        self.display.event(Event::Phase("collecting evidence"));
+        if let Ok(client) = self.client() {
+            let readers = rereads::Readers { client, cluster: &self.cluster, op_timeout: self.op_timeout };
+            evidence.after_healing = readers.reread(config, history, anomaly, &self.op_set).await;
+        }
+        if self.data_cap == 0 || matches!(self.environment, Environment::Running(_)) {
+            return evidence;
+        }
+        let nodes = &self.cluster.nodes;
+        // All at once, so that no node reacts to the end of another. Files of a live process would not fit each other.
+        join_all(nodes.iter().map(|node| node.kill_processes())).await;
+        let copies =
+            join_all(nodes.iter().map(|node| node.keep_data(self.data_cap / nodes.len() as u64))).await;
+        for (node, copy) in nodes.iter().zip(copies) {
+            match copy {
+                Ok(copy) if copy.files == 0 && copy.left_out.is_empty() => {}
+                Ok(copy) => {
+                    let left_out = copy.left_out.into_iter().map(secrets::hidden).collect();
+                    let kept = KeptData { files: copy.files, bytes: copy.bytes, left_out };
+                    evidence.data.insert(node.name().to_owned(), kept);
+                }
+                Err(error) => eprintln!("warning  the data was not kept: {error:#}"),
+            }
+        }
+        evidence
+    }
+
+    /// Ends the cluster, and completes the files of the run. Returns warnings.
+    pub(crate) async fn close(mut self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if let Some(file) = self.keys_file.take() {
+            self.display.event(Event::Phase("removing the keys of the run"));
+            warnings.extend(self.remove_keys(file).await);
+        }
+        if let Environment::Local(_) = self.environment {
+            warnings.extend(self.store_traffic().await);
+        }
+        self.display.event(Event::Phase(self.environment.phases()[2]));
+        self.cluster.close().await;
+        drop((self.stamps, self.log_watch));
+        secrets::hide_in_evidence(&self.run);
+        self.display.finish();
+        warnings
+    }
+
+    fn client(&self) -> Result<Box<dyn Client>> {
+        self.target.client_of_run(&self.op_set, self.run.id(), &self.run.dir().join("nodes"))
+    }
+
+    async fn store_traffic(&self) -> Option<String> {
+        // A switch that has failed was reported already.
+        let traffic = network::traffic(&self.cluster).await.ok().filter(|traffic| traffic.is_object())?;
+        if let Err(error) = self.run.write_traffic(&traffic) {
+            return Some(format!("The packet counts were not stored: {error:#}."));
+        }
+        let left_out = traffic["not_captured"].as_u64().filter(|&packets| packets > 0)?;
+        Some(format!(
+            "packets.pcapng lacks the last {left_out} packets: it reached its limit, or the disk is full."
+        ))
+    }
+
+    /// Removes what clients have written to a cluster that outlives the run. A sentence if something remains.
+    async fn remove_keys(&self, file: KeysFile) -> Option<String> {
+        let nodes = self.cluster.nodes.iter().map(|handle| &handle.node);
+        let removed = match self.client() {
+            Ok(client) => key_cleanup::remove(client.as_ref(), nodes).await,
+            Err(error) => Err(error),
+        };
+        let remains = "The keys of this run, which have its name in theirs, are still on the cluster:";
+        match removed {
+            Ok(is_clean) => {
+                file.delete();
+                (!is_clean).then(|| format!("{remains} this client cannot remove them."))
+            }
+            Err(error) => Some(format!("{remains} {error:#}. Once it answers, `squall heal` removes them.")),
+        }
+    }
+}
+
+/// The warning for a fault that stays in force.
+pub(super) fn not_healed((fault, error): &(String, anyhow::Error)) -> String {
+    format!("A {fault} could not be healed: {error:#}.")
+}
+
+fn no_times(error: anyhow::Error) -> String {
+    format!("The log lines have no times: {error:#}.")
+}
+
+/// Completes the evidence of an invalid run whose cluster is closed, and stores it.
+pub(crate) fn store_evidence(run: &Run, config: &RunConfig, mut evidence: Evidence) -> Result<()> {
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    evidence.machine = format!("Linux {} {}", release.trim(), std::env::consts::ARCH);
+    evidence.unusual_lines = run.unusual_line_kinds(config);
+    run.write_evidence(&evidence)
+}
+
+/// A valid run keeps no core dumps of expected stops, and its log lines become the baseline for later runs.
+pub(crate) fn store_baseline(run: &Run, config: &RunConfig) -> Result<()> {
+    config.nodes.iter().for_each(|node| drop(fs::remove_file(run.node_dir(node).join("core"))));
+    run.remember_line_kinds(config)
+}
