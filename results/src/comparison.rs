@@ -107,6 +107,10 @@ fn properties(run: &Run, data: &RunData) -> Properties {
     let counts = [
         ("operations", totals.ops),
         ("ok", totals.ok),
+        ("fail", totals.fail),
+        ("of them cas mismatches", mismatches),
+        ("info", totals.info),
+        // Released names, for scripts that read the JSON. The terminal and the page leave these rows out.
         ("cas mismatches", mismatches),
         ("refused", totals.fail.saturating_sub(mismatches)),
         ("unknown", totals.info),
@@ -231,6 +235,7 @@ mod tests {
             ["anomalies", "stale-read", "cas mismatches", "refused"].map(value),
             ["26", "at least 1", "1", "0"]
         );
+        assert_eq!(["ok", "fail", "of them cas mismatches", "info"].map(value), ["1", "1", "1", "0"]);
         let in_trend = || store.trends().unwrap()[0].tests[0].points[0].recovery_ns;
         assert_eq!(in_trend(), Some(700));
         runs.iter().for_each(|run| std::fs::remove_file(run.history_path()).unwrap());

@@ -220,6 +220,7 @@ impl Hunt {
         let px = |value: f64| format!("{value:.1}");
         html! {
             div.legend {
+                span { "Runs that ended in each period of " (duration(step)) }
                 @for (series, (class, label)) in SERIES.iter().enumerate().filter(|&(series, _)| total(series) > 0) {
                     span { i.swatch.(class) {} (label) ": " (thousands(total(series))) }
                 }

@@ -14,8 +14,8 @@ pub(crate) fn scorecard(card: &Scorecard) -> Markup {
                 h2 { "What the system gave up" }
                 p.quiet {
                     "An operation counts under every kind of fault in force while it ran. Available is the share \
-                     of the clients' time in which they were served: not refused, and not waiting for an answer that \
-                     never came or came late (after the healing, or after 250 ms and four times the median). Latency \
+                     of the clients' time in which they were served: the operation ended as ok or as a cas mismatch, \
+                     and not late (after the healing, or after 250 ms and four times the median). Latency \
                      is that of ok operations. Recovered is the time from a healing until every node it concerned \
                      answered ok again, if no other fault came in between."
                     @if reads { " A read is stale if its value had been overwritten before it began." }

@@ -9,3 +9,5 @@ await click($("#save"));
 expect("the server has it", $("#state").textContent, "saved");
 const { summary } = await (await fetch(`/api${location.pathname.replace("run", "runs")}`)).json();
 expect("labels and note are kept", [summary.labels, summary.note], [["release", "<b>bold</b>"], "disk was full"]);
+expect("outcomes are ok, fail and info", /^[\d,]+ ops in .*: [\d,]+ ok, [\d,]+ fail.*, [\d,]+ info/.test($("#totals").textContent));
+expect("the chart has a legend", $$("#chart .legend span").slice(0, 4).map(key => key.textContent), ["ok/s", "fail/s", "info/s", "p99 latency"]);

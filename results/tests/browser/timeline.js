@@ -5,6 +5,8 @@ expect("operations", run.n, 3000);
 
 const whole = axis.to - axis.from;
 await click($("[data-do=zoom-in]"));
+const legends = Object.fromEntries($$(".track > .name:has(b)").map(name => [name.firstChild.textContent, name.children.length - 1]));
+expect("charts without a legend", ["Whole run", "Faults", "Throughput", "Latency"].filter(name => !legends[name]), []);
 expect("zoomed in", Math.round(whole / (axis.to - axis.from)), 2);
 const before = axis.from;
 await drag(timeline.canvas, [400, 20], [300, 20]);

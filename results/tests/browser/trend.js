@@ -5,3 +5,4 @@ expect("changes, the worst first", changes.map(text => text.split(" ")[0]), ["wo
 expect("in a sentence", changes[1].endsWith("found stale-read, which was not found the time before"));
 expect("a mark leads to its report", $(".strip .bad").getAttribute("href").endsWith("/report.html"));
 expect("one test is no plural", $("#trends p").textContent, "1 test, 2 results. Changes since the last time:");
+expect("the marks have a legend", $$(".legend span").slice(0, 2).map(key => key.textContent), ["valid", "invalid"]);

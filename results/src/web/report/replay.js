@@ -1,6 +1,6 @@
 // An anomaly step by step: its operations and the faults between them, beside the cluster as it was.
 
-const ANSWERS = ["ok", "failed", "no answer", "never answered"];
+const ANSWERS = ["ok", "fail", "info", "info, never answered"];
 
 /** The steps of an anomaly: an operation that nothing came between is one step, else its question and its answer are two. */
 function stepsOf(app, nth) {

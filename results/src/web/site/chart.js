@@ -62,13 +62,26 @@ function chart(activity, width, scale = scales([activity])) {
   return picture;
 }
 
+/** A legend from `[class, text]` pairs. The class gives the swatch its colour and shape. */
+function legend(entries) {
+  return make("div", { className: "legend" }, ...entries.map(([kind, text]) => make("span", {}, make("i", { className: `swatch key-${kind}` }), text)));
+}
+
+/** The legend of `chart`. It names only the kinds of fault band that are drawn. */
+function chartLegend({ faults }) {
+  const entries = [["ok", "ok/s"], ["fail", "fail/s"], ["info", "info/s"], ["p99", "p99 latency"]];
+  if (faults.some(fault => fault.confirmed)) entries.push(["fault", "confirmed fault"]);
+  if (faults.some(fault => !fault.confirmed)) entries.push(["unconfirmed", "unconfirmed fault"]);
+  return legend(entries);
+}
+
 /** Draws now, and again when the width changes. */
 function draw(place, activity, scale) {
   let width = -1;
   const check = () => {
     if (width === place.clientWidth) return;
     width = place.clientWidth;
-    place.replaceChildren(chart(activity, Math.max(240, width), scale));
+    place.replaceChildren(chartLegend(activity), chart(activity, Math.max(240, width), scale));
   };
   check();
   place.observer?.disconnect();

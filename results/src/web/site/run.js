@@ -15,8 +15,8 @@ function size(bytes) {
 }
 
 function coverage({ ops, ok, fail, info, duration_ns: ns, p99_ns: p99, faults, faults_confirmed: confirmed }, mismatches) {
-  const answers = `${count(ok)} ok${mismatches ? `, ${count(mismatches)} cas ${mismatches === 1 ? "mismatch" : "mismatches"}` : ""}`;
-  const parts = [`${count(ops)} operations in ${duration(ns)}: ${answers}, ${count(fail - mismatches)} refused, ${count(info)} unknown`];
+  const among = mismatches ? ` (${count(mismatches)} cas ${mismatches === 1 ? "mismatch" : "mismatches"})` : "";
+  const parts = [`${count(ops)} ${ops === 1 ? "op" : "ops"} in ${duration(ns)}: ${count(ok)} ok, ${count(fail)} fail${among}, ${count(info)} info`];
   if (p99) parts.push(`p99 ${duration(p99)}`);
   if (faults) parts.push(`${faults} ${faults === 1 ? "fault" : "faults"}, ${confirmed === faults ? "all" : confirmed} confirmed`);
   return parts.join("; ");

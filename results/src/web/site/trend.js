@@ -55,6 +55,8 @@ for (const trend of data) {
     make("h2", { textContent: trend.suite ? `Suite ${trend.suite}` : "Repeated runs" }),
     make("p", { className: "quiet", textContent: lead(trend) }),
     make("ul", { className: "changes" }, ...changes),
+    legend([["ok", trend.suite ? "right" : "valid"], ["bad", trend.suite ? "wrong" : "invalid"],
+      ...trend.suite ? [] : [["odd", "unknown or no verdict"]], ["line", "values over time, with the last one beside the line"]]),
     make("div", { className: "scroll" }, table)));
 }
 document.getElementById("none").hidden = data.length > 0;

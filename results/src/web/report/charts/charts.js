@@ -16,7 +16,8 @@ class Ruler extends Track {
 
 class Overview extends Track {
   constructor(app) {
-    super(app, "", 46);
+    super(app, "Whole run", 46);
+    this.captionAbove();
     this.element.dataset.ownDrag = "";
     this.canvas.style.cursor = "ew-resize";
     this.canvas.style.touchAction = "none";
@@ -65,6 +66,10 @@ class Overview extends Track {
     ctx.globalAlpha = 1;
     ctx.strokeStyle = theme.quiet;
     ctx.strokeRect(left + .5, .5, Math.max(2, right - left - 1), height - 1);
+    const legend = [["ok", theme.ok], ["fail", theme.fail], ["info", theme.info]];
+    if (bands.length) legend.push(["shaded: fault", theme.quiet]);
+    if (this.marks.size) legend.push(["▼ anomaly", theme.bad]);
+    this.say("Whole run", legend);
   }
 }
 
@@ -97,8 +102,10 @@ class Faults extends Track {
     super(app, "", 20);
     this.kinds = [...new Set(app.bands.map(band => band.fault))].sort();
     this.height = this.kinds.length * 22 + 4;
-    this.caption.remove();
     this.row = 22;
+    const looks = band => band.failed ? "outline: not injected" : band.confirmed ? "filled: confirmed" : "hatched: unconfirmed";
+    this.captionAbove();
+    this.say("Faults", [...new Set(app.bands.map(looks))].sort().map(text => [text, ""]));
   }
 
   draw(ctx, width, height) {

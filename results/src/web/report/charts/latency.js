@@ -30,7 +30,8 @@ class Latency extends Track {
         ctx.fill();
       }
     });
-    this.say("Latency of ok operations", [["p50", theme.p50], ["p95", theme.p95], ["p99", theme.p99]]);
+    const dots = [["• ok", theme.ok], ["• fail", theme.fail], ["• info", theme.info]];
+    this.say("Latency", [...dots, ["p50", theme.p50], ["p95", theme.p95], ["p99", theme.p99], ["of ok", theme.quiet]]);
   }
 
   tipAt(x) {

@@ -59,6 +59,11 @@ class Track {
     }));
   }
 
+  /** Moves the caption above the canvas, for a track that has no free space to lay it over. */
+  captionAbove() {
+    Object.assign(this.caption.style, { position: "relative", top: "0", flexWrap: "wrap", rowGap: "0", maxWidth: "calc(100% - 76px)" });
+  }
+
   paint() {
     const { width } = this.app.axis, ratio = devicePixelRatio || 1, { canvas, height } = this;
     const [w, h] = [Math.round(width * ratio), Math.round(height * ratio)];
