@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
+use crate::history::text::thousands;
 use crate::{Budget, Checker, History, Type, Valid, Verdict};
 
-/// Counts how many operations of each function were ok, failed, or are of unknown outcome.
+/// Counts how many operations of each function ended as ok, fail or info.
 ///
 /// As in Jepsen, a function of which no operation was ok makes the verdict unknown: nothing was learnt of it. But many
 /// stores have no `cas` and no `delete`: where all of them failed and writes were ok, that says nothing of the rest.
@@ -64,7 +65,8 @@ impl Checker for Stats {
             .filter(|&(&f, counts)| counts.ok == 0 && f != CRASH)
             .partition(|(f, counts)| is_lacking(f, counts));
         let [lacking, never] = [lacking, never].map(|of| of.into_iter().map(|(&f, _)| f).collect::<Vec<_>>());
-        let mut summary = format!("{} ok, {} failed, {} unknown", all.ok, all.fail, all.info);
+        let [ok, fail, info] = [all.ok, all.fail, all.info].map(thousands);
+        let mut summary = format!("{ok} ok, {fail} fail, {info} info");
         lacking.iter().for_each(|f| summary += &format!("; no {f} was ok"));
         let mut verdict = Verdict::valid("stats", &summary);
         if !never.is_empty() {
@@ -107,7 +109,7 @@ mod tests {
         ];
         let verdict = Stats.check(&ops.iter().cloned().collect());
         assert_eq!(verdict.valid, Valid::Unknown);
-        assert_eq!(verdict.reason.as_deref(), Some("no write was ok: 1 ok, 1 failed, 2 unknown"));
+        assert_eq!(verdict.reason.as_deref(), Some("no write was ok: 1 ok, 1 fail, 2 info"));
         let write = json!({"ok": 0, "fail": 0, "info": 2, "count": 2});
         assert_eq!(verdict.stats["by_f"]["write"], write);
         assert_eq!(verdict.stats["by_f"].as_object().unwrap().len(), 2);
@@ -117,7 +119,7 @@ mod tests {
         ops.extend(without_cas.iter().chain(&without_cas).cloned());
         ops.extend([Type::Invoke, Type::Info].map(|kind| op(4, "cas", kind)));
         let verdict = Stats.check(&ops.iter().cloned().collect());
-        assert_eq!(verdict.reason.as_deref(), Some("no cas, no write was ok: 1 ok, 3 failed, 3 unknown"));
+        assert_eq!(verdict.reason.as_deref(), Some("no cas, no write was ok: 1 ok, 3 fail, 3 info"));
 
         ops.push(op(2, "write", Type::Ok));
         let verdict = Stats.check(&ops.into_iter().collect());
@@ -125,7 +127,7 @@ mod tests {
             (verdict.valid, verdict.stats["ok"].as_u64(), verdict.stats["info"].as_u64()),
             (Valid::True, Some(2), Some(2))
         );
-        assert_eq!(verdict.summary, "2 ok, 3 failed, 2 unknown; no cas was ok");
+        assert_eq!(verdict.summary, "2 ok, 3 fail, 2 info; no cas was ok");
         assert_eq!(Stats.check(&History::new()).valid, Valid::True);
     }
 }

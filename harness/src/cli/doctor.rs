@@ -27,6 +27,7 @@ use crate::controller::environment::Environment;
 use crate::controller::readiness::start_target;
 use crate::controller::run_log::RunLog;
 use crate::exit::Exit;
+use crate::output::table::{Align, Table, paragraph};
 use crate::signals::Signals;
 use crate::spec::EnvironmentSpec;
 
@@ -109,7 +110,7 @@ pub(super) fn doctor(squall: &Squall, args: &DoctorArgs, store: &Store, json: bo
     if json {
         println!("{}", serde_json::to_string_pretty(&checks)?);
     } else {
-        table(&checks);
+        print!("{}", table(&checks));
         println!("\n{}", asked.verdict(fine));
     }
     Ok(Ended::Exit(if fine { Exit::Valid } else { Exit::Environment }))
@@ -407,27 +408,55 @@ impl Target for Nothing {
     }
 }
 
-/// For a person: a line a check, and two more where something is missing.
-fn table(checks: &[Check]) {
-    let mut on = "";
-    for check in checks {
+/// A row for each check. Under a check that failed: why, what is lost, and the remedy.
+fn table(checks: &[Check]) -> String {
+    let cells = |check: &Check| {
+        let (status, detail) = match (check.ok, check.needed) {
+            (true, _) => ("  ok", check.detail.as_str()),
+            (false, true) => ("  MISSING", ""),
+            (false, false) => ("  missing", ""),
+        };
+        [status, &check.name, detail].map(str::to_owned)
+    };
+    let rows = Vec::from_iter(checks.iter().map(cells));
+    let table = Table::fitting(&[Align::Left; 3], &rows);
+    let (mut text, mut on) = (String::new(), "");
+    for (check, row) in checks.iter().zip(&rows) {
         if check.on != on {
-            println!("{}{}", if on.is_empty() { "" } else { "\n" }, check.on);
+            text += &format!("{}{}\n", if on.is_empty() { "" } else { "\n" }, check.on);
             on = &check.on;
         }
-        let status = match (check.ok, check.needed) {
-            (true, _) => "ok",
-            (false, true) => "MISSING",
-            (false, false) => "missing",
-        };
-        println!("  {status:<7} {:<38} {}", check.name, check.detail);
+        text += &table.row(row);
         if !check.ok {
-            let more = [("lost", &check.lost), ("remedy", &check.remedy)];
-            for (what, text) in more {
-                if let Some(text) = text.as_ref().filter(|text| !text.is_empty()) {
-                    println!("          {:<38} {what}: {text}", "");
+            let more = [
+                ("why:", Some(&check.detail)),
+                ("lost:", check.lost.as_ref()),
+                ("remedy:", check.remedy.as_ref()),
+            ];
+            for (label, note) in more {
+                if let Some(note) = note.filter(|note| !note.is_empty()) {
+                    text += &paragraph(&format!("    {label:<8}"), note);
                 }
             }
         }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::table::assert_fits;
+
+    #[test]
+    fn the_table_fits_80_columns_and_keeps_a_command_on_one_line() {
+        let command = "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0";
+        let missing =
+            Unavailable::new("it is forbidden ".repeat(9), format!("run as root, or allow it: {command}"));
+        let checks = [
+            Check::of("n1", "pid, mount and network namespaces", "", Ok("n1 10.0.0.1, ".repeat(9)), true),
+            Check::of("n1", "user namespaces", "local clusters", Err(missing.into()), true),
+        ];
+        assert_fits(&table(&checks), &[command, "MISSING  user namespaces", "local clusters"]);
     }
 }

@@ -4,19 +4,21 @@ use std::io::{self, ErrorKind};
 
 use anyhow::Result;
 use serde_json::json;
-use squall_checkers::history::text::count;
+use squall_checkers::history::text::{count, thousands};
 use squall_results::{Comparison, ListedRun, Remarks, RunStatus, Store, Timestamp, Trend};
 use squall_targets::cluster::Unavailable;
 
 use super::args::{DiffArgs, LabelArgs, PruneArgs, RunsCommand};
 use super::export;
 use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::output::table::Align::{Left, Right};
+use crate::output::table::{Table, paragraph};
 
 /// Results of a test in a line of the trend.
-const MARKS: usize = 30;
+const MARKS: usize = 20;
 
-/// The widest name in a table.
-const NAME_CHARS: usize = 60;
+/// Rows of a comparison that repeat `fail` and `info` under the names that older scripts read from the JSON.
+const OLD_ROWS: [&str; 3] = ["cas mismatches", "refused", "unknown"];
 
 /// `squall runs` with any of its commands.
 pub(super) fn runs(command: Option<RunsCommand>, store: &Store, json: bool) -> Result<Exit> {
@@ -43,22 +45,36 @@ fn list(store: &Store, json: bool) -> Result<Exit> {
         return Ok(Exit::NothingRan);
     }
     if !json {
-        println!("{:<44} {:<16} {:>9} {:>7}  {:<24} anomalies", "run", "verdict", "ops", "time", "nemeses");
-        for run in runs {
-            let (ops, seconds) = run.totals.map_or_else(Default::default, |totals| {
-                (totals.ops.to_string(), format!("{} s", totals.duration_ns / 1_000_000_000))
-            });
-            let labels = run.labels.iter().map(|label| format!(" [{label}]")).collect::<String>();
-            println!(
-                "{:<44} {:<16} {ops:>9} {seconds:>7}  {:<24} {}{labels}",
-                run.id,
-                format!("{}{}", run.status, if run.is_cut_off() { ", cut off" } else { "" }),
-                run.nemeses.join(","),
-                run.anomalies.join(",")
-            );
-        }
+        print!("{}", list_text(&runs));
     }
     Ok(Exit::Valid)
+}
+
+/// A row for each run, and under it the nemeses, anomalies and labels of the run.
+fn list_text(runs: &[ListedRun]) -> String {
+    let cells = |run: &ListedRun| {
+        let (ops, seconds) = run.totals.map_or_else(Default::default, |totals| {
+            (thousands(totals.ops), format!("{:.1} s", totals.duration_ns as f64 / 1e9))
+        });
+        let cut_off = if run.is_cut_off() { ", cut off" } else { "" };
+        [run.id.clone(), format!("{}{cut_off}", run.status), ops, seconds]
+    };
+    let mut rows = vec![["run", "verdict", "ops", "time"].map(str::to_owned)];
+    rows.extend(runs.iter().map(cells));
+    let table = Table::fitting(&[Left, Left, Right, Right], &rows);
+    let mut text = table.row(&rows[0]);
+    for (run, row) in runs.iter().zip(&rows[1..]) {
+        text += &table.row(row);
+        let lists = [("nemeses", &run.nemeses), ("anomalies", &run.anomalies)];
+        let lists = lists.iter().filter(|(_, items)| !items.is_empty());
+        let mut details =
+            Vec::from_iter(lists.map(|(name, items)| format!("{name}: {}", items.join(", ")))).join("; ");
+        details.extend(run.labels.iter().map(|label| format!(" [{label}]")));
+        if !details.is_empty() {
+            text += &paragraph("  ", &details);
+        }
+    }
+    text
 }
 
 fn show(store: &Store, wanted: &str, json: bool) -> Result<Exit> {
@@ -93,23 +109,21 @@ fn diff(store: &Store, args: &DiffArgs, json: bool) -> Result<Exit> {
         println!("{}", serde_json::to_string_pretty(&comparison)?);
         return Ok(Exit::Valid);
     }
-    let shown: Vec<_> = comparison.rows.iter().filter(|row| args.all || row.differs).collect();
-    let width = |texts: &mut dyn Iterator<Item = &str>| {
-        texts.map(|text| text.chars().count()).max().unwrap_or(0).min(NAME_CHARS)
-    };
-    let name = width(&mut shown.iter().map(|row| row.name.as_str()));
-    let before =
-        width(&mut shown.iter().map(|row| row.values[0].as_str()).chain([comparison.runs[0].as_str()]));
-    println!("{:name$}  {:before$}  {}", "", comparison.runs[0], comparison.runs[1]);
+    println!("before   {}\nafter    {}\n", comparison.runs[0], comparison.runs[1]);
+    let mut rows = vec![["", "before", "after"].map(str::to_owned)];
     let mut section = "";
-    for row in shown {
+    for row in comparison.rows.iter().filter(|row| args.all || row.differs) {
+        if row.section == "operations" && OLD_ROWS.contains(&row.name.as_str()) {
+            continue;
+        }
         if row.section != section {
             section = row.section;
-            println!("{section}");
+            rows.push([section, "", ""].map(str::to_owned));
         }
         let [a, b] = row.values.each_ref().map(|value| if value.is_empty() { "-" } else { value });
-        println!("{:name$}  {a:before$}  {b}", row.name);
+        rows.push([format!("  {}", row.name), a.to_owned(), b.to_owned()]);
     }
+    print!("{}", Table::of(&[Left; 3], &rows));
     Ok(Exit::Valid)
 }
 
@@ -124,7 +138,7 @@ fn trend(store: &Store, html: bool, json: bool) -> Result<Exit> {
     } else if json {
         println!("{}", serde_json::to_string_pretty(&trends)?);
     } else {
-        trends.iter().for_each(print_trend);
+        trends.iter().for_each(|trend| print!("{}", trend_text(trend)));
     }
     if trends.is_empty() {
         let what = "no test has two results yet: each pass through squall suite adds one, and so does each \
@@ -134,20 +148,16 @@ fn trend(store: &Store, html: bool, json: bool) -> Result<Exit> {
     Ok(Exit::Valid)
 }
 
-fn print_trend(trend: &Trend) {
-    match trend.suite.as_str() {
-        "" => println!("# repeated runs\n"),
-        suite => println!("# suite {suite}\n"),
-    }
+fn trend_text(trend: &Trend) -> String {
+    let (mut text, legend) = match trend.suite.as_str() {
+        "" => ("# repeated runs\n\n".to_owned(), ". valid, X invalid, ? unknown or no verdict"),
+        suite => (format!("# suite {suite}\n\n"), ". right, X wrong"),
+    };
     for change in &trend.changes {
-        println!("changed  {}: {}", change.test, change.sentence);
+        text += &paragraph("changed  ", &format!("{}: {}", change.test, change.sentence));
     }
-    let names = trend.tests.iter().map(|test| test.name.chars().count()).max().unwrap_or(0).min(NAME_CHARS);
     let seconds = |ns: Option<u64>| ns.map_or("-".to_owned(), |ns| format!("{:.3} s", ns as f64 / 1e9));
-    println!(
-        "{:names$}  {:>10} {:>10} {:>12}  results, the last on the right",
-        "test", "p99", "recovery", "time to find"
-    );
+    let mut rows = vec![["test", "p99", "recovery", "time to find", "results"].map(str::to_owned)];
     for test in &trend.tests {
         let mark = |status: &str| match status {
             "right" | "valid" => '.',
@@ -158,9 +168,10 @@ fn print_trend(trend: &Trend) {
         let marks: String = recent.iter().map(|point| mark(&point.status)).collect();
         let last = recent.last().cloned().unwrap_or_default();
         let [p99, recovery, found] = [last.p99_ns, last.recovery_ns, last.found_ns].map(seconds);
-        println!("{:names$}  {p99:>10} {recovery:>10} {found:>12}  {marks}", test.name);
+        rows.push([test.name.clone(), p99, recovery, found, marks]);
     }
-    print!("\n");
+    text += &Table::of(&[Left, Right, Right, Right, Left], &rows);
+    text + &format!("results, the last on the right: {legend}\n\n")
 }
 
 fn label(store: &Store, args: &LabelArgs, json: bool) -> Result<Exit> {
@@ -228,4 +239,36 @@ pub(super) fn serve(store: Store, listen: std::net::SocketAddr) -> Result<Exit> 
         }
     })?;
     Ok(Exit::Valid)
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_results::{Change, ChangeKind, Point, RunConfig, TestTrend};
+
+    use super::*;
+    use crate::output::table::assert_fits;
+
+    #[test]
+    fn the_list_fits_80_columns_with_a_long_id_and_many_nemeses() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut run = ListedRun::read(&Store::open(dir.path()).create(&RunConfig::default()).unwrap());
+        run.id = "20261218-021631-my-database-with-a-long-name-exactly-once-append-7f3a".into();
+        run.nemeses = vec!["partition:primaries".into(); 7];
+        run.anomalies = vec!["lost-write".into(), "stale-read".into()];
+        run.totals = Some(squall_results::Totals { ops: 1_234_567, ..Default::default() });
+        assert_fits(&list_text(std::slice::from_ref(&run)), &[&run.id, "1,234,567", "stale-read"]);
+    }
+
+    #[test]
+    fn the_trend_fits_80_columns_and_explains_its_marks() {
+        let name =
+            "--nemesis partition,kill,pause --target refkv --time-limit 5s --option design=primary-async";
+        let point = Point { status: "wrong".into(), p99_ns: Some(12_000_000_000), ..Point::default() };
+        let trend = Trend {
+            suite: "own".into(),
+            changes: vec![Change { test: name.into(), kind: ChangeKind::New, sentence: "new, VALID".into() }],
+            tests: vec![TestTrend { name: name.into(), points: vec![point; 50] }],
+        };
+        assert_fits(&trend_text(&trend), &[&"X".repeat(MARKS), "12.000 s", "X wrong"]);
+    }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod ci;
 pub(crate) mod progress;
 pub(crate) mod summary;
+pub(crate) mod table;
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use squall_checkers::history::text::thousands;
 use squall_checkers::{Op, Process, Type, Value};
 
 use crate::event::{Event, Sink};
@@ -102,9 +103,9 @@ impl Display {
             self.phase,
             time_ns / 1_000_000_000,
             self.total.as_secs(),
-            self.ok,
-            self.fail,
-            self.info,
+            thousands(self.ok),
+            thousands(self.fail),
+            thousands(self.info),
             self.latencies.p99(time_ns).map_or_else(|| "-".to_owned(), millis),
         ));
         self.bar.tick();

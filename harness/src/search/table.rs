@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use squall_checkers::history::text::{count, printable};
+use squall_checkers::history::text::{count, printable, thousands};
 use squall_results::hunt::{Finding, Signature};
 
 use super::tally::Tally;
@@ -41,9 +41,9 @@ impl Table {
         let hunt = &tally.stored.hunt;
         let mut lines = vec![
             format!("{}  {} of {}", self.title, seconds(elapsed), seconds(self.max)),
-            format!("  runs        {:>10}", hunt.runs.len()),
-            format!("  operations  {:>10}", hunt.ops()),
-            format!("  faults      {:>10}  took effect", hunt.faults()),
+            format!("  runs        {:>10}", thousands(hunt.runs.len())),
+            format!("  operations  {:>10}", thousands(hunt.ops())),
+            format!("  faults      {:>10}  took effect", thousands(hunt.faults())),
             {
                 let ago = seconds(elapsed.saturating_sub(tally.news));
                 format!("  behaviour   {:>10}  kinds, the last new one {ago} ago", tally.behaviour.len())

@@ -283,6 +283,14 @@ impl Said {
         found.unwrap_or_else(|| panic!("no line begins with {word:?}: {self:#?}")).trim()
     }
 
+    /// Fails if a line of standard output is wider than 80 columns, unless it holds a command or a path to copy.
+    #[track_caller]
+    pub(crate) fn fits_80_columns(&self) {
+        let mut lines =
+            self.stdout.lines().filter(|line| !line.starts_with("again ") && !line.starts_with("report "));
+        assert!(lines.all(|line| line.chars().count() <= 80), "{}", self.stdout);
+    }
+
     /// The answer as one JSON document.
     #[track_caller]
     pub(crate) fn json(&self) -> Value {

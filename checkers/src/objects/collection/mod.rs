@@ -361,7 +361,7 @@ impl Tally {
         } else if let Some(reason) = self.undecided {
             Verdict::unknown(name, reason)
         } else {
-            Verdict::valid(name, format!("{} ops linearizable", self.ops))
+            Verdict::valid(name, "linearizable")
         };
         verdict
             .stat("keys", self.keys)

@@ -269,7 +269,7 @@ fn judge(parts: &[Part<'_>], steps_max: u64, budget: &Budget) -> Vec<Report> {
 }
 
 fn valid(name: &str, keys: usize, ops: usize, reports: &[Report]) -> Verdict {
-    let summary = format!("{} on {} linearizable", count(ops, "op"), count(keys, "key"));
+    let summary = format!("{} linearizable", count(keys, "key"));
     with_stats(Verdict::valid(name, summary), keys, ops, reports)
 }
 

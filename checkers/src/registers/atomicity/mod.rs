@@ -29,6 +29,7 @@ use cluster::{Conflict, Key, Times};
 use crate::checker::{NO_TIMES, without_real_time};
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::sentence::Mark::Detail;
+use crate::history::text::count;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
@@ -131,7 +132,7 @@ impl KAtomicity {
                 }
             }
         }
-        let size = format!("{} operations on {} keys", kv.ops.len(), keys.len());
+        let size = count(keys.len(), "key");
         let reads = |k: u64| match k {
             1 => "every read returned the last value written".to_owned(),
             k => format!("every read returned one of the last {k} values written"),
@@ -245,7 +246,7 @@ impl DeltaAtomicity {
                 0 => "no read is stale".to_owned(),
                 delta => format!("reads are at most {} stale", millis(delta)),
             };
-            Verdict::valid(self.name(), format!("{how}: {} operations on {} keys", kv.ops.len(), keys.len()))
+            Verdict::valid(self.name(), format!("{how}: {}", count(keys.len(), "key")))
         } else {
             let most = millis(bound.unwrap_or(0));
             let summary = format!("{found} of {} keys are more than {most} stale", keys.len());

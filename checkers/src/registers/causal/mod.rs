@@ -38,6 +38,7 @@ use cc::{Keep, Pattern};
 pub(crate) use writers::Writers;
 
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::text::count;
 use crate::registers::{self, Kv, Sessions, Stop};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
@@ -193,7 +194,7 @@ impl Causal {
     }
 
     fn verdict(&self, kv: &Kv, findings: Findings, budget: &Budget) -> Verdict {
-        let size = format!("{} operations in {} sessions on {} keys", kv.ops.len(), kv.sessions(), kv.keys);
+        let size = format!("{} on {}", count(kv.sessions(), "session"), count(kv.keys, "key"));
         let verdict = if findings.patterns.is_empty() {
             match findings.unfinished.or_else(|| kv.ambiguous.clone()) {
                 Some(reason) => Verdict::unknown(self.name(), reason),

@@ -21,6 +21,7 @@ use order::Order;
 use search::{Found, Search};
 
 use crate::entry::{self, CheckerEntry};
+use crate::history::text::count;
 use crate::objects::linear::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use crate::objects::linear::meter::Limit;
 use crate::registers::{self, Describer, Kv, Sessions, Source};
@@ -195,7 +196,7 @@ impl Checker for Sequential {
                 (_, Some(reason)) => Verdict::unknown(self.name(), reason),
                 (Found::Order, None) => Verdict::valid(
                     self.name(),
-                    format!("{n} operations in {} sessions fit one order", kv.sessions()),
+                    format!("the operations of {} fit one order", count(kv.sessions(), "session")),
                 ),
                 (Found::Capped, None) => Verdict::unknown(
                     self.name(),

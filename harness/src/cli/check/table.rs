@@ -1,6 +1,7 @@
 //! The result table of `squall check` for several files.
 
 use anyhow::Error;
+use squall_checkers::history::text::thousands;
 use squall_checkers::{Valid, Verdict};
 use squall_results::Totals;
 
@@ -47,7 +48,7 @@ fn row(name: &str, judged: &Result<Judged, Error>) -> [String; 6] {
         verdict.valid.word().to_owned(),
         name.to_owned(),
         judged.format.map_or_else(|| "run".to_owned(), |format| format.to_string()),
-        ops.to_string(),
+        thousands(ops),
         judged.checkers().join(","),
         sentence(verdict),
     ]

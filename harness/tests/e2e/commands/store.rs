@@ -16,12 +16,11 @@ fn runs_are_compared_labelled_and_pruned() {
     folder.squall(&format!("{SHORT} 11110000")).code(0);
     folder.squall(&format!("{SHORT} 22220000")).code(0);
     let diff = folder.squall("runs diff 1111 2222").code(0);
-    assert!(
-        diff.line("seed").contains("11110000  22220000") || diff.line("seed").contains("22220000"),
-        "{diff:#?}"
-    );
+    assert_eq!(Vec::from_iter(diff.line("  seed").split_whitespace()), ["11110000", "22220000"]);
     assert!(!diff.stdout.contains("workload"), "what is equal is left out: {diff:#?}");
-    assert!(folder.squall("runs diff 1111 2222 --all").code(0).line("workload").contains("set"));
+    let all = folder.squall("runs diff 1111 2222 --all").code(0);
+    assert!(all.line("  workload").contains("set"));
+    all.fits_80_columns();
 
     let labelled = folder.squall("runs label 1111 release --note keep").code(0);
     assert_eq!((labelled.line("labels"), labelled.line("note")), ("release", "keep"));

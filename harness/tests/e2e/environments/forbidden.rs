@@ -40,6 +40,7 @@ fn doctor_finds_nothing_missing_here_and_names_the_remedy_where_something_is() {
     let fine = folder.squall("doctor").code(0);
     assert!(!fine.stdout.contains("MISSING"), "{fine:#?}");
     assert!(fine.stdout.contains("squall demo can run"));
+    fine.fits_80_columns();
 
     // What it keeps for a moment stayed for ever when it was killed.
     let kept = tempfile::tempdir().unwrap();
@@ -52,8 +53,10 @@ fn doctor_finds_nothing_missing_here_and_names_the_remedy_where_something_is() {
     }
 
     let said = forbidden(&folder, "doctor").code(3);
-    assert!(said.stdout.contains("MISSING user namespaces"), "{said:#?}");
-    assert!(said.stdout.contains("remedy: run as root, or allow it: sudo sysctl user.max_user_namespaces="));
+    assert!(said.stdout.contains("MISSING  user namespaces"), "{said:#?}");
+    assert!(said.stdout.contains("remedy: run as root, or allow it:"), "{said:#?}");
+    assert!(said.stdout.contains("sudo sysctl user.max_user_namespaces=10000"), "{said:#?}");
+    said.fits_80_columns();
     let said = forbidden(&folder, "doctor --json").code(3);
     let probes = said.json();
     let missing = probes.as_array().unwrap().iter().filter(|probe| probe["ok"] == false);

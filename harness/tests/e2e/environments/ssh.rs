@@ -361,7 +361,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
             // Who asks for nothing is told what was tried, and by which way.
             let said = machines.squall("doctor --ssh-option Port=23").code(3);
             println!("{}", said.stdout);
-            let log_in = format!("`ssh -F {} -o Port=23 10.93.0.2` must work", config.display());
+            let log_in = format!("`ssh -F {} -o Port=23 10.93.0.2`", config.display());
             assert!(said.stdout.contains(&log_in), "{said:#?}");
             assert!(said.stdout.contains("n2 (10.93.0.2): it cannot be reached"), "{said:#?}");
             let way = format!("{reached} --ssh-option Port=23 --ssh-config {}", config.display());

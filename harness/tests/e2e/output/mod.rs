@@ -191,6 +191,20 @@ fn stored_runs_and_a_dry_run() {
 }
 
 #[test]
+fn all_screens_count_operations_alike() {
+    let transcript = Transcript::with_stored_runs();
+    let diff = transcript.run("runs diff format-1 format-2 --all").code(0);
+    diff.fits_80_columns();
+    let first = |row: &str| diff.line(&format!("  {row} ")).split(' ').next().unwrap();
+    let outcomes = format!("{} ok, {} fail, {} info", first("ok"), first("fail"), first("info"));
+    assert!(!diff.stdout.contains("refused") && !diff.stdout.contains("unknown"), "{diff:#?}");
+    let check = transcript.run("check format-1").code(0);
+    assert!(check.line("VALID").contains(&format!("{} ops in 4.85 s: {outcomes}", first("operations"))));
+    assert_eq!(check.line("  valid    stats"), outcomes);
+    assert!(transcript.run("runs").line("format-1").contains(first("operations")));
+}
+
+#[test]
 fn verdicts_on_the_examples_of_models() {
     let mut transcript = Transcript::new();
     for model in transcript.names("list models") {
