@@ -10,11 +10,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde::Serialize;
 use squall_checkers::history::FinalRecovery;
-use squall_checkers::{Budget, Judge, Unknown};
+use squall_checkers::history::text::thousands;
+use squall_checkers::{Budget, Judge, Unknown, Valid};
 use squall_results::{Availability, Losses, Report, RunData, Store, seed_hex};
 
 use crate::controller::plan::{UnsupportedWorkload, plan};
 use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::output::table::{Align, Table, paragraph};
 use crate::runner::{Caller, Runner};
 use crate::{Squall, TestSpec};
 
@@ -26,6 +28,24 @@ const REGISTERS: &str = "staleness";
 
 /// Elements that must stay.
 const ELEMENTS: &str = "set";
+
+/// The most systems side by side. More systems continue in another table.
+const SYSTEMS_MAX: usize = 3;
+
+/// A measured value, or the reason why there is none.
+type Cell = Result<String, &'static str>;
+
+const NO_OPS: &str =
+    "no operation ran in this state: the state did not occur in the system's run, or was too short";
+const NO_OK: &str = "no operation was ok in this state, so there is no latency";
+const NO_HEALING: &str =
+    "no recovery was measured: the fault was not healed, or the next fault or the end of the run came first";
+const NOT_PROBED: &str = "the run did not measure a final recovery";
+const NOT_RECOVERED: &str = "the system did not recover after the last fault";
+const NO_READS: &str = "no read was ok";
+const NO_SETS: &str = "the system does not support the set workload";
+const NO_WRITES: &str = "no write was ok, or no read after the last recovery shows whether one was kept";
+const UNDECIDED: &str = "the checkers could not decide on a model; `squall check RUN --profile` says why";
 
 /// What a system showed.
 #[derive(Debug, Serialize)]
@@ -44,6 +64,12 @@ struct Measured {
     runs: Vec<String>,
     /// Time until every node answered after the last healing.
     recovered_s: Option<f64>,
+    /// Whether the run waited for that recovery.
+    #[serde(skip)]
+    is_probed: bool,
+    /// Whether the checkers decided on every model, so that an empty `holds` means that none held.
+    #[serde(skip)]
+    is_decided: bool,
 }
 
 /// Runs every system under the faults and the load of `base`, and prints a table or one JSON document.
@@ -114,6 +140,10 @@ fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Mea
         availability: report.availability(),
         time_served: report.time_served().into_iter().collect(),
         losses: report.losses(),
+        is_probed: FinalRecovery::last(&registers.history).is_some(),
+        is_decided: profile.as_ref().is_ok_and(|(profile, _)| {
+            profile.levels.iter().all(|level| level.verdict.valid != Valid::Unknown)
+        }),
         holds: profile.map(|(profile, _)| profile.strongest).unwrap_or_default(),
         elements: elements.map(|elements| Report::new(elements).losses()),
         runs: [registers].into_iter().chain(elements).map(|run| run.id.clone()).collect(),
@@ -123,13 +153,37 @@ fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Mea
     }
 }
 
-/// A column for each system.
+/// A column for each system. An empty cell has the number of a footnote that says why it is empty.
 fn table(measured: &[Measured]) -> String {
-    let mut rows: Vec<Vec<String>> = Vec::new();
-    let mut row = |name: String, cell: &dyn Fn(&Measured) -> String| {
-        rows.push([name].into_iter().chain(measured.iter().map(cell)).collect());
+    let (rows, mut reasons, mut tables) = (rows(measured), Vec::new(), Vec::new());
+    let mut shown = |cell: &Cell| {
+        cell.clone().unwrap_or_else(|reason| {
+            if !reasons.contains(&reason) {
+                reasons.push(reason);
+            }
+            format!("- [{}]", reasons.iter().take_while(|other| **other != reason).count() + 1)
+        })
     };
-    row(String::new(), &|of| of.system.clone());
+    for first in (0..measured.len()).step_by(SYSTEMS_MAX) {
+        let part = |(name, cells): &(String, Vec<Cell>)| {
+            let cells = cells[first..].iter().take(SYSTEMS_MAX).map(&mut shown);
+            Vec::from_iter([name.clone()].into_iter().chain(cells))
+        };
+        let part = Vec::from_iter(rows.iter().map(part));
+        tables.push(Table::of(&vec![Align::Left; part[0].len()], &part));
+    }
+    let notes = reasons.iter().zip(1..).map(|(reason, number)| paragraph(&format!("[{number}] "), reason));
+    tables.extend(Some(String::from_iter(notes)).filter(|notes| !notes.is_empty()));
+    tables.join("\n")
+}
+
+/// The name of each row, and its cell for each system.
+fn rows(measured: &[Measured]) -> Vec<(String, Vec<Cell>)> {
+    let mut rows = Vec::new();
+    let mut row = |name: &str, cell: &dyn Fn(&Measured) -> Cell| {
+        rows.push((name.to_owned(), measured.iter().map(cell).collect()));
+    };
+    row("", &|of| Ok(of.system.clone()));
     let mut states: Vec<&str> = Vec::new();
     for state in measured.iter().flat_map(|of| &of.availability).map(|state| state.state.as_str()) {
         if !states.contains(&state) {
@@ -137,58 +191,49 @@ fn table(measured: &[Measured]) -> String {
         }
     }
     for state in states {
-        let of = |cell: fn(&Availability) -> String| {
+        let time = |ns: fn(&Availability) -> Option<u64>, reason: &'static str| {
             move |of: &Measured| {
-                of.availability.iter().find(|other| other.state == state).map_or_else(none, cell)
+                let found = of.availability.iter().find(|other| other.state == state).ok_or(NO_OPS)?;
+                let ns = ns(found).ok_or(if found.ops == 0 { NO_OPS } else { reason })?;
+                Ok(format!("{:.1} ms", ns as f64 / 1e6))
             }
         };
         let when = if state == "normal" { "normally".to_owned() } else { format!("during {state}") };
-        row(format!("time served {when}"), &|of| {
-            of.time_served.get(state).map_or_else(none, |share| format!("{:.1} %", 100.0 * share))
+        row(&format!("time served {when}"), &|of| {
+            of.time_served.get(state).copied().map(percent).ok_or(NO_OPS)
         });
-        row("  latency, half of the requests".to_owned(), &of(|state| milliseconds(state.p50_ns)));
-        row("  latency, 99 % of them".to_owned(), &of(|state| milliseconds(state.p99_ns)));
-        let heals = |of: &Measured| {
-            of.availability.iter().any(|other| other.state == state && other.recovered_ns.is_some())
-        };
-        if measured.iter().any(heals) {
-            row("  slowest recovery".to_owned(), &of(|state| milliseconds(state.recovered_ns)));
+        row("  median latency", &time(|state| state.p50_ns, NO_OK));
+        row("  p99 latency", &time(|state| state.p99_ns, NO_OK));
+        let recovery = time(|state| state.recovered_ns, NO_HEALING);
+        if measured.iter().any(|of| recovery(of).is_ok()) {
+            row("  slowest recovery", &recovery);
         }
     }
-    row("recovery after the last fault".to_owned(), &|of| {
-        of.recovered_s.map_or_else(none, |took| format!("{:.1} ms", took * 1e3))
+    row("recovery after the last fault", &|of| {
+        let took = of.recovered_s.ok_or(if of.is_probed { NOT_RECOVERED } else { NOT_PROBED })?;
+        Ok(format!("{:.1} ms", took * 1e3))
     });
-    row("stale reads".to_owned(), &|of| share(of.losses.stale, of.losses.reads));
-    row("  the oldest".to_owned(), &|of| format!("{:.0} ms", of.losses.oldest_ns as f64 / 1e6));
-    let lost = |losses: Losses| format!("{} of {}", losses.lost, losses.writes);
-    if measured.iter().any(|of| of.elements.is_some()) {
-        row("acknowledged elements lost".to_owned(), &|of| of.elements.map_or_else(none, lost));
-    }
-    row("last writes of keys lost".to_owned(), &|of| lost(of.losses));
-    row("strongest model that held".to_owned(), &|of| match of.holds.as_slice() {
-        [] => "none".to_owned(),
-        holds => holds.join(", "),
-    });
-    let columns = measured.len() + 1;
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
+    let reads = |of: &Measured| Some(of.losses.reads).filter(|&reads| reads > 0).ok_or(NO_READS);
+    row("stale reads", &|of| Ok(percent(of.losses.stale as f64 / reads(of)? as f64)));
+    row("  the oldest", &|of| reads(of).map(|_| format!("{:.0} ms", of.losses.oldest_ns as f64 / 1e6)));
+    let lost = |losses: Losses| match losses.writes {
+        0 => Err(NO_WRITES),
+        writes => Ok(format!("{} of {}", thousands(losses.lost), thousands(writes))),
     };
-    rows.iter().map(line).collect()
+    if measured.iter().any(|of| of.elements.is_some()) {
+        row("acknowledged elements lost", &|of| lost(of.elements.ok_or(NO_SETS)?));
+    }
+    row("last writes of keys lost", &|of| lost(of.losses));
+    row("strongest model that held", &|of| match of.holds.as_slice() {
+        [] if of.is_decided => Ok("none".to_owned()),
+        [] => Err(UNDECIDED),
+        holds => Ok(holds.join(", ")),
+    });
+    rows
 }
 
-fn none() -> String {
-    "-".to_owned()
-}
-
-fn share(part: u64, whole: u64) -> String {
-    if whole == 0 { none() } else { format!("{:.1} %", 100.0 * part as f64 / whole as f64) }
-}
-
-fn milliseconds(ns: Option<u64>) -> String {
-    ns.map_or_else(none, |ns| format!("{:.1} ms", ns as f64 / 1e6))
+fn percent(share: f64) -> String {
+    format!("{:.1} %", 100.0 * share)
 }
 
 #[cfg(test)]
@@ -197,6 +242,7 @@ mod tests {
     use squall_checkers::{Op, Process, Type};
 
     use super::*;
+    use crate::output::table::assert_fits;
 
     fn system(name: &str, state: &str, answered: u64) -> Measured {
         let availability = Availability {
@@ -217,6 +263,8 @@ mod tests {
             elements: Some(Losses { writes: 50, lost: 3, ..Losses::default() }),
             runs: Vec::new(),
             recovered_s: Some(0.25),
+            is_probed: true,
+            is_decided: true,
         }
     }
 
@@ -232,14 +280,32 @@ mod tests {
     }
 
     #[test]
+    fn every_empty_cell_refers_to_its_reason_and_many_systems_fit() {
+        let mut silent = Measured { is_decided: false, ..measure("silent", &RunData::default(), None) };
+        silent.availability = system("", "normal", 0).availability;
+        (silent.availability[0].p50_ns, silent.is_probed, silent.holds) = (None, true, Vec::new());
+        let mut systems =
+            Vec::from_iter((0..6).map(|_| system("primary-async", "partition, minority side", 9)));
+        systems.push(silent);
+        let text = table(&systems);
+        assert_fits(&text, &["silent"]);
+        let words = Vec::from_iter(text.split_whitespace());
+        assert!(words.windows(2).all(|pair| pair[0] != "-" || pair[1].starts_with('[')), "{text}");
+        let reasons = [NO_OPS, NO_OK, NOT_RECOVERED, NO_READS, NO_SETS, NO_WRITES, UNDECIDED];
+        for reason in reasons {
+            assert_eq!(words.join(" ").matches(&format!("] {reason}")).count(), 1, "{reason}\n{text}");
+        }
+    }
+
+    #[test]
     fn systems_stand_side_by_side() {
         let table = table(&[system("raft", "normal", 200), system("quorum", "partition", 199)]);
         let row = |name: &str| -> Vec<&str> {
             let line = table.lines().find(|line| line.starts_with(name)).unwrap();
             line[name.len()..].split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
         };
-        assert_eq!(row("time served normally"), ["100.0 %", "-"]);
-        assert_eq!(row("time served during partition"), ["-", "99.5 %"]);
+        assert_eq!(row("time served normally"), ["100.0 %", "- [1]"]);
+        assert_eq!(row("time served during partition"), ["- [1]", "99.5 %"]);
         assert_eq!(row("stale reads"), ["7.0 %", "7.0 %"]);
         assert_eq!(row("acknowledged elements lost"), ["3 of 50", "3 of 50"]);
         assert_eq!(row("last writes of keys lost"), ["2 of 9", "2 of 9"]);
