@@ -6,13 +6,57 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
-use squall_results::TestRecord;
+use squall_results::{Run, Store, TestRecord};
 
 use super::try_to_write;
 use crate::exit::BadArgument;
 
 /// The variable that names the file to which a GitHub step appends its summary.
 const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
+
+/// The result of a test, with what a reader needs to understand a failure.
+pub(crate) struct Test {
+    pub(crate) record: TestRecord,
+    /// The worst anomaly in a sentence, or the reason why the verdict is unknown.
+    pub(crate) sentence: Option<String>,
+    /// The path of the report, with the anchor of the anomaly.
+    pub(crate) report: Option<String>,
+}
+
+impl Test {
+    /// Reads the sentence of a failed test from its stored run, so that resumed and merged results have one too.
+    pub(crate) fn of(record: &TestRecord, store: &Store) -> Test {
+        let mut test = Test { record: record.clone(), sentence: None, report: None };
+        if !record.is_wrong() || record.run.is_empty() {
+            return test;
+        }
+        let run = Run::at(store.dir().join(&record.run));
+        let verdict = run.load().ok().and_then(|data| data.verdict_with_nodes());
+        let worst = verdict.as_ref().and_then(|it| Some(it.all_anomalies().first()?.sentence.clone()));
+        let (report, anchor) = (run.report_path(), if worst.is_some() { "#anomaly-1" } else { "" });
+        test.report = report.exists().then(|| format!("{}{anchor}", report.display()));
+        test.sentence = worst.or_else(|| verdict?.reason);
+        test
+    }
+
+    /// The expected verdict and the verdicts of the runs, in one line.
+    pub(crate) fn mismatch(&self) -> String {
+        format!("expected {}, got {}", self.record.expected(), self.record.seen())
+    }
+
+    /// The mismatch, followed by the sentence.
+    fn message(&self) -> String {
+        self.mismatch() + &self.sentence.as_ref().map(|sentence| format!(": {sentence}")).unwrap_or_default()
+    }
+
+    /// The message, then the report, the command and the run, one per line. Some CI servers show only this text.
+    fn details(&self) -> String {
+        let TestRecord { again, run, .. } = &self.record;
+        let lines = [("report", self.report.as_deref().unwrap_or_default()), ("again", again), ("run", run)];
+        let lines = lines.iter().filter(|(_, text)| !text.is_empty());
+        self.message() + &String::from_iter(lines.map(|(name, text)| format!("\n{name}: {text}")))
+    }
+}
 
 /// Checks before the first test that the results can be written after the last.
 pub(crate) fn check_writable(junit: Option<&Path>, summary: Option<&Path>) -> Result<(), BadArgument> {
@@ -40,13 +84,14 @@ pub(crate) fn write_summary(path: &Path, text: &str) -> Result<()> {
 ///
 /// # Errors
 /// [`BadArgument`], where the file cannot be written.
-pub(crate) fn write_junit(path: &Path, title: &str, done: &[TestRecord]) -> Result<()> {
-    let text = junit(title, done);
+pub(crate) fn write_junit(path: &Path, title: &str, tests: &[Test]) -> Result<()> {
+    let text = junit(title, tests);
     Ok(std::fs::write(path, text)
         .map_err(|error| BadArgument(format!("--junit {}: {error}", path.display())))?)
 }
 
-pub(crate) fn junit(title: &str, done: &[TestRecord]) -> String {
+pub(crate) fn junit(title: &str, tests: &[Test]) -> String {
+    let done = Vec::from_iter(tests.iter().map(|test| &test.record));
     let number = |wanted: fn(&TestRecord) -> bool| done.iter().filter(|done| wanted(done)).count();
     let counts = format!(
         "tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\" time=\"{:.3}\"",
@@ -60,20 +105,15 @@ pub(crate) fn junit(title: &str, done: &[TestRecord]) -> String {
     let mut text = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n<testsuite name=\"{name}\" {counts}>\n"
     );
-    for done in done {
-        let (test, took) = (xml(&done.name), done.took_s);
-        let _ = write!(text, "<testcase classname=\"{name}\" name=\"{test}\" time=\"{took:.3}\">");
+    for test @ Test { record: done, .. } in tests {
+        let (case, took) = (xml(&done.name), done.took_s);
+        let _ = write!(text, "<testcase classname=\"{name}\" name=\"{case}\" time=\"{took:.3}\">");
         if let Some(why) = &done.skipped {
             let _ = write!(text, "<skipped message=\"{}\"/>", xml(why));
         } else if !done.right {
             let tag = if done.unable { "error" } else { "failure" };
-            let message = xml(&format!("expected {}, got {}", done.expected(), done.seen()));
-            let _ = write!(
-                text,
-                "<{tag} message=\"{message}\">again: {}\nrun: {}</{tag}>",
-                xml(&done.again),
-                xml(&done.run)
-            );
+            let _ =
+                write!(text, "<{tag} message=\"{}\">{}</{tag}>", xml(&test.message()), xml(&test.details()));
         }
         text += "</testcase>\n";
     }
@@ -104,9 +144,12 @@ pub(crate) fn annotates() -> bool {
 }
 
 /// The line that makes GitHub show a failed test beside the step.
-pub(crate) fn annotation(title: &str, done: &TestRecord) -> String {
+pub(crate) fn annotation(title: &str, test: &Test) -> String {
     let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
-    let message = format!("expected {}, got {}\nagain: {}", done.expected(), done.seen(), done.again);
-    format!("::error title={}::{}", property(&format!("{title}: {}", done.name)), data(&message))
+    format!(
+        "::error title={}::{}",
+        property(&format!("{title}: {}", test.record.name)),
+        data(&test.details())
+    )
 }

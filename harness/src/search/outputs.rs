@@ -41,7 +41,7 @@ impl Outputs<'_> {
             print!("{}", self.text(hunt, findings));
         }
         let (title, tests) = (format!("hunt in {}", hunt.header.target), tests(hunt, findings, signalled));
-        for test in tests.iter().filter(|test| test.is_wrong() && ci::annotates()) {
+        for test in tests.iter().filter(|test| test.record.is_wrong() && ci::annotates()) {
             eprintln!("{}", ci::annotation(&title, test));
         }
         // An error of one file does not keep the other from being written.
@@ -229,18 +229,22 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
 
 /// The hunt as tests: a new finding fails, a known one is skipped, and one that is gone passes. One more test says
 /// whether the hunt itself worked.
-fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<TestRecord> {
+fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<ci::Test> {
     let test = |finding: &Finding| {
         let example = finding.example(hunt);
-        TestRecord {
+        let record = TestRecord {
             name: format!("{} [{}]", finding.signature.title(), finding.signature.id()),
             right: example.is_none(),
             skipped: example.and(finding.reason.as_ref()).map(|reason| format!("known: {reason}")),
-            verdicts: example.iter().map(|(_, cause)| format!("INVALID: {}", cause.sentence)).collect(),
+            verdicts: example.iter().map(|_| "INVALID".to_owned()).collect(),
             run: example.iter().map(|(run, _)| run.id.as_str()).collect(),
             again: example.iter().map(|(run, _)| run.again.as_str()).collect(),
             ..TestRecord::default()
-        }
+        };
+        let report = example.and_then(|(run, cause)| {
+            Some(format!("{}#anomaly-{}", hunt.kept(run)?.report_path().display(), cause.nth))
+        });
+        ci::Test { record, sentence: example.map(|(_, cause)| cause.sentence.clone()), report }
     };
     let error = hunt.runs_with(Outcome::Error).next();
     let itself = TestRecord {
@@ -253,6 +257,8 @@ fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<Test
         again: error.map_or(&hunt.header.command, |run| &run.again).clone(),
         ..TestRecord::default()
     };
+    let itself =
+        ci::Test { record: itself, sentence: None, report: Some(hunt.page_path().display().to_string()) };
     findings.iter().map(test).chain([itself]).collect()
 }
 

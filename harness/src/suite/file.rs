@@ -9,6 +9,7 @@ use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
 use super::case::{Case, redacted};
+use super::names::{default_runs, make_distinct};
 use super::{Options, Suite};
 use crate::controller::environment::Environment;
 use crate::controller::plan::plan;
@@ -81,7 +82,7 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
         }
         Some(_) => return Err("write [[test]], with two brackets: there may be more than one".to_owned()),
     };
-    let mut cases: Vec<Case> = Vec::new();
+    let (mut cases, mut words): (Vec<Case>, Vec<Vec<String>>) = Default::default();
     for test in tests {
         let mut all = common.clone();
         // A key of the test replaces the common one, however each is spelled.
@@ -92,19 +93,15 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
                 (_, value) => drop(all.insert(key, value)),
             }
         }
-        cases.extend(matrix(&all, folder)?);
+        // Names have the paths as the suite spells them, so that they do not depend on the working directory.
+        cases.extend(matrix(&all, Path::new(""))?);
+        words.extend(matrix(&all, folder)?.into_iter().map(|case| case.words));
     }
     if cases.iter().all(|case| case.words.is_empty()) {
         return Err("there is no test in it: target = \"etcd\" is one".to_owned());
     }
-    // From the end, so that the names before each test have no number yet.
-    for at in (1..cases.len()).rev() {
-        let same = cases[..at].iter().filter(|other| other.name == cases[at].name).count();
-        if same > 0 {
-            cases[at].name += &format!(" #{}", same + 1);
-        }
-    }
-    Ok(cases)
+    make_distinct(&mut cases);
+    Ok(cases.into_iter().zip(words).map(|(case, words)| Case { words, ..case }).collect())
 }
 
 /// The tests of a table: one for each combination of what its lists hold.
@@ -128,8 +125,7 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
     let name = text("name")?.map(str::to_owned);
     let finds = table.get("expect").map(expected_anomalies).transpose()?.unwrap_or_default();
     let runs = match table.get("runs") {
-        None if finds.is_empty() => 1,
-        None => 3,
+        None => default_runs(&finds),
         Some(runs) => {
             let runs = runs.as_integer().and_then(|runs| u32::try_from(runs).ok()).filter(|&runs| runs > 0);
             runs.ok_or("runs is a number from 1")?
@@ -139,11 +135,13 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         None => false,
         Some(strict) => strict.as_bool().ok_or("strict is true or false")?,
     };
+    let seeds = table.iter().find(|(key, _)| flag_of(key) == "seed");
+    let seeds = seeds.and_then(|(_, seeds)| seeds.as_array()).map_or(0, Vec::len);
     let case = |(names, words): (Vec<String>, Vec<String>)| Case {
         name: match (&name, names.is_empty()) {
             (Some(name), true) => name.clone(),
             (Some(name), false) => format!("{name}: {}", names.join(", ")),
-            (None, _) => redacted(&words),
+            (None, _) => name_from_flags(&words, seeds > 1),
         },
         words,
         finds: finds.clone(),
@@ -153,6 +151,15 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         ..Case::default()
     };
     Ok(rows.into_iter().map(case).collect())
+}
+
+/// The name of a test without a `name` key. A seed is part of it only if the table lists several.
+fn name_from_flags(words: &[String], has_seeds: bool) -> String {
+    let mut words = words.to_vec();
+    if let Some(at) = words.iter().position(|word| word == "--seed").filter(|_| !has_seeds) {
+        words.drain(at..words.len().min(at + 2));
+    }
+    if words.is_empty() { "defaults".to_owned() } else { redacted(&words) }
 }
 
 /// The anomalies one of which must be found; none for `valid`.
@@ -314,6 +321,27 @@ mod tests {
         assert_eq!(of("name = \"kv\"\nseeds = [1, \"2\"]"), ["kv: seeds 1", "kv: seeds 2"]);
         let twice = "[[test]]\nname = \"a\"\nrate = 1\n".repeat(3);
         assert_eq!(of(&twice), ["a", "a #2", "a #3"]);
+    }
+
+    #[test]
+    fn a_name_does_not_depend_on_the_position_the_seed_or_the_folder() {
+        let names = |text: &str| Vec::from_iter(cases(text).into_iter().map(|case| case.name));
+        let mut tests = ["rate = 1", "rate = 2", "rate = 2\nexpect = \"invalid\""]
+            .map(|keys| format!("[[test]]\nname = \"a\"\nnodes = 3\n{keys}\n"));
+        let mut expected = ["a (--rate 1)", "a (--rate 2)", "a (--rate 2, expect invalid)"];
+        assert_eq!(names(&tests.concat()), expected);
+        tests.reverse();
+        expected.reverse();
+        assert_eq!(names(&tests.concat()), expected);
+
+        assert_eq!(names("rate = 1\nseed = 7"), ["--rate 1"]);
+        assert_eq!(names("seeds = [7, 8]"), ["--seed 7", "--seed 8"]);
+
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("db.toml");
+        std::fs::write(&file, "").unwrap();
+        let case = parse("target = \"db.toml\"", dir.path()).unwrap().remove(0);
+        assert_eq!((case.name.as_str(), Path::new(&case.words[1])), ("--target db.toml", &*file));
     }
 
     #[test]

@@ -35,7 +35,8 @@ pub(super) struct Log {
 pub(super) struct Before {
     /// The seed that it began with.
     pub(super) seed: Option<u64>,
-    done: HashMap<String, TestRecord>,
+    /// By the key and the present name of the test.
+    done: HashMap<(String, String), TestRecord>,
 }
 
 /// What makes two tests the same: a suite may have been edited in between.
@@ -45,19 +46,30 @@ fn key(case: &Case) -> String {
 
 impl Before {
     /// What the suite of this name has done. Nothing, where it was never begun; a line that was cut off does not count.
-    pub(super) fn load(results: &Path, suite: &str) -> Before {
+    pub(super) fn load(results: &Path, suite: &str, cases: &[Case]) -> Before {
         let text = fs::read_to_string(path(results, suite)).unwrap_or_default();
         let mut lines = text.lines();
         let begun = lines.next().and_then(|line| serde_json::from_str::<Begun>(line).ok());
         let ended = lines.filter_map(|line| serde_json::from_str::<Ended>(line).ok());
+        let mut names: HashMap<String, Vec<&str>> = HashMap::new();
+        for case in cases {
+            names.entry(key(case)).or_default().push(&case.name);
+        }
+        // A result takes the present name of its test, unless several tests have the same key.
+        let renamed = |Ended { key, mut done }| {
+            if let Some(&[name]) = names.get(&key).map(Vec::as_slice) {
+                name.clone_into(&mut done.name);
+            }
+            ((key, done.name.clone()), done)
+        };
         Before {
             seed: begun.and_then(|begun| u64::from_str_radix(&begun.seed, 16).ok()),
-            done: ended.map(|ended| (ended.key, ended.done)).collect(),
+            done: ended.map(renamed).collect(),
         }
     }
 
     pub(super) fn result(&self, case: &Case) -> Option<TestRecord> {
-        self.done.get(&key(case)).cloned()
+        self.done.get(&(key(case), case.name.clone())).cloned()
     }
 }
 
@@ -107,7 +119,8 @@ mod tests {
     #[test]
     fn what_came_to_its_end_is_known_again_unless_the_test_has_changed() {
         let dir = tempfile::tempdir().unwrap();
-        let case = |word: &str| Case { words: vec![word.into()], runs: 1, ..Case::default() };
+        let case =
+            |word: &str| Case { name: word.into(), words: vec![word.into()], runs: 1, ..Case::default() };
         let done = TestRecord { name: "a".into(), right: true, took_s: 1.5, ..TestRecord::default() };
         let mut log = Log::begin(dir.path(), "own", 0x7f, &[(&case("a"), done.clone())]).unwrap();
         log.add(&case("b"), &done).unwrap();
@@ -115,10 +128,13 @@ mod tests {
         let path = path(dir.path(), "own");
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, &text[..text.len() - 9]).unwrap();
-        let before = Before::load(dir.path(), "own");
+        let before = Before::load(dir.path(), "own", &[case("a"), case("b")]);
         assert_eq!((before.seed, before.result(&case("a"))), (Some(0x7f), Some(done)));
         assert_eq!(before.result(&case("b")), None, "its line was cut off");
         assert_eq!(before.result(&Case { finds: vec!["stale-read".into()], ..case("a") }), None);
-        assert!(Before::load(dir.path(), "other").seed.is_none());
+        assert!(Before::load(dir.path(), "other", &[]).seed.is_none());
+        let renamed = [Case { name: "new".into(), ..case("a") }];
+        let result = Before::load(dir.path(), "own", &renamed).result(&renamed[0]);
+        assert_eq!(result.unwrap().name, "new", "an older name is not carried on");
     }
 }

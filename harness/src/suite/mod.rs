@@ -9,6 +9,7 @@ mod case;
 pub(crate) mod file;
 pub(crate) mod known_bugs;
 mod log;
+mod names;
 mod outputs;
 pub(crate) mod reference_kv;
 pub(crate) mod shards;
@@ -26,8 +27,10 @@ use squall_results::{Run, Store, SuiteRecord, TestRecord, Timestamp, Trend, seed
 
 use self::case::Case;
 use self::log::{Before, Log};
+use self::outputs::Screen;
 use crate::exit::{BadArgument, Exit};
 use crate::output::ci;
+use crate::output::table::paragraph;
 use crate::runner::{Caller, Runner};
 use crate::{Squall, TestSpec};
 
@@ -85,16 +88,17 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
     // Shards may share one folder of results.
     let part = options.shard.map(|shard| format!("-{}of{}", shard.index, shard.count)).unwrap_or_default();
     let name = format!("{}{part}", suite.name);
-    let before = if options.resume { Before::load(results, &name) } else { Before::default() };
+    let before = if options.resume { Before::load(results, &name, &suite.cases) } else { Before::default() };
     let seed = options.seed.or(before.seed).unwrap_or_else(crate::seed::fresh);
     let kept: Vec<(&Case, TestRecord)> =
         cases.iter().filter_map(|&(_, case)| Some((case, before.result(case)?))).collect();
     let mut log = Log::begin(results, &name, seed, &kept)?;
+    let screen = Screen::new(suite, suite.cases.iter().map(|case| case.name.as_str()));
     let tells = !options.json && !options.is_silent;
     if tells {
         let shard = options.shard.map(|shard| format!(", shard {shard}")).unwrap_or_default();
         println!("# {}{shard}, seed {}\n", suite.title, seed_hex(seed));
-        print!("{}", outputs::head(suite));
+        print!("{}", screen.head());
     } else {
         eprintln!("seed     {}", seed_hex(seed));
     }
@@ -108,11 +112,12 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
     let mut records: Vec<Option<TestRecord>> = vec![None; suite.cases.len()];
     while let Some(next) = runtime.block_on(ended.next()) {
         let (at, Some(done)) = next? else { continue };
+        let test = ci::Test::of(&done, options.store);
         if tells {
-            print!("{}", outputs::row(suite, &done));
+            print!("{}", screen.row(&test));
         }
         if ci::annotates() && done.is_wrong() {
-            eprintln!("{}", ci::annotation(&suite.title, &done));
+            eprintln!("{}", ci::annotation(&suite.title, &test));
         }
         if before.result(&suite.cases[at]).is_none() {
             log.add(&suite.cases[at], &done)?;
@@ -135,12 +140,13 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
         println!("{}", serde_json::to_string_pretty(&all)?);
     } else if tells {
         for change in trend.iter().flat_map(|trend| &trend.changes) {
-            println!("changed  {}: {}", change.test, change.sentence);
+            print!("{}", paragraph("changed  ", &format!("{}: {}", change.test, change.sentence)));
         }
         print!("\n{}", outputs::end(&all));
     }
     // An error of one file does not keep the other from being written.
-    let junit = options.junit.map(|path| ci::write_junit(path, &suite.title, &all));
+    let tests = || Vec::from_iter(all.iter().map(|done| ci::Test::of(done, options.store)));
+    let junit = options.junit.map(|path| ci::write_junit(path, &suite.title, &tests()));
     let summary = options.summary.map(|path| outputs::write_summary(path, suite, &all, trend.as_ref()));
     junit.into_iter().chain(summary).collect::<Result<()>>()?;
     if let Some(exit) = stopped {

@@ -1,4 +1,4 @@
-//! The results of a suite as Markdown.
+//! The results of a suite on the terminal and as Markdown.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -9,6 +9,8 @@ use squall_results::{TestRecord, Trend};
 
 use super::Suite;
 use crate::output::ci;
+use crate::output::table::Align::{Left, Right};
+use crate::output::table::Table;
 
 /// Whether an interruption left the test without a result.
 pub(super) fn is_not_run(done: &TestRecord) -> bool {
@@ -22,31 +24,85 @@ fn failures(done: &[TestRecord]) -> (Vec<&TestRecord>, usize) {
     (wrong, not_run.len())
 }
 
-/// The head of a suite's table: two lines.
-pub(super) fn head(suite: &Suite) -> String {
+/// The result of a test in a word.
+fn mark(done: &TestRecord) -> &'static str {
+    match () {
+        () if done.skipped.is_some() => "skipped",
+        () if done.right => "right",
+        () if is_not_run(done) => "NOT RUN",
+        () => "WRONG",
+    }
+}
+
+/// How long the clients of the last run were at work.
+fn after(done: &TestRecord) -> String {
+    if done.runs == 0 { String::new() } else { format!("{:.1} s", done.seconds) }
+}
+
+/// The text of a test in a column of the suite.
+fn cell(done: &TestRecord, column: &str) -> String {
+    match done.about.get(column) {
+        _ if column == "test" => done.name.clone(),
+        Some(serde_json::Value::String(text)) => text.clone(),
+        Some(other) => other.to_string(),
+        None if column == "expected" => done.expected(),
+        None => String::new(),
+    }
+}
+
+/// The table of a suite on the terminal. Its columns are fixed before the first test ends.
+pub(super) struct Screen<'a> {
+    suite: &'a Suite,
+    table: Table,
+}
+
+impl<'a> Screen<'a> {
+    /// A table for tests with these names.
+    pub(super) fn new<'n>(suite: &'a Suite, names: impl Iterator<Item = &'n str>) -> Screen<'a> {
+        let sample = |name| ["NOT RUN", name, "INVALID (incompatible-order)", "100.0 s"].map(str::to_owned);
+        let rows = Vec::from_iter(names.chain(["test"]).map(sample));
+        Screen { suite, table: Table::fitting(&[Left, Left, Left, Right], &rows) }
+    }
+
+    pub(super) fn head(&self) -> String {
+        self.table.row(&["result", "test", "verdicts", "after"].map(str::to_owned))
+    }
+
+    /// The row of a test. Under it: the columns that its name leaves out, and why it is wrong or was skipped.
+    pub(super) fn row(&self, test: &ci::Test) -> String {
+        let done = &test.record;
+        let verdicts = if done.right { done.seen() } else { String::new() };
+        let mut text = self.table.row(&[mark(done).to_owned(), done.name.clone(), verdicts, after(done)]);
+        let about = self.suite.columns.iter().filter(|column| done.about.contains_key(**column));
+        let about = about.map(|column| (column, cell(done, column)));
+        let about =
+            about.filter(|(_, text)| *text != done.name && !done.name.split(' ').any(|word| word == text));
+        let about = Vec::from_iter(about.map(|(column, text)| format!("{column}: {text}"))).join("; ");
+        let why = match &done.skipped {
+            Some(why) => why.clone(),
+            None if done.right => String::new(),
+            None if is_not_run(done) => done.seen(),
+            None => test.mismatch(),
+        };
+        for note in [&about, &why].into_iter().chain(&test.sentence).filter(|note| !note.is_empty()) {
+            text += &self.table.note(1, note);
+        }
+        text + &test.report.as_ref().map(|report| format!("report   {report}\n")).unwrap_or_default()
+    }
+}
+
+/// The head of a suite's table in Markdown: two lines.
+fn head(suite: &Suite) -> String {
     let columns = suite.columns.join(" | ");
     let rules = "---|".repeat(suite.columns.len() + 3);
     format!("| | {columns} | verdicts | after |\n|{rules}\n")
 }
 
-/// The row of a test.
-pub(super) fn row(suite: &Suite, done: &TestRecord) -> String {
-    let mark = match () {
-        () if done.skipped.is_some() => "skipped",
-        () if done.right => "ok",
-        () if is_not_run(done) => "**NOT RUN**",
-        () => "**WRONG**",
-    };
-    let cell = |name: &&str| match done.about.get(*name) {
-        _ if *name == "test" => markdown(&done.name),
-        Some(serde_json::Value::String(text)) => markdown(text),
-        Some(other) => markdown(&other.to_string()),
-        None if *name == "expected" => done.expected(),
-        None => String::new(),
-    };
-    let columns: Vec<String> = suite.columns.iter().map(cell).collect();
-    let after = if done.runs == 0 { String::new() } else { format!("{:.1} s", done.seconds) };
-    format!("| {mark} | {} | {} | {after} |\n", columns.join(" | "), markdown(&done.seen()))
+/// The row of a test in Markdown.
+fn row(suite: &Suite, done: &TestRecord) -> String {
+    let mark = if done.is_wrong() { format!("**{}**", mark(done)) } else { mark(done).to_owned() };
+    let columns = Vec::from_iter(suite.columns.iter().map(|column| markdown(&cell(done, column))));
+    format!("| {mark} | {} | {} | {} |\n", columns.join(" | "), markdown(&done.seen()), after(done))
 }
 
 /// The last lines: how many tests came to which end, and the commands that repeat what is wrong.
@@ -114,6 +170,7 @@ pub(super) fn write_summary(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::table::assert_fits;
 
     fn suite() -> Suite {
         Suite {
@@ -148,7 +205,8 @@ mod tests {
 
     #[test]
     fn hostile_names_stay_text_in_every_form() {
-        let text = ci::junit("own", &done());
+        let tests = done().map(|record| ci::Test { record, sentence: None, report: None });
+        let text = ci::junit("own", &tests);
         assert!(text.contains(
             "<testsuite name=\"own\" tests=\"3\" failures=\"1\" errors=\"0\" skipped=\"1\" time=\"2.500\">"
         ));
@@ -156,11 +214,28 @@ mod tests {
         assert!(text.contains("again: squall test -o 'a&amp;b'") && !text.contains('\u{1b}'), "{text}");
         assert_eq!(text.matches("<testcase").count(), text.matches("</testcase>").count());
         assert!(row(&suite(), &done()[1]).starts_with("| **WRONG** | a \\<b\\> \\| \"c\", d | valid |"));
-        let annotation = ci::annotation("own", &done()[1]);
+        let annotation = ci::annotation("own", &tests[1]);
         assert!(
             annotation.starts_with("::error title=own%3A a <b> | \"c\"%2C d::expected valid, got INVALID")
         );
         assert_eq!(annotation.lines().count(), 1);
+    }
+
+    #[test]
+    fn the_table_fits_80_columns_and_says_why_a_test_is_wrong_or_skipped() {
+        let name =
+            "--nemesis partition,kill,pause --target refkv --time-limit 5s --option design=primary-async";
+        let install = "micromamba create -y -p /tmp/etcd -c conda-forge etcd=3.4.3";
+        let mut done = done().map(|done| TestRecord { name: name.into(), runs: 9, ..done });
+        done[0].verdicts = vec!["INVALID (stale-read, lost-write)".into(); 4];
+        done[2].skipped = Some(format!("etcd-3.4.3 is not installed: {install}"));
+        let suite = suite();
+        let screen = Screen::new(&suite, [name].into_iter());
+        let sentence = Some("7 is lost, and so on ".repeat(9));
+        let rows =
+            done.map(|record| screen.row(&ci::Test { record, sentence: sentence.clone(), report: None }));
+        let whole = [install, "design=primary-async", "expected valid, got INVALID", "7 is lost"];
+        assert_fits(&(screen.head() + &rows.concat()), &whole);
     }
 
     #[test]

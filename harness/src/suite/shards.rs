@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use squall_results::hunt::{Shard, suite_page};
 use squall_results::{Run, Store, SuiteRecord, TestRecord};
 
-use super::{Suite, outputs};
+use super::Suite;
+use super::outputs::{self, Screen};
 use crate::exit::{BadArgument, Exit};
 use crate::output::ci;
 
@@ -112,13 +113,15 @@ pub(crate) fn merge(
     if let Some(missing) = Shard::missing(&Vec::from_iter(parts.iter().map(|part| &part.shard))) {
         eprintln!("warning  {missing}");
     }
+    let tests = Vec::from_iter(all.iter().map(|test| ci::Test::of(test, store)));
     if json {
         println!("{}", serde_json::to_string_pretty(&all)?);
     } else {
-        let rows: String = all.iter().map(|test| outputs::row(&suite, test)).collect();
-        println!("# {}\n\n{}{rows}\n{end}report   {}", suite.title, outputs::head(&suite), page.display());
+        let screen = Screen::new(&suite, all.iter().map(|test| test.name.as_str()));
+        let rows: String = tests.iter().map(|test| screen.row(test)).collect();
+        println!("# {}\n\n{}{rows}\n{end}report   {}", suite.title, screen.head(), page.display());
     }
-    let junit = junit.map(|path| ci::write_junit(path, &suite.title, &all));
+    let junit = junit.map(|path| ci::write_junit(path, &suite.title, &tests));
     let summary = summary.map(|path| outputs::write_summary(path, &suite, &all, trend.as_ref()));
     junit.into_iter().chain(summary).collect::<Result<()>>()?;
     Ok(match super::exit(&done) {

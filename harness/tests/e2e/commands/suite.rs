@@ -56,8 +56,26 @@ fn a_suite_tells_ci_what_it_needs_and_the_next_one_what_has_changed() {
     let changed =
         "### Changes since the last time\n\n- **holds: workload register**: wrong, was right: VALID\n";
     assert!(text("out.md").contains(changed), "{}", text("out.md"));
+    said.fits_80_columns();
     let trend = folder.squall("runs trend").code(0);
+    trend.fits_80_columns();
     assert!(trend.stdout.contains("changed  holds: workload set: wrong, was right"), "{trend:#?}");
+}
+
+#[test]
+fn a_junit_failure_has_the_sentence_and_the_path_of_the_report() {
+    let folder = Folder::new();
+    let test = "bug = \"stale-read\"\nworkload = \"register\"\nfaults = \"recipe\"\nnodes = 3\nrate = 200\n";
+    // The bug shows as another anomaly than the expected one.
+    folder.write("own.toml", format!("{test}time-limit = \"60s\"\nexpect = \"G1a\"\nruns = 1\n"));
+    let said = folder.squall("suite own.toml --junit out.xml").code(1);
+    said.fits_80_columns();
+    let xml = std::fs::read_to_string(folder.path().join("out.xml")).unwrap();
+    let (message, body) = xml.split_once("<failure message=").unwrap().1.split_once('>').unwrap();
+    assert!([message, body].iter().all(|text| text.contains("is not linearizable")), "{xml}");
+    let report = said.line("report");
+    assert!(body.contains(&format!("\nreport: {report}\n")), "{xml}");
+    assert!(folder.path().join(report.strip_suffix("#anomaly-1").unwrap()).is_file(), "{report}");
 }
 
 #[test]
