@@ -23,7 +23,7 @@ for option in "$@"; do
     --all)
         programs="$programs etcd:etcd-server python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
         programs="$programs memcached:memcached nats-server:nats-server node:nodejs"
-        programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh"
+        programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
         # Ubuntu has chromium as a snap alone; the tests take Chrome, too.
         grep -q '^ID=debian' /etc/os-release && programs="$programs chromium:chromium"
         ;;

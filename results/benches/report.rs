@@ -1,10 +1,13 @@
 //! How fast reports open, are drawn and are searched in a browser: `cargo bench -p squall-results --bench report`.
+//!
+//! A report has one log line for every ten operations.
 
 use std::time::Instant;
 
-use squall_results::{Report, RunConfig, RunData};
+use squall_results::{Report, Run, RunConfig, RunData};
 use squall_testkit::chromium;
 use squall_testkit::histories::reports;
+use squall_testkit::logs::write_stamped;
 
 /// Runs when the page has drawn itself. `performance.now()` begins with the navigation, so the first number includes
 /// loading.
@@ -43,6 +46,20 @@ fn run(ops: usize, stale: usize) -> RunData {
     RunData { config, history, verdict, faults: reports::partition(), ..RunData::default() }
 }
 
+/// This many log lines of the length that etcd writes, spread over the nodes. One in twenty is a warning.
+fn write_logs(folder: &std::path::Path, data: &RunData, lines: u64) {
+    let (end_ns, each) = (data.history.end_ns(), lines.div_ceil(data.config.nodes.len() as u64));
+    let line = |nth: u64| {
+        let level = if nth.is_multiple_of(20) { "warn" } else { "info" };
+        let head = format!(
+            r#"{{"level":"{level}","ts":"2026-12-27T04:00:00.{nth:06}Z","caller":"raft/node.go:{}""#,
+            nth % 90
+        );
+        (end_ns / each * nth, format!(r#"{head},"msg":"applied an entry","index":{nth}}}"#))
+    };
+    data.config.nodes.iter().for_each(|node| write_stamped(folder, node, "db.log", (0..each).map(line)));
+}
+
 fn main() {
     let Some(browser) = chromium::find_or_skip() else { return };
     println!(
@@ -51,10 +68,11 @@ fn main() {
     );
     for ops in [10_000, 100_000, 1_000_000] {
         let data = run(ops, 12);
-        let began = Instant::now();
-        let page = Report::new(&data).render();
-        let written = began.elapsed().as_millis();
         let folder = tempfile::tempdir().unwrap();
+        write_logs(folder.path(), &data, ops as u64 / 10);
+        let began = Instant::now();
+        let page = Report::new(&data).with_evidence_of(&Run::at(folder.path())).render();
+        let written = began.elapsed().as_millis();
         let path = folder.path().join("report.html");
         let (before, after) = page.rsplit_once("</body>").unwrap();
         std::fs::write(&path, format!("{before}{SCRIPT}{after}")).unwrap();

@@ -8,6 +8,7 @@ pub mod chromium;
 pub mod counting;
 pub mod harness;
 pub mod histories;
+pub mod logs;
 pub mod pages;
 pub mod ports;
 mod random;

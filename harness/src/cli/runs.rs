@@ -97,7 +97,16 @@ fn show(store: &Store, wanted: &str, json: bool) -> Result<Exit> {
         ("again", &again),
     ];
     for (name, text) in lines.into_iter().filter(|(_, text)| !text.is_empty()) {
-        println!("{name:<8} {}", text.replace('\n', "\n         "));
+        match name {
+            // A path or a command stays on one line.
+            "report" | "again" => println!("{name:<8} {text}"),
+            _ => {
+                let labels = [name].into_iter().chain(std::iter::repeat(""));
+                labels
+                    .zip(text.lines())
+                    .for_each(|(label, line)| print!("{}", paragraph(&format!("{label:<9}"), line)));
+            }
+        }
     }
     Ok(Exit::Valid)
 }

@@ -94,7 +94,9 @@ fn twenty_five_nodes_recover_from_several_faults_and_the_run_can_be_replayed() {
 fn a_hundred_nodes_are_all_killed_and_come_back() {
     let folder = Folder::new();
     folder.write("faults.toml", "[[step]]\nat = \"1s\"\nfor = \"1h\"\nfault = \"kill@all\"\n");
-    let said = run(&folder, "--nodes 100 -o design=quorum --time-limit 2s --rate 200 --schedule faults.toml");
+    // On a busy machine the second before the kill may pass without an ok of each kind of operation.
+    let args = "--nodes 100 -o design=quorum --time-limit 2s --rate 200 --schedule faults.toml";
+    let said = folder.repeated(args, |_| true, |args| run(&folder, args));
     let [kill] = &faults_of_valid(&folder, said)[..] else { panic!("one fault") };
     assert_eq!((kill.what.as_str(), kill.confirmed), ("n1..n100", true), "{kill:#?}");
     assert!(folder.run().holds("faults.jsonl", "\"n100\":\"pid "), "the evidence of each node is kept");

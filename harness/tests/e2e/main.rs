@@ -5,6 +5,7 @@
 mod agreement;
 mod clients;
 mod commands;
+mod debugging;
 mod disks;
 mod documented;
 mod environments;

@@ -108,7 +108,7 @@ fn again_repeats_the_run() {
     let [one, two] = runs.as_slice() else { panic!("{runs:?}") };
     let but_for = |run: &RunDir| {
         let mut config = run.config();
-        config.retain(|key, _| key != "started" && key != "argv");
+        config.retain(|key, _| !["started", "argv", "zero_unix_ns"].contains(&key));
         config
     };
     assert_eq!(but_for(one), but_for(two));

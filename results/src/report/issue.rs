@@ -99,7 +99,10 @@ impl Run {
 fn write_versions(text: &mut String, data: &RunData, context: &Context<'_>) -> std::fmt::Result {
     let config = &data.config;
     writeln!(text, "\n## Versions and set-up\n")?;
-    let options = config.target_options.iter().map(|(name, value)| format!(", {name}={value}"));
+    let options = config
+        .target_options
+        .iter()
+        .map(|(name, value)| format!(", {name}={}", value.as_str().unwrap_or_default()));
     writeln!(text, "- System: {}", markdown(&(config.target.clone() + &String::from_iter(options))))?;
     let nodes = node_names::brief(&config.nodes, ", ");
     writeln!(text, "- Nodes: {}, with {}", markdown(&nodes), count(config.concurrency, "client"))?;

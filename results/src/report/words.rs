@@ -88,6 +88,11 @@ impl<'a> Words<'a> {
         self
     }
 
+    /// The same words, with the key in each line even if the proof has only one.
+    pub(super) fn naming_keys(self) -> Words<'a> {
+        Words { one_key: false, ..self }
+    }
+
     /// The keys that the proof names, or else those that two of its transactions share.
     fn keys_of_proof(&self) -> HashSet<Value> {
         let (mut all, mut shared) = (HashSet::new(), HashSet::new());

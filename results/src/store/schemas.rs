@@ -18,6 +18,9 @@ pub const SCHEMAS: [(&str, &str); 9] = [
 const LATER: &[(&str, &str)] = &[
     ("leaders.jsonl", include_str!("../../schemas/leaders.jsonl.schema.json")),
     ("points.json", include_str!("../../schemas/points.json.schema.json")),
+    ("evidence.json", include_str!("../../schemas/evidence.json.schema.json")),
+    ("traffic.json", include_str!("../../schemas/traffic.json.schema.json")),
+    ("log-kinds.jsonl", include_str!("../../schemas/log-kinds.jsonl.schema.json")),
     ("hunt.json", include_str!("../../schemas/hunt.json.schema.json")),
     ("runs.jsonl", include_str!("../../schemas/runs.jsonl.schema.json")),
     ("squall-known.toml", include_str!("../../schemas/squall-known.toml.schema.json")),

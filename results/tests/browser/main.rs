@@ -1,6 +1,7 @@
 //! Reports and the run browser in a browser, and readers who act on them: each script does what its test says, and
 //! fails on what it did not expect.
 
+mod evidence;
 mod reader;
 mod runs;
 mod site;

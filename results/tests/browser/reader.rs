@@ -22,9 +22,14 @@ impl Reader<'_> {
     /// Runs a script on the page, with the functions of `act.js`. It fails on whatever the script did not expect, and
     /// on anything that the page complained of.
     pub(crate) fn acts(&self, script: &str) {
+        self.acts_on(&Report::new(self.data), script);
+    }
+
+    /// The same on this report of the data.
+    pub(crate) fn acts_on(&self, report: &Report<'_>, script: &str) {
         let Some(browser) = chromium::find_or_skip() else { return };
         let folder = tempfile::tempdir().unwrap();
-        let page = with_script(&Report::new(self.data).render(), script);
+        let page = with_script(&report.render(), script);
         std::fs::write(folder.path().join("report.html"), page).unwrap();
         let outside = folder.path().join("frame.html");
         std::fs::write(&outside, frame(&format!("report.html{}", self.hash), self.width)).unwrap();

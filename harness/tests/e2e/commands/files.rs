@@ -121,6 +121,8 @@ fn every_file_of_a_run_has_a_schema_that_it_fits() {
         }
     }
     seen.sort();
+    // Only an invalid run has it.
+    seen.retain(|name| name != "evidence.json");
     let expected = [
         "clocks.jsonl",
         "faults.jsonl",
@@ -129,6 +131,7 @@ fn every_file_of_a_run_has_a_schema_that_it_fits() {
         "points.json",
         "remarks.toml",
         "run.toml",
+        "traffic.json",
         "verdict.json",
     ];
     assert_eq!(seen, expected);

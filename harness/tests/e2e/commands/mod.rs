@@ -4,7 +4,7 @@ mod action;
 mod check;
 pub(crate) mod cli;
 mod export;
-mod files;
+pub(crate) mod files;
 mod hunts;
 mod maintenance;
 mod runner;

@@ -172,6 +172,9 @@ fn a_known_bug_whose_version_is_absent_is_skipped_with_the_command_that_installs
 
 #[test]
 fn a_hunt_finds_the_known_bug_of_debians_nats() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     let said =
         Folder::new().squall_once("suite known-bugs --only nats-double-cas --tries 1 --no-controls --json");
     let row = said.json()[0].clone();

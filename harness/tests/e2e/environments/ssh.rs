@@ -55,6 +55,10 @@ fn every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left() {
                         "{node} logged nothing"
                     );
                 }
+                let lines = machines.folder.squall("logs latest --node n2 --no-ops --json").json();
+                let is_start_up =
+                    |line: &serde_json::Value| line["kind"] == "log" && line["time_ns"].as_i64() < Some(0);
+                assert!(is_start_up(&lines[0]), "the agent stamps the log: {lines:#}");
                 assert_eq!(run.config()["ssh"]["n2"].as_str(), Some("10.93.0.2"));
             }
         },

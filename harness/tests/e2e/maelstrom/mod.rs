@@ -21,7 +21,7 @@ fn node(name: &str, text: &str) -> Folder {
     folder
 }
 
-fn python_or_skip() -> Option<Folder> {
+pub(crate) fn python_or_skip() -> Option<Folder> {
     has(&["python3"]).then(|| node("node.py", include_str!("node.py")))
 }
 

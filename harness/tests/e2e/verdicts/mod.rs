@@ -8,7 +8,7 @@ mod proxy;
 use crate::squall::Folder;
 
 /// A folder with `db.toml`: the server `misbehaving.py`, the client of the manual, and these further tables.
-fn misbehaving(more: &str) -> Folder {
+pub(crate) fn misbehaving(more: &str) -> Folder {
     let folder = Folder::new();
     let page = include_str!("../../../docs/TARGETS.md");
     folder.write("client.py", page.split("```python\n").nth(1).unwrap().split("```").next().unwrap());

@@ -1,5 +1,7 @@
 //! Log lines, faults and operations of a run in order of time, for `squall logs` and `squall ops`.
 
+use std::collections::HashMap;
+
 use serde::Serialize;
 use serde_json::Value;
 use squall_history::sentence::Sentences;
@@ -74,7 +76,8 @@ pub struct Listing<'a> {
     times: [i64; 2],
     nodes: Vec<usize>,
     key: Option<Value>,
-    witnesses: Vec<u32>,
+    /// The operations of witnesses by their first events, in the words of their anomalies.
+    witnesses: HashMap<u32, String>,
     /// Whether operations outside the witness are listed only if they are on the key.
     is_around_anomaly: bool,
 }
@@ -112,9 +115,11 @@ impl<'a> Listing<'a> {
         if nodes.is_empty() {
             nodes = (0..all.len()).collect();
         }
-        let mut witnesses: Vec<u32> =
-            found.iter().flat_map(|found| &found.rows).map(|row| row.first).collect();
-        witnesses.sort_unstable();
+        let mut witnesses = HashMap::new();
+        for found in found.iter().rev() {
+            let words = Words::of(&data.history, found, data.history.is_keyed()).naming_keys();
+            witnesses.extend(found.rows.iter().map(|row| (row.first, words.line(row))));
+        }
         let is_around_anomaly = matches!(selection.around, Some(Around::Anomaly(_)));
         Ok(Listing { data, ops, times, nodes, key, witnesses, is_around_anomaly })
     }
@@ -173,7 +178,7 @@ impl<'a> Listing<'a> {
         let words = Words::of(history, &on_key, history.is_keyed()).about(self.key.as_ref());
         let entry = |row: &OpRow| {
             let process = history.get(row.first as usize).process();
-            let is_witness = self.witnesses.binary_search(&row.first).is_ok();
+            let is_witness = self.witnesses.contains_key(&row.first);
             let node = config.node_index_of(process);
             let in_time = row.start_ns as i64 <= self.times[1] && row.end_ns as i64 >= self.times[0];
             if !in_time || node.is_some_and(|node| !self.nodes.contains(&node)) {
@@ -184,6 +189,8 @@ impl<'a> Listing<'a> {
                 None => (!self.is_around_anomaly).then(String::new),
             };
             let remark = remark.or((is_witness && self.is_around_anomaly).then(String::new))?;
+            let as_witness = self.witnesses.get(&row.first).filter(|_| remark.is_empty()).cloned();
+            let line = as_witness.unwrap_or_else(|| words.line(row));
             let error = history.get(row.last as usize).error().map(|error| format!(": {error}"));
             Some(Entry {
                 time_ns: row.start_ns as i64,
@@ -194,7 +201,7 @@ impl<'a> Listing<'a> {
                     Outcome::Fail => "fail",
                     Outcome::Info | Outcome::Open => "info",
                 }),
-                text: format!("{}{remark}{}", words.line(row), error.unwrap_or_default()),
+                text: format!("{line}{remark}{}", error.unwrap_or_default()),
                 index: Some(row.first),
                 process: Some(process.to_string()),
                 end_ns: (row.outcome != Outcome::Open).then_some(row.end_ns),

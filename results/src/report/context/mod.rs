@@ -24,9 +24,9 @@ use crate::{Leadership, Run, RunData};
 
 /// How long before and after the operations of an anomaly its context reaches.
 const BEFORE_NS: i64 = 1_000_000_000;
-const AFTER_NS: i64 = 200_000_000;
+const AFTER_NS: i64 = 500_000_000;
 
-/// The context reaches back to the start of a fault that is named with the anomaly, but no further than this.
+/// The context includes the start and the healing of a fault that is named with the anomaly, if they are this near.
 const FAULT_WITHIN_NS: i64 = 5_000_000_000;
 
 /// The cards that get log lines and packets, and those that get a diagram. Both are large.
@@ -55,14 +55,16 @@ impl Window {
     /// `None` for an anomaly without operations.
     pub(super) fn of(data: &RunData, found: &Found<'_>, leaders: &[Leadership]) -> Option<Window> {
         let (start_ns, end_ns) = found.extent().map(|(start, end)| (start as i64, end as i64))?;
-        let fault_ns = found.faults.iter().map(|near| near.fault.start_ns as i64).min().unwrap_or(start_ns);
+        let named = || found.faults.iter().map(|near| near.fault);
+        let fault_ns = named().map(|fault| fault.start_ns as i64).min().unwrap_or(start_ns);
+        let mut from_ns = fault_ns.max(start_ns - FAULT_WITHIN_NS).min(start_ns - BEFORE_NS);
         // A cluster that has not recovered is reported long after its last fault.
-        let reach_ns = if found.anomaly.kind == "not-recovered" { end_ns } else { FAULT_WITHIN_NS };
-        let last_fault_ns = data.faults.last().map(|event| event.time_ns as i64);
-        let fault_ns =
-            last_fault_ns.filter(|_| reach_ns == end_ns).map_or(fault_ns, |it| fault_ns.min(it - BEFORE_NS));
-        let from_ns = fault_ns.max(start_ns - reach_ns).min(start_ns - BEFORE_NS).max(0);
-        let times = [from_ns, end_ns.saturating_add(AFTER_NS)];
+        if let Some(last) = data.faults.last().filter(|_| found.anomaly.kind == "not-recovered") {
+            from_ns = from_ns.min(last.time_ns as i64 - BEFORE_NS);
+        }
+        // Nodes often say what went wrong only when they meet again.
+        let healed = named().map(|fault| fault.end_ns as i64).filter(|&ns| ns <= end_ns + FAULT_WITHIN_NS);
+        let times = [from_ns.max(0), healed.fold(end_ns, i64::max) + AFTER_NS];
         let all = &data.config.nodes;
         if all.len() <= FEW {
             return Some(Window { times, nodes: (0..all.len()).collect() });
@@ -111,7 +113,7 @@ impl<'a> Context<'a> {
                 h4 { "After healing" }
                 p.after-healing { (prose(&capitalized(&after.sentence))) "." }
             }
-            (changes::render(&changes::before(&data.faults, window.times[1])))
+            (changes::render(&changes::before(&data.faults, found.extent().map_or(0, |(_, end_ns)| end_ns as i64))))
             @if !self.logs.lines.is_empty() {
                 (clues::render(&self.clues(&window), &self.logs.lines, &window, &data.config.nodes))
             }

@@ -1,0 +1,163 @@
+//! `squall up` and `--hold`, with `shell`, `exec` and `fault`, as an ordinary user.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, Command, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use squall_testkit::has;
+
+use super::LOSES;
+use crate::leftovers::{MARKER, Machine, end_marked};
+use crate::squall::{Folder, Said, ended, said, until};
+
+/// A user who holds a cluster. Whatever the user has started ends with the value.
+struct User {
+    folder: Folder,
+    /// Holds the binary, because the folder must be empty but for the results in the end.
+    binary: (Folder, std::path::PathBuf),
+    marker: String,
+}
+
+impl User {
+    fn new() -> User {
+        let (folder, own) = (Folder::new(), Folder::new());
+        let path = own.own_squall();
+        drop(own.unprivileged(&path));
+        User { marker: folder.path().display().to_string(), folder, binary: (own, path) }
+    }
+
+    fn command(&self, args: &str) -> Command {
+        let mut command = self.folder.unprivileged(&self.binary.1);
+        command.args(args.split_whitespace()).env(MARKER, &self.marker).env("SHELL", "/bin/sh");
+        command
+    }
+
+    fn squall(&self, args: &str) -> Said {
+        ended(&mut self.command(args))
+    }
+
+    fn on(&self, node: &str, script: &str) -> Said {
+        ended(self.command(&format!("exec {node} -- sh -c")).arg(script))
+    }
+
+    /// Starts a command, and waits until its cluster is held.
+    fn holds(&self, args: &str) -> Child {
+        let mut child = self.command(args).spawn().unwrap();
+        until("a held cluster", || {
+            assert!(child.try_wait().unwrap().is_none(), "{args} has ended");
+            (self.squall("fault").code == 0).then_some(())
+        });
+        child
+    }
+}
+
+impl Drop for User {
+    fn drop(&mut self) {
+        end_marked(&self.marker);
+    }
+}
+
+fn signal(child: &Child, signal: Signal) {
+    kill(Pid::from_raw(child.id() as i32), signal).unwrap();
+}
+
+/// Prints the pid of the reference KV on a node, if it runs.
+const PID: &str = "grep -slzx 'ref[k]v' /proc/[0-9]*/cmdline | cut -d/ -f3 | head -1";
+
+#[test]
+fn a_cluster_without_a_workload_takes_commands_and_faults_until_ctrl_c() {
+    let (user, machine) = (User::new(), Machine::now());
+    assert!(user.squall("shell n1").code(4).stderr.contains("start one with squall up"));
+    let up = user.holds("up --nodes 3");
+    assert_eq!(
+        user.on("n2", "cat /proc/sys/kernel/hostname; pwd; ls wal; exit 7").code(7).stdout,
+        "n2\n/run/data\nwal\n"
+    );
+    user.squall("exec n1 -- no-such-program").code(127);
+    assert!(user.squall("shell n4").code(254).stderr.contains("there is no node `n4`"));
+    assert!(user.squall("fault partiton").code(254).stderr.contains("did you mean `partition`?"));
+    assert!(
+        user.squall("fault power:n1").code(254).stderr.contains("start the cluster again with -n power:n1")
+    );
+
+    if has(&["bash", "timeout"]) {
+        let reaches = || user.on("n1", "timeout 2 bash -c ': </dev/tcp/n2/7080'").code == 0;
+        until("a connection", || reaches().then_some(()));
+        assert!(
+            user.squall("fault partition:n1")
+                .code(0)
+                .stdout
+                .starts_with("injected partition {n1} | {n2,n3} (")
+        );
+        assert_eq!(user.squall("fault").stdout, "partition {n1} | {n2,n3}\n");
+        assert!(!reaches());
+        assert!(user.squall("fault heal").code(0).stdout.contains("packets dropped"));
+        until("a connection after healing", || reaches().then_some(()));
+    }
+
+    // A shell is no process of the target, so a kill leaves it alone.
+    let mut shell = user.command("shell n3").stdin(Stdio::piped()).spawn().unwrap();
+    let (mut input, mut line) = (shell.stdin.take().unwrap(), String::new());
+    writeln!(input, "echo $SQUALL_NODE").unwrap();
+    BufReader::new(shell.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+    assert_eq!(line, "n3\n");
+    user.squall("fault kill:n3").code(0);
+    assert_eq!(user.on("n3", PID).stdout, "");
+    writeln!(input, "exit 5").unwrap();
+    said(shell).code(5);
+
+    if has(&["gdb"]) {
+        let attached =
+            user.on("n1", &format!("gdb -nx -batch -iex 'set debuginfod enabled off' -p $({PID}) -ex bt"));
+        assert!(attached.stdout.contains("#0 "), "{attached:#?}");
+    }
+    signal(&up, Signal::SIGINT);
+    assert!(said(up).code(0).stdout.starts_with("n1       10.92.0.1\n"));
+    machine.is_clean_after(&user.folder, &user.marker);
+}
+
+/// The partition is never healed by the schedule, so it is in force whenever the violation is noticed.
+fn hold_a_violation(user: &User) -> Child {
+    let cut = "step = [{ at = '500ms', for = '1h', fault = 'partition:primaries' }]";
+    user.binary.0.write("cut.toml", cut);
+    let schedule = format!("--schedule {}", user.binary.0.path().join("cut.toml").display());
+    user.holds(&format!("{} --hold", LOSES.replace("-n recipe", &schedule)))
+}
+
+#[test]
+fn a_violation_is_held_with_its_faults_in_force_and_examined_after_ctrl_c() {
+    let user = User::new();
+    let held = hold_a_violation(&user);
+    let run = user.folder.run();
+    assert!(run.holds("report.html", " is lost"), "the report is there during the hold");
+    assert!(user.squall("fault").stdout.starts_with("partition {n"));
+    assert_eq!(run.open_faults().len(), 1);
+    assert!(user.squall("heal").stderr.contains("still running, left alone"));
+    signal(&held, Signal::SIGINT);
+    let said = said(held).code(1);
+    assert!(said.stdout.starts_with("INVALID  set: ") && !said.line("again").contains("--hold"), "{said:#?}");
+    assert!(said.stderr.contains("after healing, lost for good"), "{said:#?}");
+    assert!(
+        run.open_faults().is_empty()
+            && run.path("nodes/n1/data/wal").exists()
+            && !run.path("control.sock").exists()
+    );
+}
+
+#[test]
+fn nothing_is_left_when_squall_is_killed_while_a_shell_is_open() {
+    let (user, machine) = (User::new(), Machine::now());
+    let held = hold_a_violation(&user);
+    let mut shell = user.command("shell n1").stdin(Stdio::piped()).spawn().unwrap();
+    let mut input = shell.stdin.take().unwrap();
+    writeln!(input, "sleep 1000 & echo open; wait").unwrap();
+    BufReader::new(shell.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    signal(&held, Signal::SIGKILL);
+    said(held).code(137);
+    said(shell).code(137);
+    machine.is_clean_after(&user.folder, &user.marker);
+    user.squall("fault").code(4);
+    assert!(fs::symlink_metadata(user.folder.run().path("control.sock")).is_err());
+}

@@ -1,0 +1,64 @@
+//! The lanes of nodes, the logs, the diagram of messages and the packets in the report of a stored run.
+
+use serde_json::json;
+use squall_results::{Report, Run, RunData};
+use squall_testkit::logs::write_stamped;
+
+use crate::reader::Reader;
+use crate::runs;
+
+/// Fills the folder of a run whose second 0 is the start of 1970, and returns the run.
+fn evidence(folder: &std::path::Path, data: &RunData) -> Run {
+    let (run, end_ns) = (Run::at(folder), data.history.end_ns());
+    let witness = &data.verdict.as_ref().unwrap().all_anomalies()[0].witness;
+    let at_ns = witness.iter().map(|&event| data.history.get(event).time_ns()).max().unwrap();
+    for node in &data.config.nodes {
+        let mut lines: Vec<_> =
+            (0..300).map(|nth| (end_ns * nth / 300, format!("INFO applied {nth}"))).collect();
+        if node == "n2" {
+            lines.push((at_ns, "ERROR installed a <b>snapshot</b></script>".to_owned()));
+        }
+        lines.sort();
+        write_stamped(folder, node, "db.log", lines);
+    }
+    let message = |event: &str, number: u8, kind: &str| {
+        (at_ns, format!("{event}\t{number}\tn0\tn1\t{}", json!({"body": {"type": kind, "value": "<i>"}})))
+    };
+    write_stamped(folder, "n1", "messages.tsv", [message("sent", 1, "append"), message("sent", 2, "commit")]);
+    write_stamped(folder, "n2", "messages.tsv", [message("received", 1, "append")]);
+    let leaders =
+        [(0, "n1"), (end_ns / 2, "n3")].map(|(at, node)| json!({"time_ns": at, "node": node}).to_string());
+    std::fs::write(run.leaders_path(), leaders.join("\n")).unwrap();
+    let links = [[0, 0, 1, 1200, 90_000, 31], [0, 1, 0, 4, 240, 0]];
+    let traffic =
+        json!({"start_unix_ns": 0, "interval_ns": end_ns, "sees_drops": true, "missed": 0, "links": links});
+    run.write_traffic(&traffic).unwrap();
+    run
+}
+
+fn acts(data: &RunData, width: u32, script: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let run = evidence(folder.path(), data);
+    Reader { data, width, hash: "" }.acts_on(&Report::new(data).with_evidence_of(&run), script);
+}
+
+#[test]
+fn lanes_logs_and_messages_lead_from_an_anomaly_to_its_cause() {
+    acts(&runs::registers(3_000, 3), 1300, include_str!("evidence.js"));
+}
+
+#[test]
+fn the_evidence_fits_a_phone() {
+    acts(&runs::registers(3_000, 3), 390, include_str!("phone.js"));
+}
+
+#[test]
+fn a_hundred_nodes_have_thin_lanes_and_a_list_of_links() {
+    let script = r##"
+        const lanes = squall.tracks.find(track => track.element.matches(".nodes"));
+        expect("all lanes fit", [squall.run.meta.states.length, lanes.height < 240], [100, true]);
+        expect("the links", $$("#traffic tbody th").map(cell => cell.textContent), ["n1 to n2", "n2 to n1"]);
+        expect("the logs of all nodes", $("#log-count").textContent, "1 to 200 of 30,001 lines");
+    "##;
+    acts(&runs::on_a_hundred_nodes(runs::registers(3_000, 3)), 1300, script);
+}
