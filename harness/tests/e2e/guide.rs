@@ -159,6 +159,8 @@ fn on_stored_runs(named: &Named) -> Option<String> {
     let is_run = |word: &str| word.starts_with("RUN") || word.contains("-refkv-");
     let words: Vec<&str> = named.words.iter().map(|word| if is_run(word) { "7f3a" } else { word }).collect();
     match words[..] {
+        // These runs are valid, and a bug report needs an anomaly.
+        ["export", .., "issue"] => None,
         ["rerun", run, ..] if !is_night() => Some(format!("rerun {run} --runs 1")),
         ["runs" | "serve", ..] | ["export" | "rerun", _, ..] | ["suite", "ci.toml", ..] => {
             Some(words.join(" ").replace("FORM", "csv"))

@@ -27,7 +27,8 @@ pub(crate) fn logs(logs: &Logs, nodes: &[String]) -> Markup {
                 p.quiet {
                     "Each line has the time at which it arrived, on the clock of the history."
                     @if logs.omitted > 0 {
-                        " " (count(logs.omitted, "line")) " of long logs are only in the files, and in " code { "squall logs" } "."
+                        " " (count(logs.omitted, "line")) " of long logs are only in the files, and in "
+                        code { "squall logs" } "."
                     }
                 }
                 div.tools {
@@ -213,6 +214,7 @@ pub(crate) fn files(data: &RunData, evidence: &Evidence) -> Markup {
         }
     };
     let nodes = data.config.nodes.len();
+    let kept_data = data.config.nodes.iter().filter_map(|node| evidence.data.get_key_value(node));
     let (folded, shown): (Vec<_>, Vec<_>) =
         data.files.iter().partition(|file| nodes > FEW && file.path.starts_with("nodes/"));
     html! {
@@ -227,7 +229,7 @@ pub(crate) fn files(data: &RunData, evidence: &Evidence) -> Markup {
                     details #data open[nodes <= FEW] {
                         summary { "The data of " (count(evidence.data.len(), "node")) " at the end of the run" }
                         ul.files {
-                            @for (node, kept) in data.config.nodes.iter().filter_map(|it| evidence.data.get_key_value(it)) {
+                            @for (node, kept) in kept_data {
                                 li {
                                     code { "nodes/" (node) "/data/" } " "
                                     span {

@@ -1,5 +1,5 @@
 const texts = selector => $$(selector).map(element => element.textContent);
-const rare = "ERROR installed a <b>snapshot</b></script>";
+const rare = "ERROR installed a <b>snapshot</b>\x3c/script>";
 expect("the rarest line first, as text", texts("#anomaly-1 .clues code")[0], rare);
 expect("then one line for all routine", texts("#anomaly-1 .clues code").length, 2);
 

@@ -15,7 +15,7 @@ use crate::cli::args::{ClusterArg, FaultArgs, UpArgs};
 use crate::cli::{Ended, create_results_dir, runtime};
 use crate::controller::environment::Environment;
 use crate::controller::hold::socket::{self, Reply, Request};
-use crate::controller::{hold, plan};
+use crate::controller::{self, plan};
 use crate::exit::{BadArgument, Exit, NothingRan};
 use crate::signals::{SecondSignal, Stop};
 
@@ -39,7 +39,7 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     runtime()?.block_on(async {
         let stop = Stop::on_signal("healing faults and ending the cluster", SecondSignal::Exit)?;
-        hold::up::up(&system, &prepared, &squall.nemeses, &folder, stop.subscribe()).await
+        controller::up::up(&system, &prepared, &squall.nemeses, &folder, stop.subscribe()).await
     })?;
     Ok(Ended::Exit(Exit::Valid))
 }

@@ -2,7 +2,6 @@
 
 mod faults;
 pub(crate) mod socket;
-pub(crate) mod up;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -80,7 +80,7 @@ impl Connection {
     }
 }
 
-/// Connects to the cluster of this folder. `None` if it is not held. Removes the socket of a controller that was killed.
+/// Connects to the cluster of this folder. `None` if it is not held. The socket of a killed controller is removed.
 pub(crate) async fn connect(folder: &Path) -> io::Result<Option<UnixStream>> {
     if !folder.join(NAME).exists() {
         return Ok(None);

@@ -24,8 +24,11 @@ fn entries(folder: &Folder, command: &str) -> Vec<Value> {
 #[test]
 fn a_log_line_has_the_time_of_the_history_whatever_the_clock_of_its_node() {
     let folder = Folder::new();
-    let steps = "{ at = '0s', for = '1h', fault = 'clock:offset=1h@n1' }, { at = '500ms', for = '300ms', fault = 'kill:n1' }";
-    folder.write("faults.toml", format!("step = [{steps}]"));
+    let skew = "{ at = '0s', for = '1h', fault = 'clock:offset=1h@n1' }";
+    folder.write(
+        "faults.toml",
+        format!("step = [{skew}, {{ at = '500ms', for = '300ms', fault = 'kill:n1' }}]"),
+    );
     folder
         .squall_with_faults("test -q --nodes 3 --time-limit 2s --schedule faults.toml", &["clock", "kill"])
         .code(0);

@@ -75,7 +75,7 @@ fn a_cluster_without_a_workload_takes_commands_and_faults_until_ctrl_c() {
         user.on("n2", "cat /proc/sys/kernel/hostname; pwd; ls wal; exit 7").code(7).stdout,
         "n2\n/run/data\nwal\n"
     );
-    user.squall("exec n1 -- no-such-program").code(127);
+    user.squall("exec n1 -- ./no-such-program").code(127);
     assert!(user.squall("shell n4").code(254).stderr.contains("there is no node `n4`"));
     assert!(user.squall("fault partiton").code(254).stderr.contains("did you mean `partition`?"));
     assert!(

@@ -84,7 +84,7 @@ impl Message {
     }
 }
 
-/// The messages nearest in time to the operations of the witness. Those that hold a value of the witness count as nearer.
+/// The messages nearest in time to the witness. Those that hold one of its values count as nearer.
 fn choose(data: &RunData, found: &Found<'_>, window: &Window, events: &[MessageEvent]) -> Vec<Message> {
     let asked = found
         .rows
@@ -203,7 +203,8 @@ pub(super) fn render(data: &RunData, found: &Found<'_>, window: &Window, events:
                         @let to = if is_lost { (from + 2 * to) / 3 } else { to };
                         g.message.lost[is_lost] {
                             title { (printable(&body)) }
-                            line x1=(from) y1=(start) x2=(to) y2=(end) marker-end=[(!is_lost).then_some("url(#arrow)")] {}
+                            @let head = (!is_lost).then_some("url(#arrow)");
+                            line x1=(from) y1=(start) x2=(to) y2=(end) marker-end=[head] {}
                             @if is_lost { text.cross x=(to) y=(end + 4) { "×" } }
                             @let (x, anchor) = if to < from { (from - 5, "end") } else { (from + 5, "start") };
                             text x=(x) y=(start - 3) text-anchor=(anchor) { (nth) " " (shortened(&kind, 14)) }

@@ -28,6 +28,8 @@ pub const CONTROLLER_IP6: Ipv6Addr = Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, 0xf
 pub const NODES_MAX: usize = 100;
 /// A file system of its own in each node.
 pub(super) const NODE_DATA: &str = "/run/data";
+/// Names the node in the environment of its agent, so that `squall shell` can find the node.
+pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
 const SWITCH_DATA: &str = "/run/squall/switch";
 
 /// The address of the `number`-th node, from 1.
@@ -109,7 +111,7 @@ async fn start_agent(ip: IpAddr, setup: Setup) -> Result<NodeHandle> {
     let node = Node { name: setup.node.clone(), ip, other_ips };
     let mut command = Command::new("/proc/self/exe");
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
-    command.env(super::visit::NODE_VARIABLE, &node.name);
+    command.env(NODE_VARIABLE, &node.name);
     let link = PipeLink::start(&node.name, &mut command)?;
     match link.call(Request::Setup(setup)).await? {
         Reply::Done => Ok(NodeHandle::new(node, Arc::new(link))),

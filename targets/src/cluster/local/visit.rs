@@ -11,11 +11,8 @@ use anyhow::{Context as _, Result};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::Signal;
 
-use super::start::NODE_DATA;
+use super::start::{NODE_DATA, NODE_VARIABLE};
 use crate::sys;
-
-/// Names the node in the environment of its agent.
-pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
 
 /// The namespaces of a node. The user namespace comes first, because it gives the right to enter the others.
 const NAMESPACES: [&str; 6] = ["user", "ipc", "uts", "net", "pid", "mnt"];

@@ -1,7 +1,7 @@
 //! Records the messages that a node sends and receives, for the diagram in the report.
 //!
-//! A line of `messages.tsv` holds the event, the number of the message, its source, its destination and its JSON. Between
-//! two relays a message carries its number after a tab, so that the report can pair its sending with its receipt.
+//! A line of `messages.tsv` holds the event, the number of the message, its source, its destination and its JSON.
+//! Between two relays a message carries its number after a tab, so that the report can pair sending and receipt.
 
 use std::fs::File;
 use std::io::Write as _;

@@ -6,10 +6,10 @@ use anyhow::Result;
 use squall_nemeses::registry::Entry;
 use tokio::sync::watch;
 
-use super::Held;
-use crate::controller::plan::System;
-use crate::controller::readiness::start_target;
-use crate::controller::secrets;
+use super::hold::{self, Held};
+use super::plan::System;
+use super::readiness::start_target;
+use super::secrets;
 
 /// Starts the system with these kinds of faults prepared, and holds it until `stop` turns true.
 pub(crate) async fn up(
@@ -24,7 +24,7 @@ pub(crate) async fn up(
     secrets::register(&system.secrets());
     let _log_watch = secrets::LogWatch::start(&logs);
     let cluster = environment.start(&name, &logs, prepared).await?;
-    super::prepare(&cluster, environment).await;
+    hold::prepare(&cluster, environment).await;
     let held = Held { cluster: &cluster, target, environment, folder, nemeses, prepared, of_run: None };
     let started = tokio::select! {
         started = start_target(target.as_ref(), &cluster, &logs) => Some(started),
