@@ -7,7 +7,7 @@ use squall_history::text::{count, markdown, printable};
 use squall_history::{faults, node_names};
 
 use super::anomaly::{self, Found};
-use super::context::{Context, Window, changes, clues, moment};
+use super::context::{Context, Window, changes, moment};
 use super::html::{capitalized, shortened};
 use super::ops::Ops;
 use super::words::Words;
@@ -159,10 +159,11 @@ fn write_logs(
     context: &Context<'_>,
 ) -> std::fmt::Result {
     let Some(window) = Window::of(data, found, &context.leaders) else { return Ok(()) };
-    let mut lines: Vec<_> = context.clues(&window).iter().take(clues::SHOWN).map(|clue| clue.line).collect();
-    lines.sort_by_key(|line| line.time_ns);
-    let lines =
-        lines.iter().map(|it| format!("{} {} {}", moment(it.time_ns), data.config.nodes[it.node], it.text));
+    let mut clues = context.clues(&window);
+    clues.sort_by_key(|clue| clue.position);
+    let lines = clues
+        .iter()
+        .map(|it| format!("{} {} {}", moment(it.line.time_ns), data.config.nodes[it.line.node], it.text()));
     match &Vec::from_iter(lines)[..] {
         [] => Ok(()),
         lines => writeln!(text, "\n## The rarest log lines around it\n\n{}", fenced("text", lines)),

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use maud::{Markup, html};
+use serde_json::Value;
 use squall_history::node_names;
-use squall_history::text::count;
+use squall_history::text::{count, printable};
 
 use super::{Window, moment};
 use crate::report::html::shortened;
@@ -14,8 +15,15 @@ use crate::store::evidence::line_kinds::line_kind;
 use crate::store::evidence::logs::{Level, LogLine};
 
 /// The kinds of lines that are shown, and the characters of each.
-pub(in crate::report) const SHOWN: usize = 14;
-const CHARS: usize = 400;
+const SHOWN: usize = 14;
+const CHARS: usize = 300;
+
+/// Start-up lines and stack frames are shown only to fill the list up to this length.
+const FILLED: usize = 4;
+
+/// Fields of a JSON line that say nothing of the event, and those that hold its message.
+const NOISE: [&str; 7] = ["level", "ts", "time", "timestamp", "t", "caller", "logger"];
+const MESSAGE: [&str; 2] = ["msg", "message"];
 
 /// How common each kind of line is in a run.
 #[derive(Default)]
@@ -33,7 +41,10 @@ pub(super) struct Clues {
 pub(in crate::report) struct Clue<'a> {
     /// The first of them.
     pub(in crate::report) line: &'a LogLine,
-    kind: u32,
+    /// The position of that line in the run.
+    pub(in crate::report) position: usize,
+    /// Whether it is a start-up line or a frame of a stack trace.
+    is_routine: bool,
     here: usize,
     in_run: usize,
     nodes: BTreeSet<usize>,
@@ -53,18 +64,19 @@ impl Clues {
         clues
     }
 
-    /// The kinds of lines in a window, the most telling first.
+    /// The kinds of lines in a window that are worth showing, the most telling first.
     pub(super) fn around<'a>(&self, lines: &'a [LogLine], window: &Window) -> Vec<Clue<'a>> {
         let mut clues: HashMap<u32, Clue<'a>> = HashMap::new();
-        for (line, &kind) in lines.iter().zip(&self.kinds).filter(|(line, _)| window.contains(line)) {
-            let (in_run, is_unusual) = (self.counts[&kind], self.unusual.contains(&kind));
-            let clue = clues.entry(kind).or_insert(Clue {
+        for (position, line) in lines.iter().enumerate().filter(|(_, line)| window.contains(line)) {
+            let kind = self.kinds[position];
+            let clue = clues.entry(kind).or_insert_with(|| Clue {
                 line,
-                kind,
+                position,
+                is_routine: self.at_start.contains(&kind) || line.text.starts_with(char::is_whitespace),
                 here: 0,
-                in_run,
+                in_run: self.counts[&kind],
                 nodes: BTreeSet::new(),
-                is_unusual,
+                is_unusual: self.unusual.contains(&kind),
             });
             clue.here += 1;
             clue.nodes.insert(line.node);
@@ -74,9 +86,11 @@ impl Clues {
             // A kind that the run has only here is rare however often it repeats. Counts are compared roughly, so
             // that lines of similar rarity stay in order of time.
             let elsewhere = (clue.in_run - clue.here + 1).ilog2().div_ceil(2);
-            let is_routine = self.at_start.contains(&clue.kind);
-            (!clue.is_unusual, is_routine, elsewhere, Reverse(clue.line.level), clue.line.time_ns, clue.kind)
+            let is_error = clue.line.level == Level::Error;
+            (clue.is_routine, !clue.is_unusual, !is_error, elsewhere, Reverse(clue.line.level), clue.position)
         });
+        let telling = clues.partition_point(|clue| !clue.is_routine);
+        clues.truncate(telling.clamp(FILLED, SHOWN));
         clues
     }
 }
@@ -88,6 +102,19 @@ impl Window {
 }
 
 impl Clue<'_> {
+    /// The line, shortened. A JSON line begins with its message, and lacks its time and level.
+    pub(in crate::report) fn text(&self) -> String {
+        let fields =
+            serde_json::from_str::<serde_json::Map<String, Value>>(&self.line.text).unwrap_or_default();
+        let Some(message) = MESSAGE.iter().find_map(|name| fields.get(*name)?.as_str()) else {
+            return shortened(&self.line.text, CHARS);
+        };
+        let others =
+            fields.iter().filter(|(name, _)| !NOISE.iter().chain(&MESSAGE).any(|known| known == name));
+        let others = others.map(|(name, value)| format!(" {name}={value}"));
+        shortened(&printable(&format!("{message}{}", String::from_iter(others))), CHARS)
+    }
+
     /// How rare the line is: `in no valid run; 3 times here, also on n2; nowhere else in this run`.
     pub(in crate::report) fn rarity(&self, nodes: &[String]) -> String {
         let others = self.nodes.iter().filter(|&&node| node != self.line.node).map(|&node| &nodes[node]);
@@ -118,11 +145,11 @@ pub(super) fn render(clues: &[Clue<'_>], lines: &[LogLine], window: &Window, nod
             p.quiet { "The nodes logged nothing from " (moment(from_ns)) " to " (moment(to_ns)) "." }
         } @else {
             ul.lines.clues tabindex="0" {
-                @for clue in clues.iter().take(SHOWN) {
+                @for clue in clues {
                     li.warn[clue.line.level == Level::Warning].error[clue.line.level == Level::Error] {
                         time { (moment(clue.line.time_ns)) } " " b { (nodes[clue.line.node]) } " "
                         span {
-                            code { (shortened(&clue.line.text, CHARS)) } " "
+                            code { (clue.text()) } " "
                             small.unusual[clue.is_unusual] { (clue.rarity(nodes)) }
                         }
                     }
@@ -138,6 +165,19 @@ pub(super) fn render(clues: &[Clue<'_>], lines: &[LogLine], window: &Window, nod
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stack_frames_do_not_crowd_out_messages_and_json_begins_with_its_message() {
+        let line = |text: String| LogLine { time_ns: 1, node: 0, level: Level::Normal, text };
+        let mut lines: Vec<_> = ('a'..='z').map(|name| line(format!("\tat {name}"))).collect();
+        lines.push(line(r#"{"level":"info","ts":"now","index":7,"msg":"applied"}"#.to_owned()));
+        let window = Window { times: [0, 2], nodes: [0].into() };
+        let clues = Clues::of(&lines, &Evidence::default()).around(&lines, &window);
+        assert_eq!(
+            Vec::from_iter(clues.iter().map(Clue::text)),
+            ["applied index=7", "\tat a", "\tat b", "\tat c"]
+        );
+    }
 
     #[test]
     fn lines_that_valid_runs_lack_come_first_then_rare_ones_then_routine() {

@@ -1,8 +1,10 @@
 //! The states of each node over time, and the log lines, as the scripts of the page get them.
 
+use std::collections::HashMap;
+
 use serde::Serialize;
 use serde_json::{Value, json};
-use squall_history::{Crash, Fault};
+use squall_history::{Crash, Fault, Phase};
 
 use crate::store::evidence::logs::Logs;
 use crate::{Leadership, RunData};
@@ -40,10 +42,14 @@ pub(in crate::report) fn lanes(
     end_ns: u64,
 ) -> Vec<Vec<Span>> {
     let crashes = Crash::all(&data.history);
+    // A receipt may come long after the kill: a power failure first waits for the disk.
+    let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent);
+    let intents: HashMap<u64, u64> = intents.map(|event| (event.id, event.time_ns)).collect();
+    let start_ns = |fault: &Fault| intents.get(&fault.id).copied().unwrap_or(fault.start_ns);
     let lane = |node: &String| {
         let own = faults.iter().filter(|fault| fault.nodes.contains(node));
         let mut spans: Vec<Span> =
-            own.filter_map(|it| Some((state_under(it)?, it.start_ns, it.end_ns))).collect();
+            own.filter_map(|it| Some((state_under(it)?, start_ns(it), it.end_ns))).collect();
         let stops: Vec<Span> = spans.iter().filter(|span| span.0 != State::Paused).copied().collect();
         for (_, crash) in crashes.iter().filter(|(_, crash)| crash.node == *node && crash.is_exit()) {
             // Only the end of a fault, or that of the run, starts it again.

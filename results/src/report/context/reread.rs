@@ -1,13 +1,14 @@
 //! Decides what to read from every node after a violation, and what the answers mean.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::{Value, json};
-use squall_history::text::list;
+use squall_history::text::{count, list};
 use squall_history::{Anomaly, History, Op, OpRef, Type, node_names};
 
 use super::accesses::{Access, Kind, accesses};
 use crate::RunConfig;
+use crate::report::html::shortened;
 use crate::report::ops::{OpRow, Ops, Outcome};
 use crate::report::words::brief;
 use crate::store::evidence::AfterHealing;
@@ -106,7 +107,14 @@ impl Reread {
             }
         }
         after.sentence = match (after.results.is_empty(), after.errors.is_empty()) {
-            (true, _) => "no node answered a read".to_owned(),
+            (true, _) => {
+                let error = after
+                    .errors
+                    .iter()
+                    .next()
+                    .map(|(node, error)| format!(" ({node}: {})", shortened(error, 120)));
+                format!("no node answered a read{}", error.unwrap_or_default())
+            }
             (false, true) => self.sentence(&after.results, "node"),
             (false, false) => {
                 let silent = names(after.errors.keys());
@@ -164,7 +172,7 @@ impl Reread {
                 }
             }
             if let [(value, _)] = &groups[..] {
-                agreed.push(format!("{}{}", brief(value), on(key)));
+                agreed.push(format!("{}{}", described(value), on(key)));
                 continue;
             }
             let told = groups
@@ -246,6 +254,17 @@ fn last_event<'a>(history: &'a History, row: &OpRow) -> (OpRef<'a>, Value) {
     (event, event.value())
 }
 
+/// A value that all nodes return. Of a long list, only its length and a repeated element say something.
+fn described(value: &Value) -> String {
+    let Some(elements) = value.as_array().filter(|_| brief(value).contains('…')) else {
+        return brief(value);
+    };
+    let mut seen = HashSet::new();
+    let repeated = elements.iter().find(|&element| !seen.insert(element));
+    let repeated = repeated.map(|element| format!(" (with {} more than once)", brief(element)));
+    format!("the same {}{}", count(elements.len(), "element"), repeated.unwrap_or_default())
+}
+
 /// The elements of a set come in any order.
 fn comparable(value: &Value, is_set: bool) -> Value {
     let mut value = value.clone();
@@ -297,6 +316,10 @@ mod tests {
         assert_eq!(of([with(), without(), with()]), "still missing on n2: 7 is only on n1 and n3");
         let partly = "still missing: no node that answered has 7; n3 did not answer";
         assert_eq!(of([without(), without(), json!("down")]), partly);
+        let twice = [(); 3].map(|()| json!([1, 2, 3, 4, 5, 7, 7]));
+        let ops = [(0, "add", json!(7)), (1, "read", json!([7, 7]))];
+        let repeated = "every node returns the same 7 elements (with 7 more than once)";
+        assert_eq!(sentence(Op::new("read"), &ops, twice), repeated);
         assert_eq!(of([json!(9), json!(9), json!(9)]), "every node returns 9", "a counter has no elements");
     }
 

@@ -150,13 +150,14 @@ fn level(line: &str) -> Level {
     let head = |bytes: usize| (0..=bytes.min(line.len())).rev().find_map(|end| line.get(..end)).unwrap_or("");
     let named = |word: &str| {
         let names = |words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word));
-        WORDS.iter().find(|(_, words)| names(words)).map(|(level, _)| *level)
+        let level = WORDS.iter().find(|(_, words)| names(words)).map(|(level, _)| *level);
+        // The name of an exception, but not that of a class in a stack trace.
+        let is_exception = ["Exception", "Error"].iter().any(|end| word.ends_with(end));
+        level.or((is_exception && !line.starts_with(char::is_whitespace)).then_some(Level::Error))
     };
     let words = head(LEVEL_WITHIN).split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let signed = SIGNS.iter().find(|(_, sign)| head(40).contains(sign)).map(|(level, _)| *level);
-    signed
-        .or_else(|| words.filter(|word| (3..=9).contains(&word.len())).find_map(named))
-        .unwrap_or(Level::Normal)
+    signed.or_else(|| words.filter(|word| word.len() >= 3).find_map(named)).unwrap_or(Level::Normal)
 }
 
 #[cfg(test)]
@@ -174,6 +175,7 @@ mod tests {
             ("2026-12-27 04:00:01.123 UTC [9] FATAL:  the system is starting up", Level::Error),
             ("2026-12-27 04:00:01.123 UTC [9] LOG:  error reading", Level::Normal),
             ("thread 'main' panicked at src/main.rs:2:5:", Level::Error),
+            ("java.io.EOFException", Level::Error),
             ("n1 leads term 4 without_error", Level::Normal),
         ] {
             assert_eq!(level(line), expected, "{line}");
