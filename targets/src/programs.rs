@@ -10,7 +10,9 @@ const PATH_FIRST: &str = "$PATH:";
 /// The folders of `PATH` other than the system's, where a distribution may keep wrappers of a server's programs.
 fn own_folders() -> Vec<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let is_own = |folder: &PathBuf| !["/usr/bin", "/bin"].iter().any(|system| folder == Path::new(system));
+    let is_own = |folder: &PathBuf| {
+        !["/usr/bin", "/bin", "/usr/sbin", "/sbin"].iter().any(|system| folder == Path::new(system))
+    };
     env::split_paths(&path).filter(|folder| folder.is_absolute()).filter(is_own).collect()
 }
 
