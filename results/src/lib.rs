@@ -38,7 +38,7 @@ pub use store::data::{RunData, RunFile};
 pub use store::evidence::{
     AfterHealing, Evidence, KeptData, Reruns, line_kinds::line_kind, logs::target_logs,
 };
-pub use store::leaders::Leadership;
+pub use store::leaders::{Leadership, RoleChange};
 pub use store::points::{CrashPoint, PointHit};
 pub use store::remarks::Remarks;
 pub use store::run::Run;

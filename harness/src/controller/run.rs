@@ -339,7 +339,7 @@ impl Stage {
         if has_nemesis {
             let (target, logs) = (recovery_wait.target.clone(), recovery_wait.logs.clone());
             let (triggers, cluster) = (triggers.clone(), cluster.clone());
-            let leaders = (cluster.nodes.len() > 1).then(|| run.leaders_path());
+            let leaders = (cluster.nodes.len() > 1).then(|| run.clone());
             watcher.spawn(Watcher { triggers, target, cluster, logs, leaders, start }.watch());
         }
 

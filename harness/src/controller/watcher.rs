@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
-use squall_results::{Leadership, target_logs};
+use squall_results::{Leadership, RoleChange, Run, target_logs};
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::{sleep, timeout};
 
@@ -36,8 +36,8 @@ pub(crate) struct Watcher {
     pub(crate) cluster: Cluster,
     /// Where the logs of nodes are.
     pub(crate) logs: PathBuf,
-    /// The file in which each leader is recorded, if the target is to be asked for them.
-    pub(crate) leaders: Option<PathBuf>,
+    /// The run in which leaders are recorded, if the target is to be asked for them.
+    pub(crate) leaders: Option<Run>,
     /// When the run began.
     pub(crate) start: Instant,
 }
@@ -70,6 +70,7 @@ impl Watcher {
             return;
         };
         let alone = Cluster { nodes: vec![node.clone()], switch: None };
+        let mut has_led = false;
         loop {
             let began = Instant::now();
             let leading = timeout(ROLE_MAX, primaries.primaries(&alone)).await.unwrap_or_default();
@@ -81,9 +82,15 @@ impl Watcher {
             if is_new {
                 self.triggers.leads(self.now_ns(), node.name());
             }
-            if is_first || is_new {
+            if let Some(run) = &self.leaders {
+                let (time_ns, node) = (self.now_ns(), || node.name().to_owned());
                 // A record that is missing changes no verdict.
-                let _ = self.record_leader(node.name());
+                if is_first || is_new {
+                    let _ = append(&run.leaders_path(), &Leadership { time_ns, node: node() });
+                }
+                if std::mem::replace(&mut has_led, leads) != leads {
+                    let _ = append(&run.roles_path(), &RoleChange { time_ns, node: node(), leads });
+                }
             }
             if is_awaited {
                 self.pause(began).await;
@@ -92,13 +99,6 @@ impl Watcher {
                 sleep((20 * began.elapsed()).clamp(least, 4 * least)).await;
             }
         }
-    }
-
-    fn record_leader(&self, node: &str) -> anyhow::Result<()> {
-        let Some(path) = &self.leaders else { return Ok(()) };
-        let line =
-            serde_json::to_string(&Leadership { time_ns: self.now_ns(), node: node.to_owned() })? + "\n";
-        Ok(File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?)
     }
 
     async fn watch_health(&self, node: &NodeHandle) {
@@ -129,6 +129,11 @@ impl Watcher {
             self.pause(began).await;
         }
     }
+}
+
+fn append(path: &Path, record: &impl serde::Serialize) -> anyhow::Result<()> {
+    let line = serde_json::to_string(record)? + "\n";
+    Ok(File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?)
 }
 
 /// The nodes that lead, each by its own word.

@@ -158,7 +158,7 @@ fn write_logs(
     found: &Found<'_>,
     context: &Context<'_>,
 ) -> std::fmt::Result {
-    let Some(window) = Window::of(data, found, &context.leaders) else { return Ok(()) };
+    let Some(window) = Window::of(data, found, &context.roles) else { return Ok(()) };
     let mut clues = context.clues(&window);
     clues.sort_by_key(|clue| clue.position);
     let lines = clues

@@ -13,7 +13,7 @@ use super::html::shortened;
 use super::ops::{OpRow, Ops};
 use super::words::{Words, brief};
 use super::{columns, sketch};
-use crate::{ClockSample, Leadership, RunConfig, RunData};
+use crate::{ClockSample, RoleChange, RunConfig, RunData};
 
 /// Operations of an anomaly that are replayed.
 const REPLAYED: usize = sketch::OPS;
@@ -75,7 +75,7 @@ impl<'a> Meta<'a> {
         verdict: Option<&Verdict>,
         found: &[Found<'a>],
         layout: &'a Layout,
-        leaders: &[Leadership],
+        roles: &[RoleChange],
     ) -> Meta<'a> {
         let (cards, others) = found.split_at(found.len().min(CARDS));
         let mut also: Vec<u32> = others.iter().filter_map(|found| Some(found.rows.last()?.first)).collect();
@@ -86,7 +86,7 @@ impl<'a> Meta<'a> {
         Meta {
             id: &data.id,
             end_ns,
-            states: lanes(data, faults, leaders, end_ns),
+            states: lanes(data, faults, roles, end_ns),
             timed: data.history.is_timed(),
             layout,
             bands: bands(faults, &data.faults, &data.config.nodes),

@@ -1,4 +1,4 @@
-//! The leaders of a run: `leaders.jsonl`.
+//! The leaders of a run: `leaders.jsonl` and `roles.jsonl`.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,29 @@ pub struct Leadership {
     pub node: String,
 }
 
+/// A line of `roles.jsonl`: a node began or ceased to report itself as leader. Several nodes may do so at once.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct RoleChange {
+    /// When the change was seen, in nanoseconds since the start of the run.
+    pub time_ns: u64,
+    /// The node.
+    pub node: String,
+    /// Whether it reports itself as leader from now on. A node that does not answer does not.
+    pub leads: bool,
+}
+
 impl Run {
+    /// `roles.jsonl`, which the same runs have as `leaders.jsonl`.
+    #[doc(hidden)]
+    pub fn roles_path(&self) -> PathBuf {
+        self.dir().join("roles.jsonl")
+    }
+
+    pub(crate) fn roles(&self) -> Vec<RoleChange> {
+        Run::load_lines(&self.roles_path(), &mut Vec::new())
+    }
+
     /// `leaders.jsonl`: the nodes that led, in runs with faults on a target that can tell.
     #[doc(hidden)]
     pub fn leaders_path(&self) -> PathBuf {

@@ -17,6 +17,7 @@ pub const SCHEMAS: [(&str, &str); 9] = [
 /// The schemas that were added after [`SCHEMAS`], whose length is part of its released type.
 const LATER: &[(&str, &str)] = &[
     ("leaders.jsonl", include_str!("../../schemas/leaders.jsonl.schema.json")),
+    ("roles.jsonl", include_str!("../../schemas/roles.jsonl.schema.json")),
     ("points.json", include_str!("../../schemas/points.json.schema.json")),
     ("evidence.json", include_str!("../../schemas/evidence.json.schema.json")),
     ("traffic.json", include_str!("../../schemas/traffic.json.schema.json")),

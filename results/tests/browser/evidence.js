@@ -18,7 +18,7 @@ const lanes = squall.tracks.find(track => track.element.matches(".nodes")), { ax
 const y = node => lanes.top + (node + .5) * lanes.row, end = run.meta.end_ns;
 expect("the legend", texts(".nodes .name span"), ["up", "leader", "error"]);
 const states = time => [0, 2].map(node => lanes.tipAt(axis.x(time), y(node)).split(": ")[1].split("\n")[0]);
-expect("the leader changes", [states(end * .1), states(end * .9)], [["leader", "up"], ["up", "leader"]]);
+expect("the leader changes", [.1, .6, .9].map(part => states(end * part)), [["leader", "up"], ["leader", "leader"], ["up", "leader"]]);
 await drag(lanes.canvas, [axis.x(logs.time(logs.marks[2][0])), y(1)]);
 expect("a mark leads to its line", [$("#log-node").value, texts("#log-list [aria-current] code")], ["1", [rare]]);
 

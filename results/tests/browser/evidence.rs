@@ -26,9 +26,10 @@ fn evidence(folder: &std::path::Path, data: &RunData) -> Run {
     };
     write_stamped(folder, "n1", "messages.tsv", [message("sent", 1, "append"), message("sent", 2, "commit")]);
     write_stamped(folder, "n2", "messages.tsv", [message("received", 1, "append")]);
-    let leaders =
-        [(0, "n1"), (end_ns / 2, "n3")].map(|(at, node)| json!({"time_ns": at, "node": node}).to_string());
-    std::fs::write(run.leaders_path(), leaders.join("\n")).unwrap();
+    let roles = [(0, "n1", true), (end_ns / 2, "n3", true), (end_ns / 4 * 3, "n1", false)];
+    let roles =
+        roles.map(|(at, node, leads)| json!({"time_ns": at, "node": node, "leads": leads}).to_string());
+    std::fs::write(run.roles_path(), roles.join("\n")).unwrap();
     let links = [[0, 0, 1, 1200, 90_000, 31], [0, 1, 0, 4, 240, 0]];
     let traffic =
         json!({"start_unix_ns": 0, "interval_ns": end_ns, "sees_drops": true, "missed": 0, "links": links});

@@ -130,6 +130,7 @@ fn every_file_of_a_run_has_a_schema_that_it_fits() {
         "leaders.jsonl",
         "points.json",
         "remarks.toml",
+        "roles.jsonl",
         "run.toml",
         "traffic.json",
         "verdict.json",

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use squall_history::{Crash, Fault, Phase};
 
 use crate::store::evidence::logs::Logs;
-use crate::{Leadership, RunData};
+use crate::{RoleChange, RunData};
 
 /// A state other than up. A later variant is drawn over an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -34,11 +34,21 @@ fn state_under(fault: &Fault) -> Option<State> {
     }
 }
 
+/// The times in which a node reported itself as leader.
+pub(super) fn terms(roles: &[RoleChange], node: &str, end_ns: u64) -> impl Iterator<Item = Span> + use<> {
+    let own: Vec<&RoleChange> = roles.iter().filter(|change| change.node == node).collect();
+    let begun = own.iter().enumerate().filter(|(_, change)| change.leads);
+    let term = |(at, change): (usize, &&RoleChange)| {
+        (State::Leader, change.time_ns, own.get(at + 1).map_or(end_ns, |next| next.time_ns))
+    };
+    Vec::from_iter(begun.map(term)).into_iter()
+}
+
 /// The spans of each node.
 pub(in crate::report) fn lanes(
     data: &RunData,
     faults: &[Fault],
-    leaders: &[Leadership],
+    roles: &[RoleChange],
     end_ns: u64,
 ) -> Vec<Vec<Span>> {
     let crashes = Crash::all(&data.history);
@@ -56,13 +66,7 @@ pub(in crate::report) fn lanes(
             let started = stops.iter().map(|span| span.2).filter(|&ns| ns > crash.time_ns).min();
             spans.push((State::Crashed, crash.time_ns, started.unwrap_or(end_ns)));
         }
-        let gone = spans.iter().filter(|span| matches!(span.0, State::Down | State::Crashed));
-        let gone: Vec<u64> = gone.map(|span| span.1).collect();
-        for (at, leader) in leaders.iter().enumerate().filter(|(_, leader)| leader.node == *node) {
-            let successor = leaders.get(at + 1).map(|next| next.time_ns);
-            let ended = gone.iter().copied().filter(|&ns| ns > leader.time_ns).chain(successor).min();
-            spans.push((State::Leader, leader.time_ns, ended.unwrap_or(end_ns)));
-        }
+        spans.extend(terms(roles, node, end_ns));
         spans.sort_unstable();
         spans
     };

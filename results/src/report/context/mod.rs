@@ -20,7 +20,7 @@ use super::html::{capitalized, prose};
 use crate::store::evidence::Evidence;
 use crate::store::evidence::logs::Logs;
 use crate::store::evidence::traffic::Traffic;
-use crate::{Leadership, Run, RunData};
+use crate::{RoleChange, Run, RunData};
 
 /// How long before and after the operations of an anomaly its context reaches.
 const BEFORE_NS: i64 = 1_000_000_000;
@@ -39,7 +39,7 @@ pub(super) struct Context<'a> {
     run: Option<&'a Run>,
     pub(super) evidence: Evidence,
     pub(super) logs: Logs,
-    pub(super) leaders: Vec<Leadership>,
+    pub(super) roles: Vec<RoleChange>,
     pub(super) traffic: Option<Traffic>,
     clues: Clues,
 }
@@ -53,7 +53,7 @@ pub(super) struct Window {
 
 impl Window {
     /// `None` for an anomaly without operations.
-    pub(super) fn of(data: &RunData, found: &Found<'_>, leaders: &[Leadership]) -> Option<Window> {
+    pub(super) fn of(data: &RunData, found: &Found<'_>, roles: &[RoleChange]) -> Option<Window> {
         let (start_ns, end_ns) = found.extent().map(|(start, end)| (start as i64, end as i64))?;
         let named = || found.faults.iter().map(|near| near.fault);
         let fault_ns = named().map(|fault| fault.start_ns as i64).min().unwrap_or(start_ns);
@@ -74,10 +74,11 @@ impl Window {
         let small = found.faults.iter().filter(|near| near.fault.nodes.len() <= FEW);
         names.extend(small.flat_map(|near| &near.fault.nodes).map(String::as_str));
         names.extend(found.crash.iter().map(|crash| crash.node.as_str()));
-        let [first, end] = times.map(|time| leaders.partition_point(|leader| leader.time_ns as i64 <= time));
-        names.extend(
-            leaders.iter().take(end).skip(first.saturating_sub(1)).map(|leader| leader.node.as_str()),
-        );
+        let has_led = |node: &&String| {
+            lanes::terms(roles, node, u64::MAX >> 1)
+                .any(|(_, from, to)| from as i64 <= times[1] && times[0] <= to as i64)
+        };
+        names.extend(all.iter().filter(has_led).map(String::as_str));
         let is_involved = |node: &usize| names.is_empty() || names.contains(all[*node].as_str());
         Some(Window { times, nodes: (0..all.len()).filter(is_involved).collect() })
     }
@@ -93,7 +94,7 @@ impl<'a> Context<'a> {
             run: Some(run),
             evidence,
             logs,
-            leaders: run.leaders(),
+            roles: run.roles(),
             traffic: run.traffic(&data.config),
             clues,
         }
@@ -106,7 +107,7 @@ impl<'a> Context<'a> {
 
     /// The context in the card of the `nth` anomaly, from 1.
     pub(super) fn card(&self, data: &RunData, found: &Found<'_>, nth: usize) -> Markup {
-        let window = Window::of(data, found, &self.leaders).filter(|_| nth <= CARDS_WITH_CONTEXT);
+        let window = Window::of(data, found, &self.roles).filter(|_| nth <= CARDS_WITH_CONTEXT);
         let Some(window) = window else { return html! {} };
         html! {
             @if let Some(after) = self.evidence.after_healing_of(found.anomaly) {
