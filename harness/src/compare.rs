@@ -87,6 +87,11 @@ pub(crate) async fn compare(
     let base = TestSpec { keep_going: true, allow_unrecovered: true, ..base.seed(seed) };
     let specs: Vec<TestSpec> =
         systems.iter().map(|name| of_system(squall, name, &base)).collect::<Result<_, _>>()?;
+    // A system that cannot take part is reported before the others have run.
+    for (name, spec) in systems.iter().zip(&specs) {
+        let planned = plan(squall, &spec.clone().workload(REGISTERS), store, seed, true);
+        planned.map_err(|error| NothingRan(format!("{name}, {REGISTERS}: {error:#}")))?;
+    }
     eprintln!("seed     {}", seed_hex(seed));
     let runner = Runner::new(squall, store, Caller::Batch)?;
     let mut measured = Vec::new();

@@ -33,7 +33,7 @@ pub struct TestOutcome {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
     /// What every node returned for the keys of the worst anomaly after all faults were healed, such as
-    /// `lost for good: no node has 7`. Only the run itself can tell.
+    /// `lost for good: no node has element 7`. Only the run itself can tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_healing: Option<String>,
     /// How the cluster recovered after the last fault.

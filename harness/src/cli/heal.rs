@@ -95,6 +95,7 @@ fn hide_secrets(run: &Run) {
         options.filter(|option| option.contains("=env:")).flat_map(|option| TargetOptions::parse([option]));
     let secrets: Vec<String> = known.flat_map(|option| option.secrets()).collect();
     crate::controller::secrets::hide_in_logs(&run.dir().join("nodes"), &secrets);
+    crate::controller::secrets::hide_in_data(&run.dir().join("nodes"), &secrets);
 }
 
 /// Removes the keys that a run has left on a cluster that outlived it, and says so.

@@ -135,7 +135,7 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         Command::Up(args) => return debug::held::up(squall, &args, &store),
         Command::Shell(args) => return debug::held::exec(&args.held, &args.node, &[], &store),
         Command::Exec(args) => return debug::held::exec(&args.held, &args.node, &args.command, &store),
-        Command::Fault(args) => debug::held::fault(&args, &store)?,
+        Command::Fault(args) => debug::held::fault(&args, &store, cli.json)?,
         Command::Hunt(args) => return search::hunt(squall, *args, &store, cli.json, cli.quiet),
         Command::Known(args) => known::known(squall, &args, &store, cli.json)?,
         Command::Merge(args) => merge::merge(squall, &args, &store, cli.json)?,

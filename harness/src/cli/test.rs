@@ -182,7 +182,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -
         verdict = Verdict::compose(verdict.checker, verdict.parts);
     }
     let mut config = dir.config().unwrap_or(planned);
-    let (mut told, mut evidence) = (None, Evidence::default());
+    let (mut told, mut evidence, mut was_touched) = (None, Evidence::default(), false);
     let worst = verdict.all_anomalies().first().copied().filter(|_| verdict.valid == Valid::False);
     if let Some((open, worst)) = open.as_mut().zip(worst) {
         if hold {
@@ -192,16 +192,8 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -
             told = Some(keep(&dir, &mut ran, &verdict, |data, report| tell(data, report, None, json)));
             let OpenCluster { cluster, target, environment, unhealed, .. } = &*open;
             let (nemeses, of_run) = (&squall.nemeses, unhealed.as_ref().map(|(chaos, _)| chaos));
-            let held = Held {
-                cluster,
-                target,
-                environment,
-                folder: dir.dir(),
-                nemeses,
-                prepared: &prepared,
-                of_run,
-            };
-            held.hold(stop.subscribe()).await.unwrap_or_else(warn);
+            let held = Held { cluster, target, environment, run: &dir, nemeses, prepared: &prepared, of_run };
+            was_touched = held.hold(stop.subscribe()).await.map_err(warn).unwrap_or(false);
             heal(open, &mut ran).await;
         }
         tokio::select! {
@@ -210,6 +202,9 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -
         }
     }
     close(&mut open, &mut ran).await;
+    if let Some(after) = evidence.after_healing.as_mut().filter(|_| was_touched) {
+        after.sentence += " (faults or commands of the user during the hold may have caused this)";
+    }
     let after_healing = evidence.after_healing.as_ref().map(|after| after.sentence.clone());
     match verdict.valid {
         Valid::False => store_evidence(&dir, &config, evidence).unwrap_or_else(warn),

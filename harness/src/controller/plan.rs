@@ -135,7 +135,7 @@ fn replays_whole_run(spec: &TestSpec, store: &Store) -> bool {
 
 /// The system of a test, and its nodes.
 pub(crate) struct System {
-    name: String,
+    pub(crate) name: String,
     pub(crate) target: Arc<dyn Target>,
     pub(crate) environment: Environment,
     options: TargetOptions,

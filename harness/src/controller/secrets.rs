@@ -23,7 +23,7 @@ pub(super) fn register(secrets: &[String]) {
     SECRETS.get_or_init(|| secrets.to_vec());
 }
 
-fn all() -> &'static [String] {
+pub(super) fn all() -> &'static [String] {
     SECRETS.get().map_or(&[], Vec::as_slice)
 }
 
@@ -89,26 +89,36 @@ pub(crate) fn hide_in_logs(nodes: &Path, secrets: &[String]) {
     }
 }
 
-/// Overwrites the secrets in the copies of the nodes' data and in the capture of their packets.
-pub(super) fn hide_in_evidence(run: &squall_results::Run) {
-    let nodes = fs::read_dir(run.dir().join("nodes")).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> =
-        nodes.map(|node| node.path().join("data")).chain([run.pcap_path()]).collect();
-    while let Some(path) = paths.pop().filter(|_| !all().is_empty()) {
-        paths.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
-        if let Some(Err(error)) = path.is_file().then(|| hide_in(&path, 0, all())) {
+/// Overwrites these secrets in the copies of the nodes' data, and in the names of their files.
+pub(crate) fn hide_in_data(nodes: &Path, secrets: &[String]) {
+    let entries =
+        |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut paths: Vec<PathBuf> = entries(nodes).flat_map(|node| entries(&node.join("data"))).collect();
+    while let Some(mut path) = paths.pop().filter(|_| !secrets.is_empty()) {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let hidden = secrets.iter().fold(name.clone(), |name, secret| name.replace(secret, "***"));
+        if hidden != name
+            && !path.with_file_name(&hidden).exists()
+            && fs::rename(&path, path.with_file_name(&hidden)).is_ok()
+        {
+            path.set_file_name(hidden);
+        }
+        paths.extend(entries(&path));
+        if let Some(Err(error)) = path.is_file().then(|| hide_in(&path, 0, secrets)) {
             eprintln!("warning  {} may still hold a secret: {error}", path.display());
         }
     }
 }
 
+/// The files in the folders of the nodes, and the capture of their packets.
 fn logs(nodes: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries(nodes).flat_map(move |node| entries(&node.path()));
     let paths =
         files.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())).map(|entry| entry.path());
+    let capture = Some(nodes.with_file_name("packets.pcapng")).filter(|capture| capture.is_file());
     // Stamps are squall's own digits, among which a short secret would be found by chance.
-    paths.filter(|path| path.extension().is_none_or(|extension| extension != "times"))
+    paths.filter(|path| path.extension().is_none_or(|extension| extension != "times")).chain(capture)
 }
 
 /// Overwrites the secrets that end after the offset `searched`, in place, and returns the length of the log.
@@ -138,6 +148,21 @@ mod tests {
     #[test]
     fn a_secret_is_hidden_where_a_line_was_cut_within_it() {
         assert_eq!(without("a hünter2, a hünt… …ter2 and a hü", "hünter2"), "a ***, a ***… …*** and a hü");
+    }
+
+    #[test]
+    fn a_secret_is_hidden_in_the_capture_and_in_the_data_and_its_names() {
+        let run = tempfile::tempdir().unwrap();
+        let (path, secrets) = (|name: &str| run.path().join(name), ["sesame".to_owned()]);
+        fs::create_dir_all(path("nodes/n1/data/of-sesame")).unwrap();
+        for file in ["nodes/n1/data/of-sesame/conf", "packets.pcapng"] {
+            fs::write(path(file), "open sesame").unwrap();
+        }
+        hide_in_logs(&path("nodes"), &secrets);
+        hide_in_data(&path("nodes"), &secrets);
+        for file in ["nodes/n1/data/of-***/conf", "packets.pcapng"] {
+            assert_eq!(fs::read_to_string(path(file)).unwrap(), "open ******");
+        }
     }
 
     #[test]

@@ -1,12 +1,14 @@
-//! `squall up`: a cluster without a workload.
+//! `squall up`: a cluster without a workload. Its folder is that of a run without a history.
 
-use std::path::Path;
+use std::time::SystemTime;
 
 use anyhow::Result;
 use squall_nemeses::registry::Entry;
+use squall_results::{Run, RunConfig, Timestamp};
 use tokio::sync::watch;
 
 use super::hold::{self, Held};
+use super::open_cluster::stamp_logs;
 use super::plan::System;
 use super::readiness::start_target;
 use super::secrets;
@@ -16,16 +18,28 @@ pub(crate) async fn up(
     system: &System,
     prepared: &[String],
     nemeses: &[Entry],
-    folder: &Path,
+    run: &Run,
     mut stop: watch::Receiver<bool>,
 ) -> Result<()> {
-    let System { target, environment, .. } = system;
-    let (logs, name) = (folder.join("nodes"), folder.file_name().unwrap_or_default().to_string_lossy());
+    let System { name, target, environment, .. } = system;
+    let (started, version) = (Timestamp::now(), env!("CARGO_PKG_VERSION").to_owned());
+    let mut config = RunConfig {
+        version,
+        started,
+        target: name.clone(),
+        nodes: environment.names(),
+        ..RunConfig::default()
+    };
+    config.set_zero(SystemTime::now());
+    run.write_config(&config)?;
+    let logs = run.dir().join("nodes");
     secrets::register(&system.secrets());
     let _log_watch = secrets::LogWatch::start(&logs);
-    let cluster = environment.start(&name, &logs, prepared).await?;
+    let cluster = environment.start(run.id(), &logs, prepared).await?;
     hold::prepare(&cluster, environment).await;
-    let held = Held { cluster: &cluster, target, environment, folder, nemeses, prepared, of_run: None };
+    let stamps = stamp_logs(&cluster, environment, run).await;
+    let _stamps = stamps.inspect_err(|error| eprintln!("warning  the log lines have no times: {error:#}"));
+    let held = Held { cluster: &cluster, target, environment, run, nemeses, prepared, of_run: None };
     let started = tokio::select! {
         started = start_target(target.as_ref(), &cluster, &logs) => Some(started),
         _ = stop.wait_for(|&stop| stop) => None,
@@ -35,8 +49,8 @@ pub(crate) async fn up(
             for handle in &cluster.nodes {
                 println!("{:<8} {}", handle.name(), handle.node.ip);
             }
-            println!("logs     {}", logs.display());
-            held.hold(stop).await
+            println!("folder   {}", run.dir().display());
+            held.hold(stop).await.map(drop)
         }
         failed => failed.unwrap_or(Ok(())),
     };

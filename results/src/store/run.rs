@@ -258,6 +258,10 @@ impl Run {
         }
         data.faults = Run::load_lines(&self.faults_path(), &mut data.notes);
         data.clocks = Run::load_lines(&self.clocks_path(), &mut data.notes);
+        let evidence = fs::read(self.dir.join("evidence.json")).map(|json| serde_json::from_slice(&json));
+        if let Ok(Err::<serde::de::IgnoredAny, _>(error)) = evidence {
+            data.notes.push(format!("evidence.json: {error}"));
+        }
         self.list_files(&mut data);
         Ok(data)
     }

@@ -60,7 +60,7 @@ pub(crate) struct UpArgs {
     /// Switch on a bug of the reference KV: see `squall list bugs`.
     #[arg(long, env = "SQUALL_BUG", value_name = "NAME,..", value_parser = parse_bug, value_delimiter = ',')]
     bug: Vec<String>,
-    /// Faults to prepare the nodes for, without injecting them. `power` and `disk` need that.
+    /// Faults to prepare the nodes for, without injecting them. `power`, `disk` and `clock` need that.
     #[arg(long, short, value_name = "NAME,..", default_value = TestSpec::default_of("nemesis"))]
     nemesis: String,
     #[command(flatten)]

@@ -130,7 +130,7 @@ The shell starts in the node's data directory, and sees its network and its proc
     /// Inject a fault into a held cluster, or heal its faults.
     #[command(after_help = "Examples:
   squall fault partition:n1
-  squall fault kill:n2 clock:hour
+  squall fault kill:n2 pause:n3
   squall fault                       list the faults in force
   squall fault heal")]
     Fault(FaultArgs),
@@ -155,7 +155,7 @@ A step of a schedule with when = \"point:KEY\" injects its faults exactly there.
     /// Run several systems under the same faults, and show side by side what each gives up for its consistency.
     #[command(after_help = "Examples:
   squall compare raft raft-lease     designs of the reference KV
-  squall compare raft etcd redis -n partition --time-limit 30s
+  squall compare raft etcd nats -n partition --time-limit 30s
 Each system runs twice: once with reads and writes of registers, once with a set whose elements must stay.")]
     Compare(CompareArgs),
     /// Write the beginnings of a client of your own.
@@ -289,7 +289,7 @@ pub(crate) fn command() -> clap::Command {
         ("up", &["json", "quiet"]),
         ("shell", &["json", "quiet"]),
         ("exec", &["json", "quiet"]),
-        ("fault", &["json", "quiet"]),
+        ("fault", &["quiet"]),
         ("known", &["quiet"]),
         ("merge", &["quiet"]),
         ("new", &["results", "json", "quiet"]),

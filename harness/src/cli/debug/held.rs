@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail};
 use squall_checkers::Unknown;
 use squall_nemeses::Setting;
-use squall_results::{Store, Timestamp};
+use squall_results::{Run, Store, Timestamp};
 use squall_targets::cluster::local::{self, Place};
 
 use crate::Squall;
@@ -39,7 +39,7 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     runtime()?.block_on(async {
         let stop = Stop::on_signal("healing faults and ending the cluster", SecondSignal::Exit)?;
-        controller::up::up(&system, &prepared, &squall.nemeses, &folder, stop.subscribe()).await
+        controller::up::up(&system, &prepared, &squall.nemeses, &Run::at(&folder), stop.subscribe()).await
     })?;
     Ok(Ended::Exit(Exit::Valid))
 }
@@ -61,7 +61,10 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
             live.extend(socket::connect(folder).await.map_err(unreachable)?.map(|stream| (folder, stream)));
         }
         if live.len() > 1 {
-            let names = live.iter().map(|(folder, _)| format!("\n  --cluster {}", folder.display()));
+            let names = live.iter().map(|(folder, _)| {
+                let target = Run::at(folder).config().map(|config| config.target).unwrap_or_default();
+                format!("\n  --cluster {}  ({target})", folder.display())
+            });
             bail!(BadArgument(format!("several clusters are held; choose one:{}", String::from_iter(names))));
         }
         let place = held.cluster.as_deref().unwrap_or(store.dir()).display();
@@ -81,7 +84,7 @@ pub(in crate::cli) fn exec(
     command: &[OsString],
     store: &Store,
 ) -> Result<Ended> {
-    let (reply, controller) = ask(held, store, &Request::Describe)?;
+    let (reply, controller) = ask(held, store, &Request::Enter)?;
     if !reply.nodes.iter().any(|name| name == node) {
         bail!(BadArgument(Unknown::new("node", node, reply.nodes.iter().map(String::as_str)).to_string()));
     }
@@ -106,13 +109,23 @@ pub(in crate::cli) fn exec(
     Ok(Ended::Code(code as u8))
 }
 
-pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store) -> Result<Exit> {
+pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Result<Exit> {
+    let mut all = Vec::new();
     let items = args.faults.iter().flat_map(|list| squall_nemeses::registry::items(list));
     let request = |item: &str| if item == "heal" { Request::Heal } else { Request::Inject(item.to_owned()) };
     let requests = items.map(request).chain(args.faults.is_empty().then_some(Request::Describe));
     for request in requests {
         let lines = ask(&args.held, store, &request)?.0.done.map_err(BadArgument)?;
-        println!("{}", if lines.is_empty() { "no fault is in force".to_owned() } else { lines.join("\n") });
+        if !json {
+            println!(
+                "{}",
+                if lines.is_empty() { "no fault is in force".to_owned() } else { lines.join("\n") }
+            );
+        }
+        all.extend(lines);
+    }
+    if json {
+        println!("{}", serde_json::to_string_pretty(&all)?);
     }
     Ok(Exit::Valid)
 }

@@ -1,7 +1,7 @@
 //! The faults that a user injects into a held cluster. Each kind has a journal of its own in `manual-faults/`.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
 use rand_chacha::ChaCha8Rng;
@@ -20,7 +20,11 @@ pub(super) struct ManualFaults<'a> {
 
 impl<'a> ManualFaults<'a> {
     pub(super) fn new(held: &'a Held<'a>) -> ManualFaults<'a> {
-        ManualFaults { held, start: Instant::now(), kinds: BTreeMap::new() }
+        // The journals count from the run's second 0, like the history and the logs.
+        let zero_ns = held.run.config().ok().and_then(|config| config.zero_unix_ns());
+        let since = zero_ns.and_then(|ns| (UNIX_EPOCH + Duration::from_nanos(ns)).elapsed().ok());
+        let start = since.and_then(|since| Instant::now().checked_sub(since)).unwrap_or_else(Instant::now);
+        ManualFaults { held, start, kinds: BTreeMap::new() }
     }
 
     /// The faults in force, the run's included.
@@ -36,7 +40,7 @@ impl<'a> ManualFaults<'a> {
 
     /// Injects a fault that is written as in `-n`, and returns its receipt.
     pub(super) async fn inject(&mut self, item: &str) -> Result<String> {
-        let Held { cluster, target, folder, nemeses, prepared, of_run, .. } = *self.held;
+        let Held { cluster, target, run, nemeses, prepared, of_run, .. } = *self.held;
         let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
         let package = Package::of_item(item, &setting, nemeses)?;
         let Package { name, mut nemesis, draw, prepare, .. } =
@@ -51,7 +55,7 @@ impl<'a> ManualFaults<'a> {
             of_run.perform(&Op::new(ops.heal)).await;
         }
         if !self.kinds.contains_key(&name) {
-            let journals = folder.join("manual-faults");
+            let journals = run.manual_faults_dir();
             std::fs::create_dir_all(&journals)
                 .with_context(|| format!("cannot create {}", journals.display()))?;
             let journal = Journal::create(&journals.join(format!("{name}.jsonl")), self.start)?;

@@ -3,12 +3,12 @@
 mod faults;
 pub(crate) mod socket;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Result;
 use squall_nemeses::Chaos;
 use squall_nemeses::registry::Entry;
+use squall_results::{Run, shell_quoted};
 use squall_targets::{Cluster, Target};
 use tokio::sync::watch;
 
@@ -22,7 +22,7 @@ pub(crate) struct Held<'a> {
     pub(crate) target: &'a Arc<dyn Target>,
     pub(crate) environment: &'a Environment,
     /// The folder of the socket and of the journals.
-    pub(crate) folder: &'a Path,
+    pub(crate) run: &'a Run,
     pub(crate) nemeses: &'a [Entry],
     /// The kinds of faults that were prepared on the nodes.
     pub(crate) prepared: &'a [String],
@@ -31,28 +31,22 @@ pub(crate) struct Held<'a> {
 }
 
 impl Held<'_> {
-    /// Serves requests until `stop` turns true, and then heals the faults that they injected.
-    pub(crate) async fn hold(&self, mut stop: watch::Receiver<bool>) -> Result<()> {
-        let listener = Listener::bind(self.folder)?;
-        let mut faults = ManualFaults::new(self);
-        let (first, in_force) = (self.cluster.nodes[0].name(), faults.in_force().await);
-        let in_force = if in_force.is_empty() { "no fault".to_owned() } else { in_force.join(", ") };
+    /// Serves requests until `stop` turns true, and then heals the faults that they injected. Returns whether a fault
+    /// was injected or a command was run on a node.
+    pub(crate) async fn hold(&self, mut stop: watch::Receiver<bool>) -> Result<bool> {
+        let listener = Listener::bind(self.run.dir())?;
+        let (mut faults, mut was_touched) = (ManualFaults::new(self), false);
         let is_local = matches!(self.environment, Environment::Local(_));
-        let mut lines = vec![format!(
-            "holding  the cluster until Ctrl-C, with {in_force} in force. In another terminal:"
-        )];
-        lines.extend(is_local.then(|| format!("         squall shell {first}")));
-        lines.extend(is_local.then(|| format!("         squall exec {first} -- COMMAND")));
-        lines.push(format!("         squall fault pause:{first}\n         squall fault heal"));
-        eprintln!("{}", lines.join("\n"));
+        self.introduce(&faults.in_force().await, is_local);
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
                 _ = stop.wait_for(|&stop| stop) => break,
             };
             let Some((request, connection)) = accepted else { continue };
+            was_touched |= matches!(request, Request::Enter | Request::Inject(_));
             let done = match request {
-                Request::Describe => Ok(faults.in_force().await),
+                Request::Describe | Request::Enter => Ok(faults.in_force().await),
                 Request::Inject(item) => faults.inject(&item).await.map(|line| vec![line]),
                 Request::Heal => faults.heal(true).await,
             };
@@ -62,7 +56,23 @@ impl Held<'_> {
         if let Err(error) = faults.heal(false).await {
             eprintln!("warning  {error:#}");
         }
-        Ok(())
+        Ok(was_touched)
+    }
+
+    fn introduce(&self, in_force: &[String], is_local: bool) {
+        let (first, folder) = (self.cluster.nodes[0].name(), self.run.dir());
+        let in_force = if in_force.is_empty() { "no fault".to_owned() } else { in_force.join(", ") };
+        let flag = match folder.starts_with(crate::output::summary::RESULTS) {
+            true => String::new(),
+            false => format!(" --cluster {}", shell_quoted(&folder.to_string_lossy())),
+        };
+        let on_node = [format!("shell {first}{flag}"), format!("exec {first}{flag} -- COMMAND")];
+        let faults = [format!("fault pause:{first}{flag}"), format!("fault heal{flag}")];
+        let commands = on_node.iter().filter(|_| is_local).chain(&faults);
+        let commands = String::from_iter(commands.map(|command| format!("\n         squall {command}")));
+        eprintln!(
+            "holding  the cluster until Ctrl-C, with {in_force} in force. In another terminal:{commands}"
+        );
     }
 }
 

@@ -24,6 +24,8 @@ const REQUEST_BYTES_MAX: u64 = 1 << 16;
 pub(crate) enum Request {
     /// Lists the faults in force.
     Describe,
+    /// The same, and announces a command on a node.
+    Enter,
     /// Injects a fault that is written as in `-n`.
     Inject(String),
     Heal,

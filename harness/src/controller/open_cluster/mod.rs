@@ -49,20 +49,12 @@ impl OpenCluster {
     /// # Errors
     /// A capture was asked for and cannot be made.
     pub(super) async fn start_recording(&mut self, pcap: bool) -> Result<Vec<String>> {
-        let nodes = &self.cluster.nodes;
-        let Environment::Local(_) = self.environment else {
-            // A running cluster may have no agents, and squall has no logs of it.
-            if let Environment::Ssh(_) = self.environment {
-                let stamped = join_all(nodes.iter().map(|node| node.stamp_logs())).await.into_iter();
-                return Ok(Vec::from_iter(stamped.filter_map(Result::err).map(no_times).take(1)));
-            }
-            return Ok(Vec::new());
-        };
-        let stamps = LogStamps::start(nodes.iter().map(|node| self.run.node_dir(node.name())).collect(), 0);
+        let stamps = stamp_logs(&self.cluster, &self.environment, &self.run).await;
+        let failed = stamps.map(|stamps| self.stamps = stamps).err();
         let mut warnings =
-            Vec::from_iter(stamps.map(|it| self.stamps = Some(it)).err().map(|it| no_times(it.into())));
+            Vec::from_iter(failed.map(|error| format!("The log lines have no times: {error:#}.")));
         let capture = pcap.then(|| std::path::absolute(self.run.pcap_path())).transpose()?;
-        if nodes.len() > 1 || pcap {
+        if matches!(self.environment, Environment::Local(_)) && (self.cluster.nodes.len() > 1 || pcap) {
             match network::count_traffic(&self.cluster, capture.as_deref()).await {
                 Err(error) if pcap => return Err(error.context("--pcap")),
                 Err(error) => warnings.push(format!("The packets between nodes are not counted: {error:#}.")),
@@ -116,6 +108,7 @@ impl OpenCluster {
                 Err(error) => eprintln!("warning  the data was not kept: {error:#}"),
             }
         }
+        secrets::hide_in_data(&self.run.dir().join("nodes"), secrets::all());
         evidence
     }
 
@@ -132,7 +125,8 @@ impl OpenCluster {
         self.display.event(Event::Phase(self.environment.phases()[2]));
         self.cluster.close().await;
         drop((self.stamps, self.log_watch));
-        secrets::hide_in_evidence(&self.run);
+        // The data of ssh nodes has only now arrived.
+        secrets::hide_in_data(&self.run.dir().join("nodes"), secrets::all());
         self.display.finish();
         warnings
     }
@@ -176,8 +170,24 @@ pub(super) fn not_healed((fault, error): &(String, anyhow::Error)) -> String {
     format!("A {fault} could not be healed: {error:#}.")
 }
 
-fn no_times(error: anyhow::Error) -> String {
-    format!("The log lines have no times: {error:#}.")
+/// Begins to stamp the logs. Those of local nodes are stamped until the result is dropped.
+pub(super) async fn stamp_logs(
+    cluster: &Cluster,
+    environment: &Environment,
+    run: &Run,
+) -> Result<Option<LogStamps>> {
+    let nodes = cluster.nodes.iter();
+    match environment {
+        Environment::Local(_) => {
+            Ok(Some(LogStamps::start(nodes.map(|it| run.node_dir(it.name())).collect(), 0)?))
+        }
+        Environment::Ssh(_) => {
+            let stamped = join_all(nodes.map(|node| node.stamp_logs())).await;
+            stamped.into_iter().collect::<Result<()>>().map(|()| None)
+        }
+        // squall has no logs of it.
+        Environment::Running(_) => Ok(None),
+    }
 }
 
 /// Completes the evidence of an invalid run whose cluster is closed, and stores it.

@@ -114,8 +114,27 @@ fn a_cluster_without_a_workload_takes_commands_and_faults_until_ctrl_c() {
         assert!(attached.stdout.contains("#0 "), "{attached:#?}");
     }
     signal(&up, Signal::SIGINT);
-    assert!(said(up).code(0).stdout.starts_with("n1       10.92.0.1\n"));
+    let said = said(up).code(0);
+    assert_eq!(said.line("n1"), "10.92.0.1");
+    let lines = user.squall(&format!("logs {} --node n3", said.line("folder"))).code(0).stdout;
+    assert!(lines.contains("design raft") && lines.contains(" fault injected kill n3 "), "{lines}");
     machine.is_clean_after(&user.folder, &user.marker);
+}
+
+/// The shell that started `squall exec` was left without echo when the cluster ended.
+#[test]
+fn the_terminal_is_restored_after_a_command_that_was_killed() {
+    if !has(&["script", "stty"]) {
+        return;
+    }
+    let user = User::new();
+    let up = user.holds("up --nodes 1");
+    let line = format!("{} exec n1 -- sh -c 'stty -echo; kill -9 $$'; stty -a", user.binary.1.display());
+    let mut script = user.folder.unprivileged("script");
+    let settings = ended(script.args(["-qc", &line, "/dev/null"]).env("SHELL", "/bin/sh")).stdout;
+    assert!(settings.contains(" echo ") && !settings.contains("has ended"), "{settings}");
+    signal(&up, Signal::SIGTERM);
+    said(up).code(0);
 }
 
 /// The partition is never healed by the schedule, so it is in force whenever the violation is noticed.
@@ -135,8 +154,10 @@ fn a_violation_is_held_with_its_faults_in_force_and_examined_after_ctrl_c() {
     assert!(user.squall("fault").stdout.starts_with("partition {n"));
     assert_eq!(run.open_faults().len(), 1);
     assert!(user.squall("heal").stderr.contains("still running, left alone"));
+    user.on("n1", "true").code(0);
     signal(&held, Signal::SIGINT);
     let said = said(held).code(1);
+    assert!(said.stderr.contains("commands of the user during the hold may have caused this"), "{said:#?}");
     assert!(said.stdout.starts_with("INVALID  set: ") && !said.line("again").contains("--hold"), "{said:#?}");
     assert!(said.stderr.contains("after healing, lost for good"), "{said:#?}");
     assert!(
@@ -156,7 +177,7 @@ fn nothing_is_left_when_squall_is_killed_while_a_shell_is_open() {
     BufReader::new(shell.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
     signal(&held, Signal::SIGKILL);
     said(held).code(137);
-    said(shell).code(137);
+    assert!(said(shell).code(137).stderr.contains("the cluster has ended"));
     machine.is_clean_after(&user.folder, &user.marker);
     user.squall("fault").code(4);
     assert!(fs::symlink_metadata(user.folder.run().path("control.sock")).is_err());

@@ -33,7 +33,11 @@ pub(in crate::report) fn before(journal: &[FaultEvent], until_ns: i64) -> Vec<Ch
     for event in journal.iter().rev().filter(|event| event.time_ns as i64 <= until_ns) {
         for (node, measured) in event.receipt.iter().flat_map(|receipt| &receipt.measured) {
             for changed in Vec::<ChangedFile>::deserialize(&measured["changed_files"]).unwrap_or_default() {
-                let what = format!("{}: {}", event.fault, changed.describe());
+                let what = format!(
+                    "{}: {}",
+                    event.fault,
+                    changed.describe(if event.fault == "power" { "lost" } else { "changed" })
+                );
                 changes.push(Change { time_ns: event.time_ns as i64, node, file: changed.file, what });
             }
         }
@@ -42,14 +46,14 @@ pub(in crate::report) fn before(journal: &[FaultEvent], until_ns: i64) -> Vec<Ch
 }
 
 impl ChangedFile {
-    fn describe(&self) -> String {
+    fn describe(&self, how: &str) -> String {
         let range = |&[from, to]: &[u64; 2]| match to.saturating_sub(from) {
             0 | 1 => thousands(from),
             _ => format!("{} to {}", thousands(from), thousands(to - 1)),
         };
         let ranges: Vec<String> = self.ranges.iter().take(3).map(range).collect();
         let more = if self.ranges.len() > ranges.len() { " and more" } else { "" };
-        let bytes = (!ranges.is_empty()).then(|| format!("bytes {}{more} changed", ranges.join(", ")));
+        let bytes = (!ranges.is_empty()).then(|| format!("bytes {}{more} {how}", ranges.join(", ")));
         let name = self.undone.as_ref().map(|change| format!("its {change} was undone"));
         Vec::from_iter(name.into_iter().chain(bytes)).join("; ")
     }

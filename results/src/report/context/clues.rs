@@ -12,7 +12,7 @@ use super::{Window, moment};
 use crate::report::html::shortened;
 use crate::store::evidence::Evidence;
 use crate::store::evidence::line_kinds::line_kind;
-use crate::store::evidence::logs::{Level, LogLine};
+use crate::store::evidence::logs::{Level, LogLine, Logs};
 
 /// The kinds of lines that are shown, and the characters of each.
 const SHOWN: usize = 14;
@@ -116,7 +116,7 @@ impl Clue<'_> {
     }
 
     /// How rare the line is: `in no valid run; 3 times here, also on n2; nowhere else in this run`.
-    pub(in crate::report) fn rarity(&self, nodes: &[String]) -> String {
+    pub(in crate::report) fn rarity(&self, nodes: &[String], scope: &str) -> String {
         let others = self.nodes.iter().filter(|&&node| node != self.line.node).map(|&node| &nodes[node]);
         let others: Vec<&String> = others.collect();
         let also = if others.is_empty() {
@@ -128,21 +128,22 @@ impl Clue<'_> {
             self.is_unusual.then(|| "in no valid run".to_owned()),
             (self.here > 1).then(|| format!("{} times here{also}", self.here)),
             Some(match self.in_run - self.here {
-                0 => "nowhere else in this run".to_owned(),
-                elsewhere => format!("{} elsewhere in this run", count(elsewhere, "time")),
+                0 => format!("nowhere else in {scope}"),
+                elsewhere => format!("{} elsewhere in {scope}", count(elsewhere, "time")),
             }),
         ];
         Vec::from_iter(parts.into_iter().flatten()).join("; ")
     }
 }
 
-pub(super) fn render(clues: &[Clue<'_>], lines: &[LogLine], window: &Window, nodes: &[String]) -> Markup {
+pub(super) fn render(clues: &[Clue<'_>], logs: &Logs, window: &Window, nodes: &[String]) -> Markup {
     let [from_ns, to_ns] = window.times;
-    let all = lines.iter().filter(|line| window.contains(line)).count();
+    let scope = if logs.omitted == 0 { "this run" } else { "this report" };
+    let all = logs.lines.iter().filter(|line| window.contains(line)).count();
     html! {
         h4 { "Log lines around it" @if !clues.is_empty() { " " small { "the rarest first" } } }
         @if clues.is_empty() {
-            p.quiet { "The nodes logged nothing from " (moment(from_ns)) " to " (moment(to_ns)) "." }
+            p.quiet { "The logs in " (scope) " have no line from " (moment(from_ns)) " to " (moment(to_ns)) "." }
         } @else {
             ul.lines.clues tabindex="0" {
                 @for clue in clues {
@@ -150,7 +151,7 @@ pub(super) fn render(clues: &[Clue<'_>], lines: &[LogLine], window: &Window, nod
                         time { (moment(clue.line.time_ns)) } " " b { (nodes[clue.line.node]) } " "
                         span {
                             code { (clue.text()) } " "
-                            small.unusual[clue.is_unusual] { (clue.rarity(nodes)) }
+                            small.unusual[clue.is_unusual] { (clue.rarity(nodes, scope)) }
                         }
                     }
                 }
@@ -158,6 +159,9 @@ pub(super) fn render(clues: &[Clue<'_>], lines: &[LogLine], window: &Window, nod
             button.link type="button" data-logs-from=(from_ns) {
                 "Read " (count(all, "line")) " in order of time"
             }
+        }
+        @if logs.omitted > 0 {
+            p.quiet { "The logs are too long for this report. " code { "squall logs" } " lists all their lines." }
         }
     }
 }
@@ -192,7 +196,7 @@ mod tests {
             Clues::of(&lines, &evidence).around(&lines, &Window { times: [50, 200], nodes: [0].into() });
         let texts: Vec<&str> = clues.iter().map(|clue| clue.line.text.as_str()).collect();
         assert_eq!(texts, [late[3], late[2], late[1], late[0]]);
-        assert_eq!(clues[0].rarity(&[]), "in no valid run; nowhere else in this run");
-        assert_eq!(clues[2].rarity(&[]), "20 times elsewhere in this run");
+        assert_eq!(clues[0].rarity(&[], "this run"), "in no valid run; nowhere else in this run");
+        assert_eq!(clues[2].rarity(&[], "this run"), "20 times elsewhere in this run");
     }
 }

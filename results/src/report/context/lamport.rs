@@ -6,18 +6,19 @@ use maud::{Markup, html};
 use serde_json::Value;
 use squall_history::text::{count, printable};
 
-use super::{Window, moment};
+use super::{Window, moment, moments};
 use crate::RunData;
 use crate::report::anomaly::Found;
 use crate::report::html::shortened;
-use crate::store::evidence::messages::{Action, MessageEvent};
+use crate::store::evidence::messages::{Action, MessageEvent, Messages};
 
-/// The most messages and the most nodes in a diagram.
-const MESSAGES: usize = 36;
+/// A diagram has at most this many messages that hold a value of the witness, other messages, and nodes.
+const MENTIONS: usize = 24;
+const OTHERS: usize = 12;
 const NODES: usize = 6;
 
-/// A message that was sent in the window may arrive this much later.
-const ARRIVES_WITHIN_NS: i64 = 2_000_000_000;
+/// A longer list in a message is a whole state, which holds every value.
+const BATCH_MAX: usize = 16;
 
 /// The width of a column, the height of a row, and the height of the names above them, in pixels.
 const COLUMN: usize = 78;
@@ -39,11 +40,6 @@ struct Message {
 enum Party {
     Node(usize),
     Other(String),
-}
-
-/// The time in which messages are read.
-pub(super) fn times(window: &Window) -> [i64; 2] {
-    [window.times[0], window.times[1].saturating_add(ARRIVES_WITHIN_NS)]
 }
 
 fn party(name: &str) -> Party {
@@ -84,38 +80,40 @@ impl Message {
     }
 }
 
-/// The messages nearest in time to the witness. Those that hold one of its values count as nearer.
-fn choose(data: &RunData, found: &Found<'_>, window: &Window, events: &[MessageEvent]) -> Vec<Message> {
-    let asked = found
-        .rows
-        .iter()
-        .filter_map(|row| data.config.node_index_of(data.history.get(row.first as usize).process()));
+/// The nodes of the diagram: those that the witness asked come first.
+pub(super) fn nodes(data: &RunData, found: &Found<'_>, window: &Window) -> BTreeSet<usize> {
+    let asked = found.rows.iter().map(|row| data.history.get(row.first as usize).process());
     let mut nodes = BTreeSet::new();
-    for node in asked.chain(window.nodes.iter().copied()) {
+    for node in
+        asked.filter_map(|process| data.config.node_index_of(process)).chain(window.nodes.iter().copied())
+    {
         if nodes.len() < NODES {
             nodes.insert(node);
         }
     }
+    nodes
+}
+
+/// The messages that hold a value of the witness, and some others, each nearest in time to its operations.
+fn choose(data: &RunData, found: &Found<'_>, Messages { events, whole }: &Messages) -> Vec<Message> {
     let mut values = BTreeSet::new();
-    for row in found.rows.iter().take(MESSAGES) {
+    for row in found.rows.iter().take(MENTIONS) {
         values.extend(numbers(&data.history.get(row.first as usize).value().to_string()).map(str::to_owned));
     }
-    let is_shown = |message: &Message| {
-        let event = message.first(events);
-        let is_known = |name: &str| !matches!(party(name), Party::Node(node) if !nodes.contains(&node));
-        event.time_ns <= window.times[1] && is_known(&event.src) && is_known(&event.dest)
+    // Without the receiver's whole record, a message without a receipt may have arrived.
+    let is_known = |message: &Message| {
+        let is_recorded =
+            matches!(party(&message.first(events).dest), Party::Node(node) if whole.contains(&node));
+        !message.is_lost(events) || is_recorded
     };
-    let distance = |message: &Message| {
-        let event = message.first(events);
-        let away = |ns: [u64; 2]| (ns[0] as i64 - event.time_ns).max(event.time_ns - ns[1] as i64).max(0);
-        let rows = found.rows.iter().take(MESSAGES);
-        let away_ns = rows.map(|row| away([row.start_ns, row.end_ns])).min().unwrap_or_default() + 1_000_000;
-        if mentions(event, &values) { away_ns / 200 } else { away_ns }
-    };
-    let mut messages: Vec<Message> = pair(events).into_iter().filter(is_shown).collect();
+    let moments = moments(found);
+    let distance =
+        |message: &Message| moments.iter().map(|ns| ns.abs_diff(message.first(events).time_ns)).min();
+    let mut messages: Vec<Message> = pair(events).into_iter().filter(is_known).collect();
     messages.sort_by_cached_key(distance);
-    messages.truncate(MESSAGES);
-    messages
+    let (mentioning, others): (Vec<_>, Vec<_>) =
+        messages.into_iter().partition(|it| mentions(it.first(events), &values));
+    mentioning.into_iter().take(MENTIONS).chain(others.into_iter().take(OTHERS)).collect()
 }
 
 fn numbers(text: &str) -> impl Iterator<Item = &str> {
@@ -130,7 +128,11 @@ fn mentions(event: &MessageEvent, values: &BTreeSet<String>) -> bool {
     let message: Value = serde_json::from_str(&event.json).unwrap_or_default();
     let mut fields = message["body"].as_object().into_iter().flatten();
     let is_value = |value: &Value| value.is_number() && values.contains(&value.to_string());
-    fields.any(|(name, value)| name != "msg_id" && name != "in_reply_to" && is_value(value))
+    let is_in_batch =
+        |value: &Value| value.as_array().is_some_and(|it| it.len() <= BATCH_MAX && it.iter().any(is_value));
+    fields.any(|(name, value)| {
+        name != "msg_id" && name != "in_reply_to" && (is_value(value) || is_in_batch(value))
+    })
 }
 
 /// The row of each event: after the earlier events of its node, after its sending, and otherwise in order of time.
@@ -167,8 +169,8 @@ fn describe(event: &MessageEvent) -> (String, String) {
     }
 }
 
-pub(super) fn render(data: &RunData, found: &Found<'_>, window: &Window, events: &[MessageEvent]) -> Markup {
-    let mut messages = choose(data, found, window, events);
+pub(super) fn render(data: &RunData, found: &Found<'_>, recorded: &Messages) -> Markup {
+    let (mut messages, events) = (choose(data, found, recorded), &recorded.events[..]);
     if messages.is_empty() {
         return html! {};
     }
@@ -183,6 +185,10 @@ pub(super) fn render(data: &RunData, found: &Found<'_>, window: &Window, events:
     let name = |party: &Party| match party {
         Party::Node(node) => data.config.nodes.get(*node).cloned().unwrap_or_default(),
         Party::Other(name) => shortened(name, 10),
+    };
+    let with_id = |id: &String| match party(id) {
+        node @ Party::Node(_) => format!("{} (id {id})", name(&node)),
+        Party::Other(_) => id.clone(),
     };
     let (width, height) = (COLUMN * parties.len() + 30, y(rows.len() + 1));
     html! {
@@ -213,7 +219,7 @@ pub(super) fn render(data: &RunData, found: &Found<'_>, window: &Window, events:
                 }
             }
             figcaption {
-                "The " (count(messages.len(), "message")) " nearest to the witness. Time runs downwards, not to scale. "
+                (count(messages.len(), "message")) " near the witness. Time runs downwards, not to scale. "
                 "A cross marks a message that did not arrive."
             }
         }
@@ -225,7 +231,10 @@ pub(super) fn render(data: &RunData, found: &Found<'_>, window: &Window, events:
                     li.error[message.is_lost(events)] {
                         time { (moment(event.time_ns)) } " " b { (nth) } " "
                         span {
-                            small { (event.src) " to " (event.dest) @if message.is_lost(events) { ", did not arrive" } }
+                            small {
+                                (with_id(&event.src)) " to " (with_id(&event.dest))
+                                @if message.is_lost(events) { ", did not arrive" }
+                            }
                             " " code { (printable(&describe(event).1)) }
                         }
                     }

@@ -128,7 +128,8 @@ impl<'a> Listing<'a> {
     pub fn events(&self, run: &Run) -> Vec<Entry> {
         let RunData { config, faults, history, .. } = self.data;
         let is_selected = |name: &String| self.nodes.iter().any(|&node| config.nodes[node] == *name);
-        let mut entries = Vec::new();
+        let (mut entries, manual) = (Vec::new(), run.manual_faults());
+        let faults = Vec::from_iter(faults.iter().chain(&manual));
         for event in
             faults.iter().filter(|event| event.nodes.is_empty() || event.nodes.iter().any(is_selected))
         {

@@ -87,8 +87,8 @@ impl Window {
 impl<'a> Context<'a> {
     pub(super) fn of(run: Option<&'a Run>, data: &RunData, worst: Option<&Found<'_>>) -> Context<'a> {
         let Some(run) = run else { return Context::default() };
-        let focus_ns = worst.and_then(Found::extent).map_or(i64::MAX, |(_, end_ns)| end_ns as i64);
-        let (evidence, logs) = (run.evidence(), run.logs_for_report(&data.config, focus_ns));
+        let moments = worst.map(moments).unwrap_or_default();
+        let (evidence, logs) = (run.evidence(), run.logs_for_report(&data.config, &moments));
         let clues = if worst.is_some() { Clues::of(&logs.lines, &evidence) } else { Clues::default() };
         Context {
             run: Some(run),
@@ -116,14 +116,22 @@ impl<'a> Context<'a> {
             }
             (changes::render(&changes::before(&data.faults, found.extent().map_or(0, |(_, end_ns)| end_ns as i64))))
             @if !self.logs.lines.is_empty() {
-                (clues::render(&self.clues(&window), &self.logs.lines, &window, &data.config.nodes))
+                (clues::render(&self.clues(&window), &self.logs, &window, &data.config.nodes))
             }
             @if let Some(run) = self.run.filter(|_| nth <= CARDS_WITH_DIAGRAM) {
-                (lamport::render(data, found, &window, &run.messages_between(&data.config, lamport::times(&window))))
+                @let messages = run.messages_near(&data.config, &lamport::nodes(data, found, &window), &moments(found));
+                (lamport::render(data, found, &messages))
             }
             @if let Some(traffic) = &self.traffic { (links::in_card(traffic, &window, &data.config.nodes)) }
         }
     }
+}
+
+/// The starts and ends of the first and last operations of a witness, and the starts of its faults.
+fn moments(found: &Found<'_>) -> Vec<i64> {
+    let rows = found.rows.iter().take(8).chain(found.rows.iter().skip(8).rev().take(8));
+    let faults = found.faults.iter().take(2).map(|near| near.fault.start_ns);
+    rows.flat_map(|row| [row.start_ns, row.end_ns]).chain(faults).map(|ns| ns as i64).collect()
 }
 
 /// A time on the clock of the history, which is negative during start-up: `-0.250 s`.

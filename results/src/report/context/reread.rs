@@ -175,6 +175,16 @@ impl Reread {
                 agreed.push(format!("{}{}", described(value), on(key)));
                 continue;
             }
+            if let Some(element) = differing_element(&groups) {
+                let has =
+                    |(list, _): &&(Value, _)| list.as_array().is_some_and(|list| list.contains(element));
+                let holders = names(groups.iter().filter(has).flat_map(|(_, nodes)| nodes));
+                return format!(
+                    "the nodes still disagree{}: element {} is only on {holders}",
+                    on(key),
+                    brief(element)
+                );
+            }
             let told = groups
                 .iter()
                 .take(RESULTS_MAX)
@@ -198,7 +208,12 @@ impl Reread {
 impl Write {
     fn name(&self) -> String {
         let key = self.key.as_ref().map(|key| format!(" in key {}", brief(key)));
-        brief(&self.value) + &key.unwrap_or_default()
+        format!(
+            "{} {}{}",
+            if self.is_element { "element" } else { "value" },
+            brief(&self.value),
+            key.unwrap_or_default()
+        )
     }
 
     /// Whether a read returned this write. `None` for another access, and for the sum of a counter.
@@ -252,6 +267,13 @@ fn last_event<'a>(history: &'a History, row: &OpRow) -> (OpRef<'a>, Value) {
     let is_read = ["read", "get", "txn"].contains(&first.f()) && last.kind() == Type::Ok;
     let event = if is_read { last } else { first };
     (event, event.value())
+}
+
+/// The first element that one of the lists has and another lacks.
+fn differing_element<T>(groups: &[(Value, T)]) -> Option<&Value> {
+    let lists: Vec<&Vec<Value>> = groups.iter().map(|(list, _)| list.as_array()).collect::<Option<_>>()?;
+    let sets: Vec<HashSet<&Value>> = lists.iter().map(|list| list.iter().collect()).collect();
+    lists.into_iter().flatten().find(|element| sets.iter().any(|set| !set.contains(element)))
 }
 
 /// A value that all nodes return. Of a long list, only its length and a repeated element say something.
@@ -311,15 +333,21 @@ mod tests {
         let of =
             |results| sentence(Op::new("read"), &[(0, "add", json!(7)), (1, "read", json!([]))], results);
         let (with, without) = (|| json!([1, 7]), || json!([1]));
-        assert_eq!(of([without(), without(), without()]), "lost for good: no node has 7");
-        assert_eq!(of([with(), with(), with()]), "missing for a moment, on n2 only: every node has 7 now");
-        assert_eq!(of([with(), without(), with()]), "still missing on n2: 7 is only on n1 and n3");
-        let partly = "still missing: no node that answered has 7; n3 did not answer";
+        assert_eq!(of([without(), without(), without()]), "lost for good: no node has element 7");
+        assert_eq!(
+            of([with(), with(), with()]),
+            "missing for a moment, on n2 only: every node has element 7 now"
+        );
+        assert_eq!(of([with(), without(), with()]), "still missing on n2: element 7 is only on n1 and n3");
+        let partly = "still missing: no node that answered has element 7; n3 did not answer";
         assert_eq!(of([without(), without(), json!("down")]), partly);
         let twice = [(); 3].map(|()| json!([1, 2, 3, 4, 5, 7, 7]));
         let ops = [(0, "add", json!(7)), (1, "read", json!([7, 7]))];
         let repeated = "every node returns the same 7 elements (with 7 more than once)";
         assert_eq!(sentence(Op::new("read"), &ops, twice), repeated);
+        let differs = "the nodes still disagree: element 1 is only on n1 and n2";
+        let lists = [json!([1, 7]), json!([7, 1]), json!([7])];
+        assert_eq!(sentence(Op::new("read"), &ops, lists), differs);
         assert_eq!(of([json!(9), json!(9), json!(9)]), "every node returns 9", "a counter has no elements");
     }
 
@@ -328,7 +356,7 @@ mod tests {
         let probe = || Op::new("read").value(json!([0, null]));
         let ops = [(0, "write", json!([4, 7])), (1, "read", json!([4, 6])), (2, "cas", json!([4, [6, 8]]))];
         let all = |value: i32| [(); 3].map(|()| json!([4, value]));
-        assert_eq!(sentence(probe(), &ops[..2], all(6)), "lost for good: no node has 7 in key 4");
+        assert_eq!(sentence(probe(), &ops[..2], all(6)), "lost for good: no node has value 7 in key 4");
         assert_eq!(sentence(probe(), &ops, all(8)), "every node returns 8 for key 4");
         let split = [json!([4, 8]), json!([4, 6]), json!([4, 8])];
         assert_eq!(
@@ -342,6 +370,6 @@ mod tests {
         let ops =
             [(0, "txn", json!([["append", 1, 5], ["append", 2, 6]])), (1, "txn", json!([["r", 2, null]]))];
         let results = [(); 3].map(|()| json!([["r", 1, [5]], ["r", 2, null]]));
-        assert_eq!(sentence(Op::new("txn"), &ops, results), "lost for good: no node has 6 in key 2");
+        assert_eq!(sentence(Op::new("txn"), &ops, results), "lost for good: no node has element 6 in key 2");
     }
 }

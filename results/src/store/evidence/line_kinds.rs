@@ -56,7 +56,7 @@ impl Run {
     }
 
     fn kinds_except(&self, config: &RunConfig, known: &BTreeSet<u32>) -> Vec<u32> {
-        let lines = self.logs_for_report(config, i64::MAX).lines;
+        let lines = self.logs_for_report(config, &[]).lines;
         let own: BTreeSet<u32> = lines.iter().map(|line| line_kind(&line.text)).collect();
         own.difference(known).copied().take(KINDS_MAX).collect()
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use squall_history::text::printable;
 
-use super::stamped::Stamped;
+use super::stamped::{Stamped, nearest};
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
@@ -61,58 +61,62 @@ pub fn target_logs(node: &Path) -> Vec<PathBuf> {
 }
 
 impl Run {
-    /// The lines for a report. Of a long log, those are read that were written nearest to `focus_ns`.
-    pub(crate) fn logs_for_report(&self, config: &RunConfig, focus_ns: i64) -> Logs {
+    /// The lines for a report. Of a long log, those are read that were written nearest to these moments.
+    pub(crate) fn logs_for_report(&self, config: &RunConfig, moments: &[i64]) -> Logs {
         let mut room = REPORT_LINES;
-        let mut left = config.nodes.iter().map(|node| target_logs(&self.node_dir(node)).len()).sum::<usize>();
-        self.read_logs(config, REPORT_LINE_MAX, |_, lines| {
-            let share = (room / left.max(1)).max(LINES_PER_LOG).min(lines.len());
-            (room, left) = (room.saturating_sub(share), left.saturating_sub(1));
-            // Causes come before the anomaly.
-            let focus = lines.partition_point(|(time_ns, _)| *time_ns < focus_ns);
-            let first = focus.saturating_sub(share * 3 / 4).min(lines.len() - share);
-            first..first + share
+        self.read_logs(config, REPORT_LINE_MAX, |_, lines, logs_left| {
+            let share = (room / logs_left).max(LINES_PER_LOG).min(lines.len());
+            room = room.saturating_sub(share);
+            nearest(lines.iter().map(|line| line.0), moments, share)
         })
     }
 
     /// The whole lines that these nodes wrote between two times.
     pub(crate) fn logs_between(&self, config: &RunConfig, nodes: &[usize], [from, to]: [i64; 2]) -> Logs {
-        self.read_logs(config, usize::MAX, |node, lines| match nodes.contains(&node) {
-            true => lines.partition_point(|line| line.0 < from)..lines.partition_point(|line| line.0 <= to),
-            false => 0..0,
+        self.read_logs(config, usize::MAX, |node, lines, _| {
+            (0..lines.len())
+                .filter(|&at| nodes.contains(&node) && (from..=to).contains(&lines[at].0))
+                .collect()
         })
     }
 
-    /// Reads those lines of each log that `choose` selects, each cut to `line_max` bytes.
+    /// Reads those lines of each log that `choose` selects, each cut to `line_max` bytes. `choose` gets the logs from
+    /// the smallest to the largest: the node, the lines, and the number of logs that are left, this one included.
     fn read_logs(
         &self,
         config: &RunConfig,
         line_max: usize,
-        mut choose: impl FnMut(usize, &[(i64, &[u8])]) -> std::ops::Range<usize>,
+        mut choose: impl FnMut(usize, &[(i64, &[u8])], usize) -> Vec<usize>,
     ) -> Logs {
-        let mut logs = Logs::default();
+        let mut files = Vec::new();
         for (node, name) in config.nodes.iter().enumerate() {
             let paths = target_logs(&self.node_dir(name));
             for path in &paths {
-                let Some(file) = Stamped::read(path, config.zero_or_start_unix_ns()) else { continue };
-                let lines: Vec<_> = file.lines().collect();
-                let chosen = lines.get(choose(node, &lines)).unwrap_or_default();
-                let process = path.file_stem().filter(|_| paths.len() > 1);
-                let process = process.map(|name| format!("[{}] ", name.display())).unwrap_or_default();
-                logs.omitted += lines.len() - chosen.len();
-                logs.lines.extend(chosen.iter().map(|&(time_ns, line)| {
-                    let text = without_colours(&String::from_utf8_lossy(&line[..line.len().min(line_max)]));
-                    let cut = if line.len() > line_max { "…" } else { "" };
-                    LogLine {
-                        time_ns,
-                        node,
-                        level: level(&text),
-                        text: [&process, &*printable(&text), cut].concat(),
-                    }
-                }));
+                let process =
+                    path.file_stem().filter(|_| paths.len() > 1).map(|name| format!("[{}] ", name.display()));
+                let size = fs::metadata(path).map_or(0, |metadata| metadata.len());
+                files.push((size, node, path.clone(), process.unwrap_or_default()));
             }
         }
-        logs.lines.sort_by_key(|line| line.time_ns);
+        files.sort();
+        let mut logs = Logs::default();
+        for (done, (_, node, path, process)) in files.iter().enumerate() {
+            let Some(file) = Stamped::read(path, config.zero_or_start_unix_ns()) else { continue };
+            let lines: Vec<_> = file.lines().collect();
+            let chosen = choose(*node, &lines, files.len() - done);
+            logs.omitted += lines.len() - chosen.len();
+            logs.lines.extend(chosen.into_iter().map(|at| lines[at]).map(|(time_ns, line)| {
+                let text = without_colours(&String::from_utf8_lossy(&line[..line.len().min(line_max)]));
+                let cut = if line.len() > line_max { "…" } else { "" };
+                LogLine {
+                    time_ns,
+                    node: *node,
+                    level: level(&text),
+                    text: [process, &*printable(&text), cut].concat(),
+                }
+            }));
+        }
+        logs.lines.sort_by_key(|line| (line.time_ns, line.node));
         logs
     }
 }

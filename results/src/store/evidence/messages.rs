@@ -1,11 +1,13 @@
 //! The messages that Maelstrom nodes sent and received: `nodes/<node>/messages.tsv`.
 
-use super::stamped::Stamped;
+use std::collections::{BTreeSet, HashSet};
+
+use super::stamped::{Stamped, nearest};
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
-/// The most events that are read of one node, the latest first.
-const EVENTS_MAX: usize = 20_000;
+/// The most messages that are read of one node, besides the receipts of the others' messages.
+const MESSAGES_MAX: usize = 4_000;
 
 /// A message at its sender or at its receiver.
 #[derive(Clone, Debug)]
@@ -31,21 +33,53 @@ pub(crate) enum Action {
     Received,
 }
 
+/// Some messages of some nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Messages {
+    /// Node by node, and of each node in their order.
+    pub(crate) events: Vec<MessageEvent>,
+    /// The nodes whose record is whole: a message without a receipt there did not arrive.
+    pub(crate) whole: BTreeSet<usize>,
+}
+
 impl Run {
-    /// The events between two times, node by node, and of each node in their order.
-    pub(crate) fn messages_between(&self, config: &RunConfig, [from, to]: [i64; 2]) -> Vec<MessageEvent> {
-        let mut events = Vec::new();
-        for (node, name) in config.nodes.iter().enumerate() {
-            let path = self.node_dir(name).join("messages.tsv");
-            let Some(file) = Stamped::read(&path, config.zero_or_start_unix_ns()) else { continue };
-            let lines: Vec<_> = file.lines().filter(|(time_ns, _)| (from..=to).contains(time_ns)).collect();
-            let latest = &lines[lines.len().saturating_sub(EVENTS_MAX)..];
-            events.extend(
-                latest.iter().filter_map(|(at, line)| parse(*at, node, &String::from_utf8_lossy(line))),
-            );
+    /// The messages of these nodes that are nearest to the moments, each with its receipt however late that was.
+    pub(crate) fn messages_near(
+        &self,
+        config: &RunConfig,
+        nodes: &BTreeSet<usize>,
+        moments: &[i64],
+    ) -> Messages {
+        let read = |&node: &usize| {
+            let path = self.node_dir(&config.nodes[node]).join("messages.tsv");
+            Some((node, Stamped::read(&path, config.zero_or_start_unix_ns())?))
+        };
+        let files: Vec<(usize, Stamped)> = nodes.iter().filter_map(read).collect();
+        let (mut chosen, mut messages) = (Vec::new(), Messages::default());
+        for (node, file) in &files {
+            let first: Vec<_> =
+                file.lines().enumerate().filter(|(_, line)| receipt_number(line.1).is_none()).collect();
+            let near = nearest(first.iter().map(|(_, line)| line.0), moments, MESSAGES_MAX).into_iter();
+            chosen.extend(near.map(|at| (*node, first[at].0, first[at].1)));
         }
-        events
+        let numbers: HashSet<&[u8]> =
+            chosen.iter().filter_map(|it| it.2.1.split(|&byte| byte == b'\t').nth(1)).collect();
+        for (node, file) in &files {
+            let is_wanted = |line: &[u8]| receipt_number(line).is_some_and(|number| numbers.contains(number));
+            let receipts = file.lines().enumerate().filter(|(_, line)| is_wanted(line.1));
+            chosen.extend(receipts.map(|(at, line)| (*node, at, line)));
+            // A file that was trimmed has a marker in brackets.
+            messages.whole.extend(file.lines().all(|line| !line.1.starts_with(b"[")).then_some(*node));
+        }
+        chosen.sort_unstable_by_key(|&(node, at, _)| (node, at));
+        let event = |(node, _, (time_ns, line))| parse(time_ns, node, &String::from_utf8_lossy(line));
+        Messages { events: chosen.into_iter().filter_map(event).collect(), ..messages }
     }
+}
+
+/// The number in the receipt of another node's message.
+fn receipt_number(line: &[u8]) -> Option<&[u8]> {
+    line.strip_prefix(b"received\t")?.split(|&byte| byte == b'\t').next().filter(|number| !number.is_empty())
 }
 
 fn parse(time_ns: i64, node: usize, line: &str) -> Option<MessageEvent> {
@@ -58,4 +92,33 @@ fn parse(time_ns: i64, node: usize, line: &str) -> Option<MessageEvent> {
     };
     let [src, dest, json] = [src, dest, json].map(str::to_owned);
     Some(MessageEvent { time_ns, node, action, number: number.parse().ok(), src, dest, json })
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_testkit::logs::write_stamped;
+
+    use super::*;
+
+    /// Only the last messages of a busy run were read, and a message without a receipt among them "did not arrive".
+    #[test]
+    fn an_early_message_of_a_busy_run_is_read_with_its_late_receipt() {
+        let folder = tempfile::tempdir().unwrap();
+        let line = |event: &str, number: u64| format!("{event}\t{number}\tn0\tn1\t{{}}");
+        write_stamped(folder.path(), "n1", "messages.tsv", (0..9_000).map(|at| (at, line("sent", at))));
+        write_stamped(folder.path(), "n2", "messages.tsv", [(50_000, line("received", 7))]);
+        write_stamped(
+            folder.path(),
+            "n3",
+            "messages.tsv",
+            [(1, "[squall: lines are missing here]".to_owned())],
+        );
+        let config =
+            RunConfig { nodes: ["n1", "n2", "n3", "n4"].map(String::from).into(), ..RunConfig::default() };
+        let messages = Run::at(folder.path()).messages_near(&config, &(0..4).collect(), &[7]);
+        let seventh =
+            messages.events.iter().filter(|event| event.number == Some(7)).map(|event| event.action);
+        assert_eq!(Vec::from_iter(seventh), [Action::Sent, Action::Received]);
+        assert_eq!((messages.events.len(), messages.whole), (MESSAGES_MAX + 1, [0, 1].into()));
+    }
 }

@@ -17,7 +17,7 @@ use anyhow::Result;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_history::Anomaly;
+use squall_history::{Anomaly, FaultEvent};
 
 use super::files;
 use super::run::Run;
@@ -50,7 +50,7 @@ pub struct Evidence {
 pub struct AfterHealing {
     /// The witness of the anomaly. A later `squall check` may find other anomalies.
     pub witness: Vec<usize>,
-    /// The conclusion, such as `lost for good: no node has 7`.
+    /// The conclusion, such as `lost for good: no node has element 7`.
     pub sentence: String,
     /// The result of the read on each node that answered.
     pub results: BTreeMap<String, Value>,
@@ -91,6 +91,17 @@ impl Run {
     #[doc(hidden)]
     pub fn pcap_path(&self) -> PathBuf {
         self.dir().join("packets.pcapng")
+    }
+
+    /// `manual-faults/`: a journal for each kind of fault that `squall fault` has injected.
+    #[doc(hidden)]
+    pub fn manual_faults_dir(&self) -> PathBuf {
+        self.dir().join("manual-faults")
+    }
+
+    pub(crate) fn manual_faults(&self) -> Vec<FaultEvent> {
+        let journals = fs::read_dir(self.manual_faults_dir()).into_iter().flatten().flatten();
+        journals.flat_map(|journal| Run::load_lines(&journal.path(), &mut Vec::new())).collect()
     }
 
     /// Reads `evidence.json`. A file that is missing or damaged holds no evidence.

@@ -1,5 +1,6 @@
 //! Gives the lines of a file the times that are recorded in `<file>.times`.
 
+use std::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 
@@ -35,6 +36,20 @@ impl Stamped {
     }
 }
 
+/// The positions, ascending, of the `most` times nearest to one of the moments. Without moments, the last ones.
+pub(super) fn nearest(times: impl Iterator<Item = i64>, moments: &[i64], most: usize) -> Vec<usize> {
+    let distance = |time_ns: i64| moments.iter().map(|moment| moment.abs_diff(time_ns)).min();
+    let mut ranked: Vec<_> =
+        times.enumerate().map(|(at, time_ns)| (distance(time_ns), Reverse(at))).collect();
+    if ranked.len() > most {
+        ranked.select_nth_unstable(most);
+        ranked.truncate(most);
+    }
+    let mut positions: Vec<usize> = ranked.into_iter().map(|(_, Reverse(at))| at).collect();
+    positions.sort_unstable();
+    positions
+}
+
 fn parse(times: &str, zero_unix_ns: i64) -> Vec<(u64, i64)> {
     let mut stamps: Vec<(u64, i64)> = Vec::new();
     // The last line may be torn.
@@ -63,6 +78,12 @@ mod tests {
         let file = Stamped { bytes: b"one\ntwo\n\nsix\nlate".to_vec(), stamps };
         let lines: Vec<_> = file.lines().map(|(time, line)| (time, str::from_utf8(line).unwrap())).collect();
         assert_eq!(lines, [(-10, "one"), (20, "two"), (30, "six"), (30, "late")]);
+    }
+
+    #[test]
+    fn the_lines_around_each_moment_are_kept() {
+        assert_eq!(nearest(0..1_000, &[10, 900], 6), [9, 10, 11, 899, 900, 901]);
+        assert_eq!(nearest(0..1_000, &[], 2), [998, 999]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
+use std::io::stdin;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::Signal;
+use nix::sys::termios;
 
 use super::start::{NODE_DATA, NODE_VARIABLE};
 use crate::sys;
@@ -39,12 +41,22 @@ pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &
     }
     let mut command = Command::new(program);
     command.args(arguments).current_dir(NODE_DATA).env("PWD", NODE_DATA).env("PATH", super::path_with_sbin());
+    let terminal = termios::tcgetattr(stdin());
     let child = command.env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA).spawn();
     let mut child = child.with_context(|| format!("starting {} on {node}", program.display()))?;
     // The terminal sends these to the command too, which decides what they mean.
     sys::ignore(Signal::SIGINT)?;
     sys::ignore(Signal::SIGQUIT)?;
+    sys::ignore(Signal::SIGTTOU)?;
     let status = child.wait()?;
+    // A program that is killed cannot restore the terminal itself.
+    if let Some(settings) = terminal.ok().filter(|_| status.signal().is_some()) {
+        let _ = termios::tcsetattr(stdin(), termios::SetArg::TCSANOW, &settings);
+    }
+    // The init of an ending node has closed its files, but stays until its last process was reaped.
+    if status.signal() == Some(Signal::SIGKILL as i32) && fs::read_link("/proc/1/exe").is_err() {
+        eprintln!("\nthe cluster has ended");
+    }
     Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
 }
 
