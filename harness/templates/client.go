@@ -1,6 +1,7 @@
-// A client for squall. It is started once for each client of a run, gets an operation a line, and answers with a line:
+// A client for squall. One program serves all clients of a node (shared = true in system.toml).
+// It reads one operation per line, and answers each with a line, in any order:
 //
-//	{"id":1,"f":"write","value":[3,7]}
+//	{"id":1,"f":"write","value":[3,7],"client":1}
 //	{"id":1,"type":"ok"}
 //
 // Its store is a toy at the end of this file. To test yours: connect to it in connect, call it in perform, and let system.toml
@@ -148,21 +149,24 @@ func perform(s *system, f string, value any) (answer, error) {
 	return answer{Type: "fail", Error: "this client does not know " + f}, nil
 }
 
-func main() {
-	if len(os.Args) > 1 && os.Args[1] == "toy" {
-		toy()
-	}
+type operation struct {
+	ID     int
+	F      string
+	Value  any
+	Client int
+}
+
+// serve performs the operations of one client on a connection of its own.
+func serve(operations <-chan operation, answers chan<- answer) {
 	var s *system
-	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
-	for {
-		var op struct {
-			ID    int
-			F     string
-			Value any
+	disconnect := func() {
+		if s != nil {
+			s.Close()
+			s = nil
 		}
-		if in.Decode(&op) != nil {
-			return
-		}
+	}
+	defer disconnect()
+	for op := range operations {
 		var err error
 		var a answer
 		if s == nil {
@@ -178,10 +182,40 @@ func main() {
 			if op.F == "read" || errors.Is(err, syscall.ECONNREFUSED) {
 				a.Type = "fail"
 			}
-			s = nil
+			disconnect()
 		}
 		a.ID = op.ID
-		out.Encode(a)
+		answers <- a
+	}
+}
+
+func main() {
+	if len(os.Args) > 1 && os.Args[1] == "toy" {
+		toy()
+	}
+	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	answers := make(chan answer)
+	go func() {
+		for a := range answers {
+			out.Encode(a)
+		}
+	}()
+	clients := map[int]chan operation{}
+	for {
+		var op operation
+		if in.Decode(&op) != nil {
+			return
+		}
+		if clients[op.Client] == nil {
+			clients[op.Client] = make(chan operation, 1)
+			go serve(clients[op.Client], answers)
+		}
+		if op.F == "close" { // this client has ended, and expects no answer
+			close(clients[op.Client])
+			delete(clients, op.Client)
+		} else {
+			clients[op.Client] <- op
+		}
 	}
 }
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env node
-// A client for squall. It is started once for each client of a run, gets an operation a line, and answers with a line:
+// A client for squall. One program serves all clients of a node (shared = true in system.toml).
+// It reads one operation per line, and answers each with a line, in any order:
 //
-//     {"id":1,"f":"write","value":[3,7]}
+//     {"id":1,"f":"write","value":[3,7],"client":1}
 //     {"id":1,"type":"ok"}
 //
 // Its store is a toy at the end of this file. To test yours: connect to it in `connect`, call it in `perform`, and let
@@ -20,16 +21,24 @@ async function connect() {
   const socket = net.connect(PORT, IP);
   await new Promise((resolve, reject) => {
     socket.once('connect', resolve).once('error', reject);
-    socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error('timeout')));
+    socket.setTimeout(TIMEOUT_MS).on('timeout', () => socket.destroy(new Error('timeout')));
   });
   let answered, failed;
-  readline.createInterface({ input: socket }).on('line', (line) => answered(JSON.parse(line)));
-  socket.on('error', (error) => failed && failed(error));
+  const lines = readline.createInterface({ input: socket });
+  lines.on('line', (line) => {
+    socket.setTimeout(0); // an idle connection stays open
+    answered(JSON.parse(line));
+  });
+  // An unhandled error would end the program, and with it the other clients.
+  for (const source of [socket, lines]) source.on('error', (error) => failed && failed(error));
   socket.on('close', () => failed && failed(new Error('the store ended the connection')));
   return {
+    close: () => socket.destroy(),
     ask: (command, ...words) =>
       new Promise((resolve, reject) => {
+        if (socket.destroyed) return reject(new Error('the store ended the connection'));
         [answered, failed] = [resolve, reject];
+        socket.setTimeout(TIMEOUT_MS);
         socket.write(`${[command, ...words.map((word) => JSON.stringify(word))].join(' ')}\n`);
       }),
   };
@@ -87,23 +96,37 @@ async function perform(system, f, value) {
   return { type: 'fail', error: `this client does not know ${f}` };
 }
 
+// Performs one operation of a client, which has a connection of its own.
+async function serve(client, { id, f, value }) {
+  let answer;
+  try {
+    client.system = client.system || (await connect());
+    answer = await perform(client.system, f, value);
+  } catch (error) {
+    // A read that brings nothing had no effect, nor had what was never asked. Of all else nobody knows, and `fail` would be
+    // a lie.
+    const refused = error.code === 'ECONNREFUSED';
+    // After `lost_node` the next client talks to another node.
+    answer = { type: refused || f === 'read' ? 'fail' : 'info', error: String(error), lost_node: true };
+    client.system?.close();
+    client.system = null;
+  }
+  console.log(JSON.stringify({ id, ...answer }));
+}
+
 async function main() {
-  let system = null;
+  const clients = new Map();
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    const { id, f, value } = JSON.parse(line);
-    let answer;
-    try {
-      system = system || (await connect());
-      answer = await perform(system, f, value);
-    } catch (error) {
-      // A read that brings nothing had no effect, nor had what was never asked. Of all else nobody knows, and `fail` would be
-      // a lie.
-      const refused = error.code === 'ECONNREFUSED';
-      // After `lost_node` the next client talks to another node.
-      answer = { type: refused || f === 'read' ? 'fail' : 'info', error: String(error), lost_node: true };
-      system = null;
+    const op = JSON.parse(line);
+    if (!clients.has(op.client)) clients.set(op.client, { system: null });
+    const client = clients.get(op.client);
+    if (op.f === 'close') {
+      // This client has ended, and expects no answer.
+      client.system?.close();
+      clients.delete(op.client);
+    } else {
+      serve(client, op); // not awaited: clients must not wait for each other
     }
-    console.log(JSON.stringify({ id, ...answer }));
   }
   process.exit();
 }

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""A client for squall. It is started once for each client of a run, gets an operation a line, and answers with a line:
+"""A client for squall. One program serves all clients of a node (shared = true in system.toml).
+It reads one operation per line, and answers each with a line, in any order:
 
-    {"id":1,"f":"write","value":[3,7]}
+    {"id":1,"f":"write","value":[3,7],"client":1}
     {"id":1,"type":"ok"}
 
 Its store is a toy at the end of this file. To test yours: connect to it in `System`, call it in `perform`, and let system.toml
@@ -10,6 +11,7 @@ start it.
 
 import json
 import os
+import queue
 import socket
 import socketserver
 import sys
@@ -85,10 +87,10 @@ def perform(system, f, value):
     return {"type": "fail", "error": f"this client does not know {f}"}
 
 
-def main():
+def serve(operations, output):
+    """Performs the operations of one client on a connection of its own, until it gets None."""
     system = None
-    for line in sys.stdin:
-        op = json.loads(line)
+    for op in iter(operations.get, None):
         try:
             system = system or System()
             answer = perform(system, op["f"], op["value"])
@@ -100,7 +102,22 @@ def main():
             answer = {"type": "fail" if op["f"] == "read" else "info", "error": repr(error)}
             answer["lost_node"] = isinstance(error, OSError)  # the next client talks to another node
             system = None
-        print(json.dumps({"id": op["id"], **answer}), flush=True)
+        with output:
+            print(json.dumps({"id": op["id"], **answer}), flush=True)
+
+
+def main():
+    clients, output = {}, threading.Lock()
+    for line in sys.stdin:
+        op = json.loads(line)
+        client = op["client"]
+        if client not in clients:
+            clients[client] = queue.SimpleQueue()
+            threading.Thread(target=serve, args=(clients[client], output), daemon=True).start()
+        if op["f"] == "close":  # this client has ended, and expects no answer
+            clients.pop(client).put(None)
+        else:
+            clients[client].put(op)
 
 
 def toy():

@@ -51,8 +51,6 @@ struct Template {
     /// How a client is started, and on a node the toy.
     client: &'static [&'static str],
     toy: &'static [&'static str],
-    /// Whether one program serves all clients of a node.
-    shared: bool,
 }
 
 /// Has Java start in half the time.
@@ -72,7 +70,6 @@ const PARTS: [(&str, &[&str]); 5] = [
 
 impl Language {
     fn template(self) -> Template {
-        let shared = false;
         match self {
             Language::Python => Template {
                 file: "client.py",
@@ -80,7 +77,6 @@ impl Language {
                 build: None,
                 client: &["python3", "client.py"],
                 toy: &["python3", "{folder}/client.py", "toy"],
-                shared,
             },
             Language::Go => Template {
                 file: "client.go",
@@ -88,7 +84,6 @@ impl Language {
                 build: Some("go build client.go"),
                 client: &["./client"],
                 toy: &["{folder}/client", "toy"],
-                shared,
             },
             Language::Java => Template {
                 file: "Client.java",
@@ -96,7 +91,6 @@ impl Language {
                 build: Some("javac -d classes Client.java"),
                 client: &["java", QUICK, "-cp", "classes", "Client"],
                 toy: &["java", QUICK, "-cp", "{folder}/classes", "Client", "toy"],
-                shared: true,
             },
             Language::Javascript => Template {
                 file: "client.js",
@@ -104,7 +98,6 @@ impl Language {
                 build: None,
                 client: &["node", "client.js"],
                 toy: &["node", "{folder}/client.js", "toy"],
-                shared,
             },
         }
     }
@@ -131,17 +124,11 @@ pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
     }
     fs::create_dir_all(&args.folder).with_context(|| format!("making {}", args.folder.display()))?;
     let list = |words: &[&str]| words.iter().map(|word| format!("{word:?}")).collect::<Vec<_>>().join(", ");
-    let shared = if template.shared {
-        "shared = true              # one program serves all clients of a node\n"
-    } else {
-        ""
-    };
     let target = TARGET_TEXT
         .replace("{file}", template.file)
         .replace("{toy}", &list(template.toy))
         .replace("{client}", &list(template.client))
-        .replace("{op_sets}", &list(op_sets))
-        .replace("{shared}\n", shared);
+        .replace("{op_sets}", &list(op_sets));
     write(&paths[0], &part_of(template.text, part))?;
     write(&paths[1], &target)?;
     println!(
