@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
-use squall_checkers::history::Refusal;
+use squall_checkers::history::{CAS_MISMATCH, Refusal};
 use squall_checkers::{Op, Type};
 use squall_targets::Target;
 use squall_targets::cluster::local::LocalCluster;
@@ -143,6 +143,7 @@ pub(super) async fn run(
         op_set,
         model: AtomClient::new().serving(op_set),
         in_step: true,
+        has_cas: false,
         runs_already: args.running.is_some(),
         tried: Vec::new(),
         json,
@@ -181,6 +182,8 @@ struct Trial<'a> {
     runs_already: bool,
     /// Whether that store knows what the system holds.
     in_step: bool,
+    /// Whether a cas has succeeded.
+    has_cas: bool,
     tried: Vec<Value>,
     json: bool,
 }
@@ -233,7 +236,16 @@ impl Trial<'_> {
     /// Whether there was an answer at all.
     async fn try_one(&mut self, client: &mut dyn Client, op: &Op) -> bool {
         let answer = client.invoke(op).await;
-        let expected = self.model.try_apply(op);
+        let refusal = answer.as_ref().ok().filter(|answer| answer.kind == Type::Fail && !client.lost_node());
+        // Many stores have no cas. The model must not apply one that the client never sent.
+        let lacks_cas = refusal.is_some_and(|refusal| {
+            op.f == "cas"
+                && !self.has_cas
+                && refusal.error.as_deref().and_then(Refusal::of) != Some(Refusal::Mismatch)
+        });
+        let expected = if lacks_cas { None } else { self.model.try_apply(op) };
+        let is_unsupported = refusal.is_some() && expected.is_none();
+        self.has_cas |= op.f == "cas" && answer.as_ref().is_ok_and(|answer| answer.kind == Type::Ok);
         let mistake = match &answer {
             Ok(answer) => {
                 expected.as_ref().and_then(|expected| self.mistake(op, answer, expected, client.lost_node()))
@@ -252,8 +264,15 @@ impl Trial<'_> {
         if !self.json {
             println!("{asked:<24} {said}");
             mistake.iter().for_each(|mistake| println!("    wrong: {mistake}"));
+            if lacks_cas {
+                println!("    not tried: a cas that finds another value fails with \"{CAS_MISMATCH}\"");
+            } else if is_unsupported {
+                println!("    not tried: {} is not an operation of {}", op.f, self.op_set);
+            }
         }
-        self.tried.push(json!({ "operation": asked, "answer": said, "mistake": mistake }));
+        self.tried.push(
+            json!({ "operation": asked, "answer": said, "mistake": mistake, "tried": !is_unsupported }),
+        );
         has_answered
     }
 
@@ -268,8 +287,6 @@ impl Trial<'_> {
         let error = answer.error.as_deref().unwrap_or("it does not say why");
         match (answer.kind, expected.kind) {
             (Type::Fail, _) if lost_node => Some(format!("the client found no node: {error}")),
-            // Many stores have none.
-            (Type::Fail, Type::Ok) if op.f == "cas" && Refusal::of(error) != Some(Refusal::Mismatch) => None,
             (Type::Info | Type::Invoke, _) => Some(format!(
                 "nobody knows whether it took effect ({error}): without faults the answer is ok or fail"
             )),
@@ -296,12 +313,18 @@ impl Trial<'_> {
     }
 
     fn end(self) -> Result<Exit> {
-        let right = self.tried.iter().filter(|tried| tried["mistake"].is_null()).count();
-        let all = self.tried.len();
+        let counted = self.tried.iter().filter(|tried| tried["tried"] == true);
+        let right = counted.clone().filter(|tried| tried["mistake"].is_null()).count();
+        let all = counted.count();
         if self.json {
             println!("{}", serde_json::to_string_pretty(&self.tried)?);
         } else {
-            println!("{right} of {all} answers are right");
+            let untried = match self.tried.len() - all {
+                0 => String::new(),
+                1 => "; the client did not try 1 operation".to_owned(),
+                count => format!("; the client did not try {count} operations"),
+            };
+            println!("{right} of {all} answers are right{untried}");
         }
         Ok(if all == 0 {
             Exit::NothingRan
@@ -358,8 +381,15 @@ mod tests {
     /// Answers as the correct store does, but for these operations.
     async fn mistakes(op_set: &str, wrong: impl Fn(&Op) -> Option<Completion>) -> Vec<String> {
         let (store, model) = (AtomClient::new().serving(op_set), AtomClient::new().serving(op_set));
-        let mut trial =
-            Trial { op_set, model, in_step: true, runs_already: false, tried: Vec::new(), json: true };
+        let mut trial = Trial {
+            op_set,
+            model,
+            in_step: true,
+            has_cas: false,
+            runs_already: false,
+            tried: Vec::new(),
+            json: true,
+        };
         let sample = SAMPLES.iter().find(|(name, _)| *name == op_set).unwrap().1;
         for operation in sample.split("; ") {
             let op = parse(operation).unwrap();
@@ -396,6 +426,7 @@ mod tests {
             op_set: "register",
             model,
             in_step: true,
+            has_cas: false,
             runs_already: false,
             tried: Vec::new(),
             json: true,
