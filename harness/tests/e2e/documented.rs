@@ -8,7 +8,7 @@ const PAGE: &str = include_str!("../../docs/TARGETS.md");
 const SERVER: &str = include_str!("mydb/mydb.py");
 
 /// The text of the first example in this language that begins so.
-fn example(language: &str, begins: &str) -> String {
+pub(crate) fn example(language: &str, begins: &str) -> String {
     let begin = format!("```{language}\n{begins}");
     let (_, rest) = PAGE.split_once(&begin).unwrap_or_else(|| panic!("no example begins with {begin}"));
     format!("{begins}{}", rest.split_once("```").expect("it ends").0)

@@ -6,6 +6,7 @@ mod agreement;
 mod clients;
 mod commands;
 mod debugging;
+mod declared;
 mod disks;
 mod documented;
 mod environments;

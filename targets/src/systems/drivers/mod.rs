@@ -2,6 +2,7 @@
 
 mod amqp;
 pub(super) mod connecting;
+pub(super) mod declared;
 mod etcd;
 mod memcached;
 mod mqtt;
@@ -16,6 +17,7 @@ mod sql;
 mod zookeeper;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use anyhow::Result;
 use serde_json::Value;
@@ -43,6 +45,8 @@ pub(super) struct Purpose {
     pub(super) endpoints: Endpoints,
     /// How to log in.
     pub(super) login: Login,
+    /// The requests or statements that the target file declares.
+    pub(super) declared: Arc<declared::Declared>,
 }
 
 impl Purpose {
@@ -97,6 +101,13 @@ pub(super) struct Driver {
 
 static ALL: &[Driver] = &[
     Driver { name: "etcd", port: etcd::PORT, op_sets: etcd::OP_SETS, client: etcd::client },
+    // Its op sets are those that the target file declares.
+    Driver {
+        name: declared::http::NAME,
+        port: declared::http::PORT,
+        op_sets: &[],
+        client: declared::http::client,
+    },
     Driver { name: "redis", port: redis::PORT, op_sets: redis::OP_SETS, client: redis::client },
     Driver { name: "redis-sentinel", port: sentinel::PORT, op_sets: redis::OP_SETS, client: redis::sentinel },
     Driver {

@@ -228,7 +228,7 @@ impl FileTarget {
     /// The port that stands for the clients' in questions.
     fn usual_port(&self) -> Option<u16> {
         if let Some(driver) = self.driver() {
-            return drivers::find(driver).ok().map(|driver| driver.port);
+            return self.spec.client.as_ref()?.port.or(drivers::find(driver).ok().map(|driver| driver.port));
         }
         // A file that names the clients' addresses itself means the ports in its questions.
         let ready = self.spec.ready.as_ref().filter(|_| self.spec.running.is_none());
@@ -247,6 +247,7 @@ impl FileTarget {
             options: self.chosen.clone(),
             endpoints: self.endpoints.clone(),
             login: self.login.clone(),
+            declared: self.spec.client.as_ref().map(|client| client.declared()).unwrap_or_default().into(),
         }
     }
 

@@ -1,11 +1,12 @@
 //! What placeholders such as `{ip}` stand for.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Error, Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use squall_history::{Unknown, text};
 use squall_workloads::Node;
 use toml::Value;
 
+use crate::systems::drivers::declared;
 use crate::systems::host;
 
 /// Placeholders after which no option can be called.
@@ -38,18 +39,24 @@ const ALL: [&str; 16] = [
 pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Result<()> {
     let mut texts = Vec::new();
     file.iter().for_each(|(key, value)| collect(key, value, &mut texts));
+    let used: Vec<&str> = texts.iter().flat_map(|(_, text)| names_in(text)).collect();
+    for (key, text) in &texts {
+        let Some(mut usable) = of_declared_operation(key) else { continue };
+        if !usable.is_empty() {
+            usable.extend(options);
+        }
+        if let Some(name) = names_in(text).find(|name| !usable.contains(name)) {
+            return Err(no_value(name, key, usable.into_iter()));
+        }
+    }
+    texts.retain(|(key, _)| of_declared_operation(key).is_none());
     let named: Vec<&str> = texts.iter().flat_map(|(_, text)| names_in(text)).collect();
     let known = ALL.iter().chain(options).copied();
     for (key, text) in &texts {
         if let Some(name) =
             names_in(text).find(|name| known.clone().any(|it| it == *name) && !is_filled(name, key))
         {
-            let usable = known.filter(|name| is_filled(name, key)).map(|name| format!("{{{name}}}"));
-            let usable = Some(text::list(usable)).filter(|list| !list.is_empty());
-            bail!(
-                "{{{name}}} has no value in {key}, which takes {}",
-                usable.as_deref().unwrap_or("no placeholders")
-            );
+            return Err(no_value(name, key, known.filter(|name| is_filled(name, key))));
         }
     }
     // Braces have other uses, and short names are near to anything.
@@ -62,11 +69,29 @@ pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Resul
     let promises = file.get("client").and_then(|client| client.get("promises"));
     for option in options.iter().filter(|_| !driver) {
         ensure!(
-            named.contains(option) || promises.is_some_and(|promises| has_key(promises, option)),
+            used.contains(option) || promises.is_some_and(|promises| has_key(promises, option)),
             "option {option} changes nothing: {{{option}}} stands nowhere in the file"
         );
     }
     Ok(())
+}
+
+fn no_value<'a>(name: &str, key: &str, usable: impl Iterator<Item = &'a str>) -> Error {
+    let usable = Some(text::list(usable.map(|name| format!("{{{name}}}")))).filter(|list| !list.is_empty());
+    anyhow!(
+        "{{{name}}} has no value in {key}, which takes {}",
+        usable.as_deref().unwrap_or("no placeholders")
+    )
+}
+
+/// The placeholders, besides options, of a text in a declared request or statement; `None` for any other key.
+fn of_declared_operation<'a>(key: &str) -> Option<Vec<&'a str>> {
+    match Vec::from_iter(key.split('.')).as_slice() {
+        ["client", "http", _, _, "ok" | "fail" | "mismatch" | "absent" | "value", ..] => Some(Vec::new()),
+        ["client", "http" | "sql", table, operation, ..] => Some(declared::placeholders(table, operation)),
+        ["client", "headers", ..] => Some(vec![declared::RUN]),
+        _ => None,
+    }
 }
 
 /// Whether a placeholder is replaced in the texts under this key, such as `process.argv`.

@@ -13,6 +13,7 @@ use super::promise::Promise;
 use super::question::Question;
 use crate::cluster::CrashRules;
 use crate::interface::TargetOptions;
+use crate::systems::drivers::declared::{Declared, Request, Statements, Tables};
 use crate::systems::login::LoginSpec;
 use crate::systems::misspelt::with_nearest;
 use crate::systems::{drivers, running};
@@ -171,22 +172,47 @@ pub(super) struct ClientSpec {
     /// The model that the system promises.
     #[serde(default)]
     pub(super) promises: Option<Promise>,
+    /// The requests of the driver `http`.
+    #[serde(default)]
+    http: Tables<Request>,
+    /// Headers of all those requests.
+    #[serde(default)]
+    headers: BTreeMap<String, String>,
+    /// Statements that replace those of an SQL driver.
+    #[serde(default)]
+    sql: Tables<Statements>,
 }
 
 impl ClientSpec {
+    /// The operations that the file declares.
+    pub(super) fn declared(&self) -> Declared {
+        Declared {
+            port: self.port,
+            headers: self.headers.clone(),
+            http: self.http.clone(),
+            sql: self.sql.clone(),
+        }
+    }
+
     /// The op sets that it knows.
     pub(super) fn known(&self) -> Result<Vec<&str>> {
         Ok(match &self.driver {
+            Some(_) if !self.http.is_empty() || !self.sql.is_empty() => self.declared().op_sets(),
             Some(driver) => drivers::find(driver)?.op_sets.to_vec(),
             None => self.op_sets.iter().map(String::as_str).collect(),
         })
     }
 
     fn checked(&self, options: &[&str]) -> Result<()> {
+        self.driver.as_deref().map(drivers::find).transpose()?;
+        self.declared().check(self.driver.as_deref())?;
         if self.driver.is_some() {
             let alone = self.op_sets.is_empty() && self.argv.is_empty() && !self.shared;
             ensure!(alone, "the client has a driver, so it takes no argv and no op-sets");
-            ensure!(self.port.is_none(), "a driver knows its port: port is for a client of your own");
+            ensure!(
+                self.port.is_none() || !self.http.is_empty(),
+                "a driver knows its port: port is for a client of your own"
+            );
         } else {
             ensure!(self.login.is_none(), "a client of your own logs in by itself: login is for drivers");
             ensure!(!self.argv.is_empty(), "the client's argv is empty");
@@ -244,7 +270,8 @@ impl Spec {
         spec.client.as_ref().map_or(Ok(()), |client| client.checked(&options))?;
         let allowed = spec.options.iter().map(|(name, choice)| (name.as_str(), choice.allowed())).collect();
         spec.hunt.check(&allowed, spec.client.as_ref().and_then(|client| client.promises.as_ref()))?;
-        let has_driver = spec.client.as_ref().is_some_and(|client| client.driver.is_some());
+        let has_driver =
+            spec.client.as_ref().is_some_and(|client| client.driver.is_some() && client.http.is_empty());
         for (name, operation) in &spec.maintenance {
             operation.check(name).with_context(|| format!("maintenance.{name}"))?;
         }

@@ -59,9 +59,11 @@ impl Encrypted {
         address: SocketAddr,
         mut connection: SendRequest<Body>,
     ) -> Result<Response> {
-        let path = request.url().path().to_owned();
+        let url = request.url();
+        let path =
+            url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
         let mut request = hyper::Request::try_from(request)?;
-        request.headers_mut().insert(HOST, HeaderValue::from_str(&address.to_string())?);
+        request.headers_mut().entry(HOST).or_insert(HeaderValue::from_str(&address.to_string())?);
         *request.uri_mut() = path.parse()?;
         let response = connection.send_request(request).await?;
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).push((address, connection));

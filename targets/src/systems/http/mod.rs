@@ -8,6 +8,8 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use reqwest::header::HeaderMap;
+use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use serde_json::Value;
@@ -53,8 +55,18 @@ impl fmt::Display for Failure {
 
 impl Http {
     pub(super) fn new(port: u16, timeout: Duration) -> Result<Http> {
+        Http::with_policy(port, timeout, Policy::default())
+    }
+
+    /// A client that returns a redirect like any other answer. A server may redirect after it has applied a request, so
+    /// a refused connection to the new location would prove nothing.
+    pub(super) fn without_redirects(port: u16, timeout: Duration) -> Result<Http> {
+        Http::with_policy(port, timeout, Policy::none())
+    }
+
+    fn with_policy(port: u16, timeout: Duration, redirects: Policy) -> Result<Http> {
         let client = reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).timeout(timeout);
-        let client = client.build().context("making an HTTP client")?;
+        let client = client.redirect(redirects).build().context("making an HTTP client")?;
         let (endpoints, encrypted, headers) = Default::default();
         Ok(Http { client, port, endpoints, timeout, encrypted, headers })
     }
@@ -117,6 +129,37 @@ impl Http {
         if let Some(key) = idempotency_key {
             request = request.header("Idempotency-Key", key);
         }
+        self.dispatch(request, node).await
+    }
+
+    /// Sends one request to a path with an optional query, and returns the status and the body of any answer.
+    pub(super) async fn exchange(
+        &self,
+        method: Method,
+        node: &Node,
+        path: &str,
+        headers: HeaderMap,
+        body: Option<String>,
+    ) -> Result<(u16, Vec<u8>), Failure> {
+        let url = format!("http://{}{path}", self.endpoints.of(node, self.port));
+        let mut request = self.client.request(method.clone(), url).headers(headers);
+        match body {
+            Some(body) => request = request.body(body),
+            // Some servers refuse such a request without a length.
+            None if ![Method::GET, Method::DELETE].contains(&method) => {
+                request = request.header("Content-Length", 0);
+            }
+            None => {}
+        }
+        let response = self.dispatch(request, node).await?;
+        let status = response.status().as_u16();
+        let unknown = |error| Failure { definite: false, status: Some(status), error };
+        let body =
+            timeout(self.timeout, response.bytes()).await.map_err(|_| unknown("timeout".to_owned()))?;
+        Ok((status, body.map_err(|error| unknown(root_cause(&error)))?.into()))
+    }
+
+    async fn dispatch(&self, mut request: RequestBuilder, node: &Node) -> Result<Response, Failure> {
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }

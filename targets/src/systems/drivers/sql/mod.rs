@@ -1,7 +1,10 @@
 //! Operations as SQL, for PostgreSQL and for MySQL and MariaDB.
 //!
 //! A table `squall` of keys and texts holds registers, lists and counters. Transactions send one statement after the
-//! other, as programs do, so that those of several clients overlap.
+//! other, as programs do, so that those of several clients overlap. A target file can replace the table and the
+//! statements with its own.
+
+mod from_file;
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
@@ -10,6 +13,7 @@ use squall_history::CAS_MISMATCH;
 use squall_workloads::{Completion, Op};
 
 use super::Purpose;
+use super::declared::{CLEAN, SETUP};
 
 pub(super) const OP_SETS: &[&str] = &[
     "register",
@@ -80,6 +84,15 @@ pub(super) async fn must<S: Session>(session: &mut S, statement: &str) -> Result
 
 /// Makes the table, and the accounts of a bank.
 pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<()> {
+    if let Some(table) = from_file::table(purpose) {
+        if purpose.endpoints.are_given() {
+            table.check_isolation()?;
+        }
+        for statement in from_file::hook(&table, SETUP)? {
+            must(session, &statement).await?;
+        }
+        return Ok(());
+    }
     let key =
         if S::IS_MYSQL { "VARCHAR(190) CHARACTER SET ascii COLLATE ascii_bin" } else { "TEXT COLLATE \"C\"" };
     let mut statements =
@@ -97,6 +110,17 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
 
 /// Removes the keys of the run, and the table if it has no others. A replica leaves that to its primary.
 pub(super) async fn clean_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<bool> {
+    if let Some(table) = from_file::table(purpose) {
+        let statements = from_file::hook(&table, CLEAN)?;
+        for statement in &statements {
+            match session.query(statement).await {
+                Ok(_) => {}
+                Err(Failure::Refused(_)) => return Ok(false),
+                Err(Failure::Unknown(error)) => return Err(error.context(statement.clone())),
+            }
+        }
+        return Ok(!statements.is_empty());
+    }
     let statements = [
         format!("DELETE FROM squall WHERE {}", below::<S>(&purpose.prefix())),
         "SELECT k FROM squall LIMIT 1".to_owned(),
@@ -131,6 +155,9 @@ pub(super) async fn perform<S: Session>(session: &mut S, purpose: &Purpose, op: 
 }
 
 async fn statements<S: Session>(session: &mut S, purpose: &Purpose, op: &Op) -> Result<Completion, Failure> {
+    if let Some(table) = from_file::table(purpose) {
+        return from_file::perform(session, &table, op).await;
+    }
     let own = purpose.key(&purpose.op_set);
     Ok(match (&*op.f, &op.value) {
         ("txn", Value::Array(mops)) => return transaction(session, purpose, mops).await,

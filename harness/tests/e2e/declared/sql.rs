@@ -1,0 +1,106 @@
+//! SQL statements from a target file, with the example of the manual.
+
+use std::fs;
+
+use squall_targets::systems::file::shipped;
+use squall_testkit::{has, skip};
+
+use super::error_of;
+use crate::documented::example;
+use crate::squall::Folder;
+
+fn postgres() -> String {
+    format!("{}\n{}", shipped("postgres").unwrap(), example("toml", "[client.sql.register]"))
+}
+
+fn has_postgres() -> bool {
+    let mut versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let is_installed = versions.any(|version| version.path().join("bin/postgres").exists());
+    if !is_installed {
+        skip("not installed: postgresql");
+    }
+    is_installed
+}
+
+#[test]
+fn postgres_runs_the_statements_of_the_file() {
+    if !has_postgres() {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("db.toml", postgres());
+    for (workload, count) in [("register", 6), ("append", 3)] {
+        let tried = folder.squall(&format!("client db.toml -w {workload}")).code(0);
+        assert!(tried.stdout.ends_with(&format!("{count} of {count} answers are right\n")), "{tried:#?}");
+    }
+    folder.squall("test -t db.toml -w append --time-limit 1s").code(0);
+    // This cas does not compare.
+    folder.write("db.toml", postgres().replace("v = {old}", "{old} = {old}"));
+    folder.squall("test -t db.toml -w register --time-limit 1m").code(1);
+}
+
+/// Tables for the op sets that the manual has no example of.
+const MORE: &str = r#"
+    [client.sql.set]
+    setup = "CREATE TABLE t (v int)"
+    add = "INSERT INTO t VALUES ({value})"
+    remove = "DELETE FROM t WHERE v = {value}"
+    read = "SELECT string_agg(v::text, ', ') FROM t"
+    [client.sql.counter-negative]
+    setup = "CREATE TABLE t (v int)"
+    add = "INSERT INTO t VALUES ({value})"
+    read = "SELECT sum(v) FROM t"
+    [client.sql.queue-fifo]
+    setup = "CREATE TABLE t (id serial, v int)"
+    enqueue = "INSERT INTO t (v) VALUES ({value})"
+    dequeue = "DELETE FROM t WHERE id = (SELECT min(id) FROM t) RETURNING v"
+    [client.sql.monotonic]
+    setup = ["CREATE TABLE t (v int)", "INSERT INTO t VALUES (0)"]
+    inc = ["UPDATE t SET v = v + 1", "SELECT v FROM t"]
+    read = "SELECT v FROM t"
+"#;
+
+#[test]
+fn lists_sums_and_empty_results_are_read_from_rows() {
+    if !has_postgres() {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("db.toml", format!("{}{MORE}", shipped("postgres").unwrap()));
+    for (workload, count) in [("set", 4), ("counter", 4), ("queue-fifo", 5), ("monotonic", 3)] {
+        let tried = folder.squall(&format!("client db.toml -w {workload}")).code(0);
+        assert!(tried.stdout.ends_with(&format!("{count} of {count} answers are right\n")), "{tried:#?}");
+    }
+}
+
+#[test]
+fn a_list_of_statements_is_one_transaction_in_mariadb() {
+    if !has(&["mariadbd"]) {
+        return;
+    }
+    // The first statement of a cas changes the value, and must be rolled back after a mismatch.
+    let statements = r#"
+        [client.sql.register]
+        setup = "CREATE TABLE kv (k int PRIMARY KEY, v int)"
+        read = "SELECT v FROM kv WHERE k = {key}"
+        write = "REPLACE INTO kv VALUES ({key}, {value})"
+        cas = ["UPDATE kv SET v = -v WHERE k = {key}", "UPDATE kv SET v = {new} WHERE k = {key} AND v = -{old}"]
+    "#;
+    let folder = Folder::new();
+    folder.write("db.toml", format!("{}{statements}", shipped("mariadb").unwrap()));
+    let tried = folder.squall("client db.toml").code(0);
+    assert!(tried.stdout.ends_with("6 of 6 answers are right\n"), "{tried:#?}");
+}
+
+#[test]
+fn mistakes_in_statements_are_named() {
+    for (right, wrong, error) in [
+        ("driver = \"postgres\"", "driver = \"redis\"", "[client.sql] needs the driver postgres"),
+        ("read = \"SELECT", "read = \"BEGIN; SELECT", "register.read: remove BEGIN"),
+        ("v = {old}", "v = {odl}", "register.cas must use {old}"),
+        ("\nappend =", "\nw =", "there is no operation `w`"),
+    ] {
+        let said = error_of(&postgres(), right, wrong);
+        assert!(said.contains(error), "{wrong}: {said}");
+    }
+}
