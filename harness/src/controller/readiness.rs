@@ -61,9 +61,10 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
     join_all(starting).await.into_iter().collect::<Result<()>>()?;
     target.unite(cluster).await?;
     tokio::select! {
-        answered = await_all(target, cluster, logs) => answered,
+        answered = await_all(target, cluster, logs) => answered?,
         never = tell_whom_it_awaits(target, cluster) => match never {},
     }
+    target.set_up(cluster).await
 }
 
 /// Waits until each node answers.

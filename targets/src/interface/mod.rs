@@ -51,6 +51,12 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
+    /// Prepares a new cluster for clients, for example by creating a user or a database. Called once, after all nodes
+    /// are ready.
+    async fn set_up(&self, _cluster: &Cluster) -> anyhow::Result<()> {
+        Ok(())
+    }
+
     /// How long nodes may take to answer after their first start. After faults they have half of that.
     fn ready_within(&self) -> Duration {
         Duration::from_secs(60)

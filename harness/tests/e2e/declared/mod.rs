@@ -1,6 +1,7 @@
 //! Target files that need no client program: HTTP requests, SQL statements and set-up steps.
 
 mod http;
+mod setup;
 mod sql;
 
 use crate::squall::Folder;

@@ -10,6 +10,7 @@ mod program;
 mod promise;
 mod question;
 mod settled;
+mod setup;
 mod shared;
 mod shipped;
 mod spec;
@@ -334,6 +335,7 @@ impl Target for FileTarget {
                 node.prepare(wanted).await.map_err(|error| self.cannot_start(command, error))?;
             }
             let more = process.bootstrap.iter().filter(|_| is_first && is_new);
+            let more = more.chain(process.others.iter().filter(|_| !is_first));
             let argv = self.command(&Vec::from_iter(process.argv.iter().chain(more).cloned()), &node.node);
             let env = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect();
             let spawned = node.spawn(Spawn { name: process.name.clone(), argv, env }).await;
@@ -353,6 +355,13 @@ impl Target for FileTarget {
                 return Err(error.context(StartTimeout("the nodes could not be made a cluster".to_owned())));
             }
             sleep(TRY_EVERY).await;
+        }
+        Ok(())
+    }
+
+    async fn set_up(&self, cluster: &Cluster) -> Result<()> {
+        for step in &self.spec.setup {
+            self.run_setup_step(step, &cluster.nodes[0].node).await?;
         }
         Ok(())
     }

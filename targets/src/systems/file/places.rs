@@ -104,13 +104,13 @@ fn is_filled(name: &str, key: &str) -> bool {
     let off_node = !is_each && name != "data";
     match Vec::from_iter(key.split('.')).as_slice() {
         ["options", ..] => !is_each && !is_option,
-        ["process", "argv" | "init" | "bootstrap"] => true,
+        ["process", "argv" | "init" | "bootstrap" | "others"] => true,
         ["process", "env", ..] | ["files", ..] => !is_each,
         ["process", "path" | "user"] => is_option || name == "folder",
         ["client", "argv"] | ["cluster", "create"] => name != "data",
         ["cluster", "each"] => !is_each && name != "cluster",
         [
-            "ready" | "primaries" | "settled" | "process" | "maintenance",
+            "ready" | "primaries" | "settled" | "process" | "maintenance" | "setup",
             ..,
             "url" | "body" | "say" | "run" | "contains" | "same",
         ] => off_node,

@@ -47,6 +47,9 @@ pub(super) struct Spec {
     /// Whether a node answers clients. Without it, it does as soon as its processes run.
     #[serde(default)]
     pub(super) ready: Option<Question>,
+    /// Steps that run once on the first node, after all nodes are ready.
+    #[serde(default)]
+    pub(super) setup: Vec<Question>,
     /// Whether a node believes that it leads.
     #[serde(default)]
     pub(super) primaries: Option<Question>,
@@ -117,6 +120,9 @@ pub(super) struct Process {
     /// Arguments that the first node has at its first start.
     #[serde(default)]
     pub(super) bootstrap: Vec<String>,
+    /// Arguments that all nodes but the first have at every start.
+    #[serde(default)]
+    pub(super) others: Vec<String>,
     /// What must hold before its first start on a node.
     #[serde(default)]
     pub(super) after: Option<Question>,
@@ -230,6 +236,7 @@ impl Spec {
             None => ensure!(!spec.process.is_empty(), "a target has at least one [[process]]"),
             Some(running) => {
                 ensure!(spec.process.is_empty(), "a cluster that is [running] has no [[process]] to start");
+                ensure!(spec.setup.is_empty(), "a cluster that is [running] takes no [[setup]]");
                 running.checked()?;
             }
         }
@@ -288,7 +295,7 @@ impl Spec {
             "only [ready] and after take within"
         );
         let after = spec.process.iter().filter_map(|process| process.after.as_ref());
-        for question in spec.ready.iter().chain(&spec.primaries).chain(each).chain(after) {
+        for question in spec.ready.iter().chain(&spec.primaries).chain(each).chain(after).chain(&spec.setup) {
             question.checked()?;
         }
         Ok(spec)
