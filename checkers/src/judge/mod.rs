@@ -1,7 +1,9 @@
 //! The only way from a history to a verdict.
 
+mod availability;
 mod coverage;
 mod crashes;
+mod messages;
 pub mod profile;
 mod promise;
 #[cfg(test)]
@@ -11,10 +13,14 @@ use std::cell::LazyCell;
 use std::fmt;
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, judged_nothing, without_real_time};
 use crate::registry::{self, Facts, ModelName};
-use crate::{Budget, Checker, History, Recovered, UnhandledErrors, Valid, Verdict, models};
+use crate::{
+    Budget, Checker, History, Op, Process, Recovered, Type, UnhandledErrors, Valid, Verdict, models,
+};
 
 /// The time that the verdict of a run may spend on its profile.
 const PROFILE_MAX: Duration = Duration::from_secs(1);
@@ -26,6 +32,7 @@ const PROFILE_MAX: Duration = Duration::from_secs(1);
 /// - A checker that panics, judged nothing, or lacks the real-time order that it needs, is unknown.
 /// - If the run was cut off, a checker that needs the final reads is unknown at worst.
 /// - A crash that no fault explains is invalid, and so is a cluster that did not recover after its faults.
+/// - A run with `--availability` is invalid if too small a share of its operations succeeded.
 /// - A history that could not have shown a violation is unknown at best: one without a successful operation, and a run
 ///   with fewer than ten, with none in its second half, or whose client gave many malformed answers.
 ///
@@ -89,6 +96,8 @@ impl Judge {
         }
         parts.extend(crashes::judge(history));
         parts.extend(recovery(history));
+        parts.extend(availability::judge(history));
+        parts.extend(messages::summarize(history));
         match coverage::judge(history) {
             None if history.is_of_run() => parts.extend(summarize_profile(history, &parts)),
             too_few => parts.extend(too_few),
@@ -128,6 +137,18 @@ impl Judge {
         let reason = (valid == Valid::Unknown).then(|| summary.clone());
         let parts = profile.levels.iter().map(|level| level.verdict.clone()).collect();
         Ok((profile, Verdict { valid, reason, parts, ..Verdict::valid("profile", summary) }))
+    }
+
+    /// The event by which a history requires that at least this share of its operations succeed.
+    #[doc(hidden)]
+    pub fn availability_event(share: f64) -> Op {
+        record(availability::NAME, json!({ "at_least": share }))
+    }
+
+    /// The event that records the number of messages that servers have sent to each other.
+    #[doc(hidden)]
+    pub fn messages_event(count: u64) -> Op {
+        record(messages::NAME, json!({ "between_servers": count }))
     }
 
     /// Whether any of its checkers can find a violation while the run goes on.
@@ -187,6 +208,17 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
     checkers.iter().map(Box::as_ref).zip(parts).map(limited).collect()
 }
 
+/// An event of the nemesis that records a fact about the run.
+fn record(f: &'static str, fields: Value) -> Op {
+    Op::new(f).process(Process::Nemesis).kind(Type::Info).value(fields)
+}
+
+/// A field of the first event that [`record`] made with this function.
+fn recorded(history: &History, f: &str, field: &str) -> Option<Value> {
+    history.labels().find(|label| label.f == f)?;
+    history.iter().find(|event| !event.is_client() && event.f() == f)?.value().get(field).cloned()
+}
+
 /// Whether the cluster recovered, if the history says that it had to.
 fn recovery(history: &History) -> Option<Verdict> {
     Recovered::applies(history).then(|| Recovered.check(history))
@@ -197,6 +229,7 @@ fn rules(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdic
     [
         ("crashes", crashes::judge(history)),
         ("recovered", recovery(history)),
+        (availability::NAME, availability::judge(history)),
         ("coverage", coverage::judge(history)),
     ]
     .into_iter()

@@ -82,6 +82,51 @@ fn append(history: &mut History, f: &'static str, kind: Type, error: &str, time_
     history.push(&Op { error: Some(error.to_owned()), ..op.kind(kind) });
 }
 
+#[test]
+fn a_run_must_reach_the_availability_that_its_history_requires() {
+    let with = |share: f64, missed: Type| {
+        let mut history = writes(12);
+        history.push(&Judge::availability_event(share));
+        (0..4).for_each(|_| append(&mut history, "write", missed, "busy", 0));
+        history
+    };
+    for missed in [Type::Fail, Type::Info] {
+        let verdicts = [0.75, 0.76, 1.0].map(|share| valid(&with(share, missed)));
+        assert_eq!(verdicts, [Valid::True, Valid::False, Valid::False]);
+    }
+    assert_eq!(
+        check(&with(1.0, Type::Fail)).anomalies[0].sentence,
+        "12 of 16 operations succeeded, but all must: the first write that did not succeed got: busy"
+    );
+    // Later operations could have made up for a share, but not for total availability.
+    for (share, expected) in [(0.9, Valid::Unknown), (1.0, Valid::False)] {
+        let mut history = with(share, Type::Fail);
+        history.mark_cut_off();
+        assert_eq!(valid(&history), expected);
+    }
+}
+
+#[test]
+fn an_open_operation_is_unavailable_unless_the_run_was_cut_off() {
+    let mut history = writes(12);
+    history.push(&Judge::availability_event(1.0));
+    assert_eq!(valid(&history), Valid::True);
+    history.push(&Op::new("write").value(json!([0, 99])));
+    assert_eq!(valid(&history), Valid::False);
+    history.mark_cut_off();
+    assert_eq!(valid(&history), Valid::True);
+}
+
+#[test]
+fn messages_are_divided_by_all_invoked_operations() {
+    let mut history = writes(11);
+    append(&mut history, "write", Type::Fail, "busy", 0);
+    history.push(&Judge::messages_event(30));
+    let verdict = Judge::of(&history).unwrap().judge(&history, &Budget::default());
+    let part = verdict.parts.iter().find(|part| part.checker == "messages").unwrap();
+    assert_eq!(part.summary, "2.50 per operation: 30 between servers, 12 operations");
+}
+
 /// Nodes that shared nothing passed, because most of what they answered was recorded as `info`.
 #[test]
 fn a_run_whose_client_gives_many_malformed_answers_is_unknown() {

@@ -1,0 +1,17 @@
+//! The number of messages per operation, in a run whose target counts messages. It never changes a verdict.
+
+use crate::history::text::{count, thousands};
+use crate::{History, Type, Verdict};
+
+/// The name of the verdict's part, and the function of the event that holds the count.
+pub(super) const NAME: &str = "messages";
+
+/// A valid verdict with the figures; `None` if the history records no count, or has no operations.
+pub(super) fn summarize(history: &History) -> Option<Verdict> {
+    let messages = super::recorded(history, NAME, "between_servers")?.as_u64()?;
+    let operations = history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke).count();
+    let per_op = (operations > 0).then(|| messages as f64 / operations as f64)?;
+    let (all, of) = (thousands(messages as usize), count(operations, "operation"));
+    let summary = format!("{per_op:.2} per operation: {all} between servers, {of}");
+    Some(Verdict::valid(NAME, summary).stat("between_servers", messages).stat("per_op", per_op))
+}
