@@ -16,16 +16,20 @@ use std::time::Duration;
 use rand::Rng as _;
 use squall_checkers::Op;
 
-use super::parts::{counting, last};
+use super::parts::last;
 use super::registry::{Entry, entry};
 use super::{Options, Workload, append, log, register, rw_register};
-use crate::generator::{GeneratorExt as _, any, forever, from_fn, sleep};
+use crate::generator::{GeneratorExt as _, from_fn, sleep};
 
 /// Time in which nodes may tell each other what is new.
 const QUIET: Duration = Duration::from_secs(10);
 
-/// Mean time between reads during the run.
-const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// Until this many elements were added, half of the operations are reads, as in Maelstrom: messages per operation and
+/// stable latencies depend on that. Every read returns all elements, so the history would go on growing quadratically.
+const MIXED_MAX: u64 = 3_000;
+
+/// The time between reads after that.
+const READ_INTERVAL_NS: u64 = 1_000_000_000;
 
 /// Those whose names [`super::ALL`] does not have.
 pub const ALL: &[Entry] = &[
@@ -70,10 +74,17 @@ fn g_set(options: &Options) -> Workload {
 
 /// Each element is added once.
 fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
-    let read = forever(Op::new("read")).stagger(READ_INTERVAL);
-    Workload::new(name, any([counting(f).boxed(), read.boxed()]))
-        .finally(sleep(QUIET).then(last(options, Op::new("read"))))
-        .built_in()
+    let (mut added, mut last_read_ns) = (0_u64, 0);
+    let operations = from_fn(move |ctx| {
+        let is_due = ctx.time_ns >= last_read_ns + READ_INTERVAL_NS;
+        if is_due || added < MIXED_MAX && ctx.rng.random() {
+            last_read_ns = ctx.time_ns;
+            return Op::new("read");
+        }
+        added += 1;
+        Op::new(f).value(added - 1)
+    });
+    Workload::new(name, operations).finally(sleep(QUIET).then(last(options, Op::new("read")))).built_in()
 }
 
 fn g_counter(options: &Options) -> Workload {
