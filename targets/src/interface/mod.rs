@@ -90,6 +90,12 @@ pub trait Target: Send + Sync {
         Vec::new()
     }
 
+    /// The number of messages that its servers have sent to each other, if it counts them. Asked at the end of a run.
+    #[doc(hidden)]
+    async fn messages_between_servers(&self) -> Option<u64> {
+        None
+    }
+
     /// The hosts of these nodes as the user names them, by the nodes' names: their certificates are for those.
     fn named(&self, _hosts: &[(String, String)]) {}
 

@@ -12,6 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+use super::latency::Latency;
 use super::loss::Loss;
 use super::message::{CONTROLLER, Message, PORT, RELAY, node_id};
 use super::services::Services;
@@ -45,9 +46,14 @@ impl Line {
 
     /// Asks the relay itself. The answer is whether its program takes requests.
     async fn ask_relay(&mut self, body: Value) -> Result<bool> {
+        Ok(self.relay_state(body).await?["open"] == true)
+    }
+
+    /// Sends a request to the relay itself, which answers every request with its state.
+    async fn relay_state(&mut self, body: Value) -> Result<Value> {
         self.send(&Message::new(CONTROLLER, RELAY, body)).await?;
         let answer = timeout(ANSWER_MAX, self.receive()).await.context("it does not answer")??;
-        Ok(answer.body["open"] == true)
+        Ok(answer.body)
     }
 }
 
@@ -61,6 +67,7 @@ pub(super) struct Network {
 struct State {
     nodes: Vec<Node>,
     loss: Loss,
+    latency: Latency,
     /// The neighbours of nodes, once a workload has told them.
     topology: Option<Value>,
     /// Why a node takes no requests yet.
@@ -68,17 +75,18 @@ struct State {
 }
 
 impl Network {
-    pub(super) fn new(loss: Loss) -> Network {
+    pub(super) fn new(loss: Loss, latency: Latency) -> Network {
         Network {
             services: Mutex::new(Services::new(loss.seed)),
-            state: Mutex::new(State { loss, ..State::default() }),
+            state: Mutex::new(State { loss, latency, ..State::default() }),
         }
     }
 
-    /// Seeds the services and the loss of messages.
+    /// Seeds the services, and the loss and latency of messages.
     pub(super) fn seed(&self, seed: u64) {
         *self.services.lock().unwrap_or_else(PoisonError::into_inner) = Services::new(seed);
-        self.state().loss.seed = seed;
+        let mut state = self.state();
+        (state.loss.seed, state.latency.seed) = (seed, seed);
     }
 
     /// Nothing panics while it holds the lock.
@@ -113,6 +121,19 @@ impl Network {
         }
     }
 
+    /// The number of messages so far that were neither from nor to a client.
+    ///
+    /// # Errors
+    /// A relay does not answer, so that the sum would be too low.
+    pub(super) async fn messages_between_servers(&self) -> Result<u64> {
+        let mut sum = 0;
+        for node in self.nodes() {
+            let state = Line::to(&node).await?.relay_state(json!({ "type": "state" })).await?;
+            sum += state["messages"].as_u64().context("the relay does not count messages")?;
+        }
+        Ok(sum)
+    }
+
     /// Attends to a node for as long as the run lasts, through all its restarts.
     pub(super) async fn attend(&self, node: Node, mut line: Option<Line>) {
         loop {
@@ -132,7 +153,10 @@ impl Network {
     /// Begins with the program of a node, unless that was done, and answers for the services until the connection ends.
     async fn serve(&self, node: &Node, mut line: Line) -> Result<()> {
         let name = node.name.as_str();
-        let attend = json!({ "type": "attend", "loss": self.state().loss });
+        let attend = {
+            let state = self.state();
+            json!({ "type": "attend", "loss": state.loss, "latency": state.latency })
+        };
         let mut steps = match line.ask_relay(attend).await? {
             true => Vec::new(),
             false => self.first_requests(name),
@@ -202,7 +226,7 @@ mod tests {
     #[test]
     fn services_follow_the_seed_of_the_run() {
         let reads = |seed: u64| {
-            let network = Network::new(Loss::default());
+            let network = Network::new(Loss::default(), Latency::default());
             network.seed(seed);
             let ask = |body: Value| network.answer(&Message::new("n0", "lww-kv", body));
             let round = |value: u64| {

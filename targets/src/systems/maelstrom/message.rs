@@ -46,6 +46,13 @@ pub(super) struct Envelope {
     _body: IgnoredAny,
 }
 
+impl Envelope {
+    /// Whether neither end is a client. Only such messages are delayed and counted; services are servers, too.
+    pub(super) fn is_between_servers(&self) -> bool {
+        !self.src.starts_with('c') && !self.dest.starts_with('c')
+    }
+}
+
 /// The id of a node in messages: Maelstrom counts from `n0`, and squall from `n1`.
 pub(super) fn node_id(name: &str) -> String {
     let number = name.strip_prefix('n').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));

@@ -3,6 +3,8 @@
 
 mod attendant;
 mod client;
+mod last_lines;
+mod latency;
 mod loss;
 mod message;
 mod peer;
@@ -24,6 +26,7 @@ use tokio::time::{Instant, sleep};
 
 use self::attendant::{Line, Network};
 use self::client::Clients;
+use self::latency::Latency;
 use self::loss::Loss;
 use self::message::node_id;
 pub use self::relay::MaelstromNode;
@@ -39,6 +42,8 @@ pub const OPTIONS: &[(&str, &str)] = &[
     ("bin", "the program of a node; must be given"),
     ("arg", "an argument for it; may come several times"),
     ("loss", "probability that a message between nodes is lost, such as 10%"),
+    ("latency", "mean delay of a message between servers, such as 100ms; none by default"),
+    ("latency-dist", "distribution of that delay: constant, uniform or exponential"),
     ("topology", "neighbours that broadcast suggests: grid, line, total, tree2, tree3 or tree4"),
 ];
 
@@ -64,22 +69,27 @@ impl Maelstrom {
     /// With the options of [`OPTIONS`].
     ///
     /// # Errors
-    /// There is no program, no such topology, or `loss` is no probability.
+    /// There is no program, no such topology, `loss` is no probability, or the latency is malformed.
     pub fn new(options: &TargetOptions) -> Result<Maelstrom> {
         let Some(bin) = options.last("bin") else {
             bail!("maelstrom needs the program of a node: -o bin=./node");
         };
-        let topology = options.last("topology").unwrap_or(topology::NAMES[0]);
+        let topology = match options.last("topology").unwrap_or(topology::NAMES[0]) {
+            "tree" => "tree2",
+            name => name,
+        };
         if !topology::NAMES.contains(&topology) {
             bail!(squall_history::Unknown::new("topology", topology, topology::NAMES));
         }
         // Nodes start elsewhere. What is not here may be on machines reached through ssh.
         let bin =
             std::fs::canonicalize(bin).map_or_else(|_| bin.to_owned(), |path| path.display().to_string());
+        let loss = Loss::parse(options.last("loss").unwrap_or("0"))?;
+        let latency = Latency::parse(options.last("latency"), options.last("latency-dist"))?;
         Ok(Maelstrom {
             argv: std::iter::once(bin).chain(options.all("arg").map(str::to_owned)).collect(),
             topology: topology.to_owned(),
-            network: Arc::new(Network::new(Loss::parse(options.last("loss").unwrap_or("0"))?)),
+            network: Arc::new(Network::new(loss, latency)),
             clients: Arc::new(AtomicU64::new(1)),
             attending: Mutex::default(),
         })
@@ -113,6 +123,10 @@ impl Target for Maelstrom {
 
     fn seed(&self, seed: u64) {
         self.network.seed(seed);
+    }
+
+    async fn messages_between_servers(&self) -> Option<u64> {
+        self.network.messages_between_servers().await.ok()
     }
 
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {

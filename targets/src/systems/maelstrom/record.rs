@@ -2,9 +2,11 @@
 //!
 //! A line of `messages.tsv` holds the event, the number of the message, its source, its destination and its JSON.
 //! Between two relays a message carries its number after a tab, so that the report can pair sending and receipt.
+//! That file is trimmed when it grows large, so the messages between servers are counted in a file of their own.
 
 use std::fs::File;
 use std::io::Write as _;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use crate::agent::logs::stamps::{MESSAGES, unix_ns};
@@ -16,20 +18,46 @@ const MESSAGE_MAX: usize = 2_000;
 /// The size of the file is checked after this many bytes.
 const CHECK_EVERY: usize = 1 << 20;
 
+/// The file that holds the count in decimal, so that it survives a restart of the node.
+const COUNT: &str = "message-count";
+
 pub(super) struct Record {
     /// `None` if no agent has started the relay.
     file: Option<File>,
     pending: String,
     unchecked: usize,
     last_number: i64,
+    count_file: Option<File>,
+    /// The messages between servers that this node has sent, or has received from a service.
+    pub(super) between_servers: u64,
+    /// The count that is in the file.
+    stored: u64,
 }
 
 impl Record {
     pub(super) fn open() -> Record {
-        let path = std::env::var_os(FOLDER_VARIABLE).map(|folder| Path::new(&folder).join(MESSAGES));
-        let file = path.and_then(|path| File::options().create(true).append(true).open(path).ok());
+        Record::in_folder(std::env::var_os(FOLDER_VARIABLE).as_deref().map(Path::new))
+    }
+
+    fn in_folder(folder: Option<&Path>) -> Record {
+        let file = folder
+            .and_then(|folder| File::options().create(true).append(true).open(folder.join(MESSAGES)).ok());
+        let count_file = folder.and_then(|folder| {
+            File::options().create(true).truncate(false).read(true).write(true).open(folder.join(COUNT)).ok()
+        });
+        let text = count_file.as_ref().and_then(|file| std::io::read_to_string(file).ok());
+        let stored = text.and_then(|text| text.trim().parse().ok()).unwrap_or(0);
         // Numbers must not repeat after a restart.
-        Record { file, pending: String::new(), unchecked: 0, last_number: unix_ns() / 1_000 }
+        let last_number = unix_ns() / 1_000;
+        Record {
+            file,
+            pending: String::new(),
+            unchecked: 0,
+            last_number,
+            count_file,
+            between_servers: stored,
+            stored,
+        }
     }
 
     /// Records a message of the program, and returns its number.
@@ -55,8 +83,13 @@ impl Record {
         self.pending.push('\n');
     }
 
-    /// Writes what was recorded. A failure costs only the diagram, and is ignored.
+    /// Writes what was recorded. A failure is ignored: it costs the diagram, and the count after a restart.
     pub(super) fn flush(&mut self) {
+        if let Some(file) = self.count_file.as_ref().filter(|_| self.stored != self.between_servers) {
+            self.stored = self.between_servers;
+            // The count never gets shorter, so it overwrites the previous one completely.
+            let _ = file.write_all_at(format!("{}\n", self.stored).as_bytes(), 0);
+        }
         if let Some(file) = self.file.as_mut().filter(|_| !self.pending.is_empty()) {
             let _ = file.write_all(self.pending.as_bytes());
             self.unchecked += self.pending.len();
@@ -74,4 +107,20 @@ pub(super) fn split_number(line: &str) -> (&str, &str) {
     let line = line.trim_end();
     // A message ends with a brace.
     line.rsplit_once('\t').filter(|_| !line.ends_with('}')).unwrap_or((line, ""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_count_of_messages_goes_on_after_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        for before in [0, 7, 14] {
+            let mut record = Record::in_folder(Some(folder.path()));
+            assert_eq!(record.between_servers, before);
+            record.between_servers += 7;
+            record.flush();
+        }
+    }
 }

@@ -3,7 +3,7 @@
 //!
 //! One loop knows everything. All else are tasks that read and send it what they read, or write what it sends them.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
@@ -17,18 +17,17 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
+use super::last_lines::LastLines;
+use super::latency::Latency;
 use super::loss::Loss;
 use super::message::{CONTROLLER, Envelope, Message, PORT, RELAY, home};
 use super::record::{Record, split_number};
 use super::{SERVICES, peer};
 use crate::systems::lines::next_line;
 
-/// Lines of its standard error that are told when a program ends.
-const LAST_LINES: usize = 3;
-
-/// How long what it wrote may take to be read then.
+/// How long to wait for the rest of the standard error of a program that has ended.
 const GOODBYE: Duration = Duration::from_millis(200);
 
 /// A busy relay writes its record of messages after this many events.
@@ -56,6 +55,16 @@ enum Event {
     Said(String),
     /// The program ended.
     Ended(std::io::Result<ExitStatus>),
+    /// The latency of the first delayed message has passed.
+    Due,
+}
+
+/// A message that waits for its latency to pass.
+enum Delayed {
+    /// From the program, with its destination.
+    Outgoing(String, String),
+    /// From a service, with the connection over which it came.
+    Incoming(usize, Envelope, String),
 }
 
 impl MaelstromNode {
@@ -97,11 +106,20 @@ impl MaelstromNode {
             open: false,
             held: Vec::new(),
             loss: Loss::default(),
+            latency: Latency::default(),
+            delayed: BTreeMap::new(),
+            delayed_so_far: 0,
             record: Record::open(),
         };
         let mut handled = 0_u64;
-        while let Some(event) = told.recv().await {
+        loop {
+            let due = relay.delayed.first_key_value().map(|((due, _), _)| *due);
+            let event = tokio::select! {
+                event = told.recv() => event.context("nobody attends to the program")?,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => Event::Due,
+            };
             match event {
+                Event::Due => relay.release(),
                 Event::Opened(connection, lines) => drop(relay.connections.insert(connection, lines)),
                 Event::Closed(connection) => drop(relay.connections.remove(&connection)),
                 Event::Heard(connection, line) => relay.hear(connection, &line),
@@ -126,7 +144,6 @@ impl MaelstromNode {
                 relay.record.flush();
             }
         }
-        bail!("nobody attends to the program")
     }
 
     fn start(&self) -> Result<Child> {
@@ -169,6 +186,10 @@ struct Relay {
     /// What came for it before that.
     held: Vec<String>,
     loss: Loss,
+    latency: Latency,
+    /// Messages by the time at which they are due, and then in the order in which they came.
+    delayed: BTreeMap<(Instant, u64), Delayed>,
+    delayed_so_far: u64,
     record: Record,
 }
 
@@ -183,6 +204,36 @@ impl Relay {
         if envelope.dest == RELAY {
             return self.answer(connection, line);
         }
+        // Messages of other nodes were counted and delayed by their senders.
+        if SERVICES.contains(&envelope.src.as_str()) && envelope.is_between_servers() {
+            self.record.between_servers += 1;
+            if let Some(delay) = self.latency.next(&envelope.src, &envelope.dest) {
+                return self.delay(delay, Delayed::Incoming(connection, envelope, line.to_owned()));
+            }
+        }
+        self.receive(connection, &envelope, line, number);
+    }
+
+    fn delay(&mut self, delay: Duration, message: Delayed) {
+        self.delayed_so_far += 1;
+        self.delayed.insert((Instant::now() + delay, self.delayed_so_far), message);
+    }
+
+    /// Passes on the delayed messages that are due.
+    fn release(&mut self) {
+        let now = Instant::now();
+        while let Some(first) = self.delayed.first_entry().filter(|first| first.key().0 <= now) {
+            match first.remove() {
+                Delayed::Outgoing(dest, line) => _ = self.forward(&dest, line),
+                Delayed::Incoming(connection, envelope, line) => {
+                    self.receive(connection, &envelope, &line, "")
+                }
+            }
+        }
+    }
+
+    /// Delivers a message from the network.
+    fn receive(&mut self, connection: usize, envelope: &Envelope, line: &str, number: &str) {
         if envelope.dest == self.id {
             self.record.received(&envelope.src, &envelope.dest, number, line);
         }
@@ -206,6 +257,7 @@ impl Relay {
         match message.kind() {
             "attend" => {
                 self.loss = serde_json::from_value(message.body["loss"].clone()).unwrap_or_default();
+                self.latency = serde_json::from_value(message.body["latency"].clone()).unwrap_or_default();
                 for name in SERVICES.iter().chain([&CONTROLLER]) {
                     self.routes.insert((*name).to_owned(), connection);
                 }
@@ -216,7 +268,8 @@ impl Relay {
             }
             _ => {}
         }
-        let reply = Message::new(RELAY, &message.src, json!({ "type": "state", "open": self.open }));
+        let state = json!({ "type": "state", "open": self.open, "messages": self.record.between_servers });
+        let reply = Message::new(RELAY, &message.src, state);
         if let Some(lines) = self.connections.get(&connection) {
             let _ = lines.send(reply.line());
         }
@@ -237,6 +290,8 @@ impl Relay {
                  people goes to standard error"
             )
         })?;
+        let is_between_servers = envelope.is_between_servers();
+        self.record.between_servers += u64::from(is_between_servers);
         let dest = envelope.dest;
         let is_for_peer = self.peers.contains_key(&dest);
         let is_lost = is_for_peer && self.loss.drops(id, &dest);
@@ -245,7 +300,13 @@ impl Relay {
             return Ok(());
         }
         let numbered = if is_for_peer { format!("{line}\t{number}\n") } else { format!("{line}\n") };
-        if !self.forward(&dest, numbered) {
+        let is_known = is_for_peer || dest == *id || SERVICES.contains(&dest.as_str());
+        if is_between_servers
+            && is_known
+            && let Some(delay) = self.latency.next(id, &dest)
+        {
+            self.delay(delay, Delayed::Outgoing(dest, numbered));
+        } else if !self.forward(&dest, numbered) {
             let services = SERVICES.join(", ");
             bail!(
                 "{id} sent a message to {dest:?}, which is no node, no client and none of the services \
@@ -322,34 +383,28 @@ async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: Unbou
     let _ = events.send(Event::Ended(program.wait().await));
 }
 
-/// Copies what the program says on its standard error to the node's log, and returns the end of it.
-async fn last_lines(errors: impl AsyncRead + Unpin) -> VecDeque<String> {
-    let (mut errors, mut last) = (BufReader::new(errors), VecDeque::new());
+/// Copies the program's standard error to the node's log, and keeps the lines that may explain its end.
+async fn last_lines(errors: impl AsyncRead + Unpin) -> LastLines {
+    let (mut errors, mut last) = (BufReader::new(errors), LastLines::default());
     loop {
         let line = next_line(&mut errors, &mut Vec::new()).await.unwrap_or_else(|error| format!("({error})"));
         if line.is_empty() {
             break;
         }
-        let text = line.trim_end();
-        eprintln!("{text}");
-        if !text.trim().is_empty() {
-            last.push_back(text.trim_start().to_owned());
-        }
-        if last.len() > LAST_LINES {
-            last.pop_front();
-        }
+        eprintln!("{}", line.trim_end());
+        last.push(line.trim_end());
     }
     last
 }
 
 async fn how_it_ended(
     status: std::io::Result<ExitStatus>,
-    last_lines: JoinHandle<VecDeque<String>>,
+    last_lines: JoinHandle<LastLines>,
 ) -> anyhow::Error {
     let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
     let last = timeout(GOODBYE, last_lines).await.ok().and_then(Result::ok).unwrap_or_default();
-    match last.is_empty() {
-        true => anyhow!("the program ended ({how}) and said nothing on its standard error"),
-        false => anyhow!("the program ended ({how}): {}", Vec::from(last).join(" | ")),
+    match last.explanation() {
+        None => anyhow!("the program ended ({how}) and said nothing on its standard error"),
+        Some(explanation) => anyhow!("the program ended ({how}): {explanation}"),
     }
 }
