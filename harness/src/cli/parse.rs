@@ -6,6 +6,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use squall_results::Store;
+use squall_targets::systems::maelstrom;
 
 use super::args::{self, Cli, Command, EnvironmentArgs};
 use super::defaults;
@@ -19,6 +20,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     if let Command::Test(test) = &mut cli.command {
         let given = matches.subcommand().expect("test").1;
         one_of(test, given)?;
+        target_or_bin(test, given)?;
         if test.running.is_some() && given.value_source("target") == Some(ValueSource::DefaultValue) {
             // The default target does not apply here.
             test.target.clear();
@@ -35,6 +37,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     }
     if let Command::Hunt(hunt) = &mut cli.command {
         one_of(&mut hunt.test, matches.subcommand().expect("hunt").1)?;
+        target_or_bin(&mut hunt.test, matches.subcommand().expect("hunt").1)?;
         hunt.given = defaults::given(&matches);
     }
     match matches.subcommand().map(|(_, given)| EnvironmentArgs::ssh_only_flags(given)) {
@@ -80,6 +83,23 @@ fn one_of(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), clap::Err
     }
     if nemesis > schedule {
         test.schedule = None;
+    }
+    Ok(())
+}
+
+/// `--bin` chooses the target `maelstrom`, so another `-t` on the command line contradicts it. A `bin` from
+/// `squall.toml` gives way to that `-t`.
+fn target_or_bin(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), clap::Error> {
+    let is_typed = |id| given.value_source(id) == Some(ValueSource::CommandLine);
+    if is_typed("target") && test.target != maelstrom::NAME {
+        if is_typed("bin") {
+            let what = format!(
+                "--bin runs a node written for Maelstrom, and cannot be used with -t {}",
+                test.target
+            );
+            return Err(Cli::command().error(ErrorKind::ArgumentConflict, what));
+        }
+        test.bin = None;
     }
     Ok(())
 }

@@ -215,9 +215,9 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     let spec = &TestSpec { workload: Some(wanted.clone()), ..spec };
     let nodes = environment.names();
     let concurrency = parse_concurrency(&spec.concurrency, nodes.len()).map_err(|error| bad(&error))?;
-    let promised =
-        |op_set: &str| spec.model.as_deref().or_else(|| target.promises(op_set)).map(str::to_owned);
     let mut entry = squall.find_workload_for(&wanted, target.op_sets()).map_err(|error| bad(&error))?;
+    let model = spec.model_for(entry.op_set).map_err(|error| bad(&error))?;
+    let promised = |op_set: &str| model.or_else(|| target.promises(op_set)).map(str::to_owned);
     if promised(entry.op_set).as_deref().is_some_and(Judge::is_weaker) {
         // Checkers of weaker models tell writes apart by their values, and a delete has none.
         entry = squall.find_workload(&wanted).map_err(|error| bad(&error))?;
@@ -305,6 +305,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         sticky: spec.sticky,
         keep_going: spec.keep_going,
         allow_unrecovered: spec.allow_unrecovered,
+        availability: spec.availability,
         quiet,
         hold: false,
         pcap: spec.pcap,

@@ -70,6 +70,8 @@ pub(crate) struct Plan {
     pub(crate) keep_going: bool,
     /// Whether a cluster that does not recover is worth no more than a warning.
     pub(crate) allow_unrecovered: bool,
+    /// The share of operations that must succeed.
+    pub(crate) availability: Option<f64>,
     /// Whether the faults stay in force at a violation.
     pub(crate) hold: bool,
     /// Whether the packets between nodes are captured.
@@ -279,7 +281,16 @@ impl Stage {
         sink: &mut dyn Sink,
     ) -> Result<()> {
         let Plan {
-            mut config, target, workload, schedule, sticky, allow_unrecovered, overtime, hold, ..
+            mut config,
+            target,
+            workload,
+            schedule,
+            sticky,
+            allow_unrecovered,
+            overtime,
+            hold,
+            availability,
+            ..
         } = plan;
         let triggers = schedule.triggers();
         let points = schedule.records_points().then(|| Points {
@@ -322,6 +333,11 @@ impl Stage {
             .with_errors_as(secrets::hidden);
         let (events, observed) = mpsc::unbounded_channel();
         let mut interpreter = interpreter.healed(healed).observing(observed);
+        if let Some(share) = availability {
+            // First in the history, so that a run which is killed has it, too.
+            let _ = events.send(Judge::availability_event(share));
+            interpreter.record_observed(sink);
+        }
         // What such a client does depends on what it did before.
         let stays = clients_of(&workload) == Clients::Stay;
         if sticky || stays {
@@ -345,8 +361,14 @@ impl Stage {
 
         let (end_watch, watch_ends) = oneshot::channel();
         let (rules, journal) = (recovery_wait.target.crash_rules(), run.faults_path());
-        let crash_watch =
-            CrashWatch { cluster: cluster.clone(), rules, journal, start, allow_unrecovered, events };
+        let crash_watch = CrashWatch {
+            cluster: cluster.clone(),
+            rules,
+            journal,
+            start,
+            allow_unrecovered,
+            events: events.clone(),
+        };
         // It also ends when the sender is dropped.
         let crash_watch = tokio::spawn(crash_watch.watch(watch_ends));
 
@@ -428,6 +450,9 @@ impl Stage {
                     let _ = client.refill(&nodes, config.concurrency).await;
                 }
                 interpreter.run(&mut clients(generator.time_limit(FINAL_MAX)), sink).await?;
+            }
+            if let Some(count) = recovery_wait.target.messages_between_servers().await {
+                let _ = events.send(Judge::messages_event(count));
             }
             anyhow::Ok(())
         };

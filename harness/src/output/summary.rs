@@ -75,6 +75,7 @@ impl TestOutcome {
             }
         }
         text.push('\n');
+        self.figures(&mut text);
         for warning in &self.warnings {
             let _ = writeln!(text, "warning  {warning}");
         }
@@ -93,6 +94,21 @@ impl TestOutcome {
             let _ = writeln!(text, "next     squall explain {}", topic.name);
         }
         text
+    }
+
+    /// The messages per operation and the stable latencies, of a run whose target counts messages.
+    fn figures(&self, text: &mut String) {
+        let part = |name: &str| self.verdict.parts.iter().find(|part| part.checker == name);
+        let Some(messages) = part("messages") else { return };
+        let _ = writeln!(text, "messages {}", messages.summary);
+        let latencies = part("set-full").and_then(|part| part.stats.get("visible_ms"));
+        let ms = ["p50", "p95", "p99", "max"].map(|name| latencies?[name].as_f64());
+        if let [Some(median), Some(p95), Some(p99), Some(max)] = ms {
+            let _ = writeln!(
+                text,
+                "stable   latency: median {median:.0} ms, p95 {p95:.0} ms, p99 {p99:.0} ms, max {max:.0} ms"
+            );
+        }
     }
 
     fn folder(&self) -> Option<&Path> {

@@ -9,7 +9,10 @@ use squall_results::{RunConfig, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
-use super::values::{format_size, parse_bug, parse_cap, parse_duration, parse_rate, parse_seed};
+use super::values::{
+    format_size, parse_availability, parse_bug, parse_cap, parse_duration, parse_rate, parse_seconds,
+    parse_seed,
+};
 use super::{EnvironmentSpec, Faults, LOCAL_NODES, Network, TestSpec};
 
 /// Short flags that are read and written.
@@ -143,7 +146,7 @@ impl TestSpec {
             "running" => self.running = Some(text.into()),
             "env" if text == "ssh" || text == "local" => environment.ssh = text == "ssh",
             "env" => return Err(bad("must be local or ssh".to_owned())),
-            "nodes" => environment.nodes = Some(text.into()),
+            "nodes" | "node-count" => environment.nodes = Some(text.into()),
             "network" => environment.network = Some(Network::parse(text).map_err(bad)?),
             "via" => environment.via = Some(text.parse().map_err(bad)?),
             "sudo" => environment.sudo = switch()?,
@@ -154,8 +157,8 @@ impl TestSpec {
             "agent" => environment.agent = Some(text.into()),
             "concurrency" => self.concurrency = text.into(),
             "rate" => self.rate = parse_rate(text).map_err(bad)?,
-            "time-limit" => self.time_limit = parse_duration(text).map_err(bad)?,
-            "interval" => self.interval = parse_duration(text).map_err(bad)?,
+            "time-limit" => self.time_limit = parse_seconds(text).map_err(bad)?,
+            "interval" | "nemesis-interval" => self.interval = parse_seconds(text).map_err(bad)?,
             "op-timeout" => self.op_timeout = parse_duration(text).map_err(bad)?,
             "ops-per-key" => self.ops_per_key = parse_count(text).map_err(bad)?,
             "bug" => self.bugs.extend(text.split(',').flat_map(parse_bug)),
@@ -163,6 +166,9 @@ impl TestSpec {
             "sticky" => self.sticky = switch()?,
             "option" => self.options.push(text.into()),
             "model" => self.model = Some(text.into()),
+            "consistency-models" => self.consistency_models = Some(text.into()),
+            "availability" => self.availability = Some(parse_availability(text).map_err(bad)?),
+            "bin" | "latency" | "latency-dist" | "topology" => self.set_maelstrom_option(name, text),
             "keep-going" => self.keep_going = switch()?,
             "allow-unrecovered" => self.allow_unrecovered = switch()?,
             "points" => self.points = switch()?,
@@ -179,11 +185,12 @@ impl TestSpec {
     }
 
     /// Every long flag with its values, in the order of the command lines that runs record.
-    fn values(&self) -> [(&'static str, Vec<String>); 33] {
+    fn values(&self) -> [(&'static str, Vec<String>); 35] {
         let one = |value: &dyn ToString| vec![value.to_string()];
         let time = |time: Duration| vec![humantime::format_duration(time).to_string().replace(' ', "")];
         let path = |path: Option<&PathBuf>| Vec::from_iter(path.map(|path| path.display().to_string()));
         let joined = |items: &[String]| Vec::from_iter((!items.is_empty()).then(|| items.join(",")));
+        let share = |share: f64| if share < 1.0 { share.to_string() } else { "total".to_owned() };
         let (file, replay) = match &self.faults {
             Faults::List(_) => (None, None),
             Faults::File(file) => (Some(file), None),
@@ -218,6 +225,8 @@ impl TestSpec {
             ("sticky", one(&self.sticky)),
             ("option", self.options.clone()),
             ("model", Vec::from_iter(self.model.clone())),
+            ("consistency-models", Vec::from_iter(self.consistency_models.clone())),
+            ("availability", Vec::from_iter(self.availability.map(share))),
             ("keep-going", one(&self.keep_going)),
             ("allow-unrecovered", one(&self.allow_unrecovered)),
             ("points", one(&self.points)),

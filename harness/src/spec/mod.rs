@@ -1,6 +1,7 @@
 //! A test as a value: the system, the workload, the faults and the load. All defaults of a test are here.
 
 mod flags;
+pub(crate) mod maelstrom;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod values;
@@ -62,6 +63,10 @@ pub struct TestSpec {
     /// Options of the target, each as `KEY=VALUE`.
     pub(crate) options: Vec<String>,
     pub(crate) model: Option<String>,
+    /// Isolation levels with the meaning that Maelstrom gives their names, separated by commas.
+    pub(crate) consistency_models: Option<String>,
+    /// The share of operations that must succeed.
+    pub(crate) availability: Option<f64>,
     pub(crate) keep_going: bool,
     pub(crate) allow_unrecovered: bool,
     pub(crate) points: bool,
@@ -167,6 +172,8 @@ impl Default for TestSpec {
             bugs: Vec::new(),
             options: Vec::new(),
             model: None,
+            consistency_models: None,
+            availability: None,
             keep_going: false,
             allow_unrecovered: false,
             points: false,

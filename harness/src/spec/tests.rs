@@ -9,8 +9,12 @@ const ALL_FLAGS: &str = "--running db1:1,db2:1 --env ssh --nodes db1,db2 --netwo
     --sudo --keep \
     --ssh-option Port=23 --ssh-option User=me --ssh-config config --ssh-dir /srv --agent bin/squall --concurrency 3n \
     --rate 0.5 --time-limit 1m30s --interval 1s500ms --op-timeout 100ms --ops-per-key 7 --bug a,b --allow kill,pause \
-    --sticky -o design=raft -o flag=--a=b,c --model causal --keep-going --allow-unrecovered \
-    --points --pcap --data-cap 3GiB --seed 7f3a91c2";
+    --sticky -o design=raft -o flag=--a=b,c --model causal --consistency-models serializable --availability 0.9 \
+    --keep-going --allow-unrecovered --points --pcap --data-cap 3GiB --seed 7f3a91c2";
+
+/// Maelstrom's flags, which are read but never written.
+pub(crate) const MAELSTROM_FLAGS: &str = "-w broadcast --bin ./node --node-count 25 --time-limit 20 --latency 100 \
+    --latency-dist uniform --topology tree4 --availability total --nemesis partition --nemesis-interval 3";
 
 /// Command lines that together use every flag.
 pub(crate) fn command_lines() -> Vec<Vec<String>> {
@@ -60,6 +64,15 @@ fn other_spellings_are_read() {
 }
 
 #[test]
+fn flags_of_maelstrom_are_written_as_those_of_squall() {
+    assert_eq!(
+        TestSpec::from_flags(MAELSTROM_FLAGS.split(' ')).unwrap().flags().join(" "),
+        "-t maelstrom -w broadcast -n partition --nodes 25 --time-limit 20s --interval 3s -o bin=./node \
+         -o latency=100 -o latency-dist=uniform -o topology=tree4 --availability total"
+    );
+}
+
+#[test]
 fn a_running_cluster_has_no_default_target() {
     let spec = TestSpec::from_flags(["--running", "cluster.toml"]).unwrap();
     assert_eq!(spec.target, "");
@@ -82,7 +95,8 @@ fn a_mistake_names_its_flag() {
         ("--workloda set", "did you mean `workload`"),
         ("--rate", "--rate needs a value"),
         ("--rate -1", "--rate -1: a rate is"),
-        ("--time-limit 30", "--time-limit 30: "),
+        ("--time-limit soon", "--time-limit soon: "),
+        ("--availability 99", "total, or a share from 0 to 1"),
         ("--ops-per-key 0", "--ops-per-key 0: must be a number from 1"),
         ("--env cloud", "local or ssh"),
         ("--sticky=yes", "true or false"),

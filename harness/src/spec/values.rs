@@ -8,6 +8,20 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     if duration.is_zero() { Err("must be longer than nothing".to_owned()) } else { Ok(duration) }
 }
 
+/// A duration, or a number of seconds without a unit, as Maelstrom and Jepsen take it.
+pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
+    let is_number = !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '.');
+    if is_number { parse_duration(&format!("{text}s")) } else { parse_duration(text) }
+}
+
+/// The share of operations that must succeed.
+pub(crate) fn parse_availability(text: &str) -> Result<f64, String> {
+    let share = if text == "total" { Some(1.0) } else { text.parse().ok() };
+    share
+        .filter(|share| (0.0..=1.0).contains(share))
+        .ok_or_else(|| "must be total, or a share from 0 to 1".to_owned())
+}
+
 pub(crate) fn parse_seed(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16)
         .map_err(|_| "a seed is 1 to 16 hexadecimal digits, such as 7f3a91c2".to_owned())
@@ -90,6 +104,9 @@ mod tests {
         assert_eq!(parse_duration("1m 30s"), Ok(Duration::from_secs(90)));
         assert!(parse_duration("30").unwrap_err().contains("30s"));
         assert!(parse_duration("0s").is_err());
+        let times = ["20", "0.5", "2m"].map(|text| parse_seconds(text).unwrap().as_millis());
+        assert_eq!(times, [20_000, 500, 120_000]);
+        assert!(["0", "", ".", "1.2.3", "-1"].iter().all(|text| parse_seconds(text).is_err()));
         assert_eq!(parse_seed("7f3a91c2"), Ok(0x7f3a_91c2));
         assert!(parse_seed("xyz").unwrap_err().contains("hexadecimal"));
         assert!(parse_rate("-1").is_err() && parse_rate("NaN").is_err() && parse_rate("0").is_ok());

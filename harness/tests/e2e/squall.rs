@@ -212,7 +212,8 @@ impl Folder {
 fn longer(args: &str, factor: u32) -> String {
     let mut words: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
     if let Some(at) = words.iter().position(|word| word == "--time-limit") {
-        let limit = humantime::parse_duration(&words[at + 1]).unwrap();
+        let seconds = words[at + 1].parse().map(Duration::from_secs);
+        let limit = seconds.unwrap_or_else(|_| humantime::parse_duration(&words[at + 1]).unwrap());
         words[at + 1] = format!("{}ms", (limit * factor).min(HANG / 3).max(limit).as_millis());
     }
     words.join(" ")

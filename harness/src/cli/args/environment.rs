@@ -30,6 +30,7 @@ pub(crate) struct EnvironmentArgs {
     /// Number of local nodes (1 to 100, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip], with the ip
     /// under which the other nodes reach it if that is not ssh's. They are called n1, n2 …
     #[arg(long, help_heading = NODES, env = "SQUALL_NODES", value_name = "N|HOST,..")]
+    #[arg(alias = "node-count")]
     nodes: Option<String>,
     /// Mechanism of network faults between local nodes: `switch` (in user space, the default), or `kernel` (nftables,
     /// iptables and tc, as on other machines).

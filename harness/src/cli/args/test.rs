@@ -8,12 +8,15 @@ use clap::Args;
 
 use super::environment::EnvironmentArgs;
 use super::values::parse_member;
-use crate::spec::values::{parse_bug, parse_cap, parse_duration, parse_rate, parse_seed};
+use crate::spec::values::{
+    parse_availability, parse_bug, parse_cap, parse_duration, parse_rate, parse_seconds, parse_seed,
+};
 use crate::spec::{Faults, TestSpec};
 
 /// Headings in `squall test --help`.
 const FAULTS: &str = "Faults";
 const CLIENTS: &str = "Clients";
+const MAELSTROM: &str = "Nodes written for Maelstrom";
 const DEBUGGING: &str = "Debugging";
 
 /// `squall maelstrom`.
@@ -96,11 +99,11 @@ pub(crate) struct TestArgs {
     pub(crate) rate: f64,
     /// Run time of the clients, without start-up, healing and final reads.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_TIME_LIMIT", value_name = "TIME")]
-    #[arg(default_value = TestSpec::default_of("time-limit"), value_parser = parse_duration)]
+    #[arg(default_value = TestSpec::default_of("time-limit"), value_parser = parse_seconds)]
     pub(crate) time_limit: Duration,
     /// Mean time between a nemesis' fault and its healing, and from there to the next fault.
     #[arg(long, help_heading = FAULTS, env = "SQUALL_INTERVAL", value_name = "TIME")]
-    #[arg(default_value = TestSpec::default_of("interval"), value_parser = parse_duration)]
+    #[arg(default_value = TestSpec::default_of("interval"), value_parser = parse_seconds, alias = "nemesis-interval")]
     pub(crate) interval: Duration,
     /// Time-out of one operation; its outcome is then unknown.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_OP_TIMEOUT", value_name = "TIME")]
@@ -123,6 +126,9 @@ pub(crate) struct TestArgs {
     /// `squall list models`.
     #[arg(long, env = "SQUALL_MODEL", value_name = "NAME")]
     pub(crate) model: Option<String>,
+    /// Share of the operations that must succeed, from 0 to 1, or `total`. Below it the run is invalid.
+    #[arg(long, env = "SQUALL_AVAILABILITY", value_name = "SHARE", value_parser = parse_availability)]
+    pub(crate) availability: Option<f64>,
     /// Repeat a stored run (`latest`, the beginning of its id, or its folder) with the same faults at the same times;
     /// flags given here override the run's.
     #[arg(long, help_heading = FAULTS, value_name = "RUN")]
@@ -149,13 +155,28 @@ pub(crate) struct TestArgs {
     #[arg(long, help_heading = DEBUGGING, env = "SQUALL_DATA_CAP", value_name = "SIZE")]
     #[arg(default_value = TestSpec::default_of("data-cap"), value_parser = parse_cap)]
     pub(crate) data_cap: u64,
+    /// Program of a node; short for `-t maelstrom -o bin=FILE`.
+    #[arg(long, help_heading = MAELSTROM, value_name = "FILE")]
+    pub(crate) bin: Option<String>,
+    /// Mean delay of a message between servers, in milliseconds.
+    #[arg(long, help_heading = MAELSTROM, value_name = "MS")]
+    pub(crate) latency: Option<String>,
+    /// Distribution of that delay: constant (the default), uniform or exponential.
+    #[arg(long, help_heading = MAELSTROM, value_name = "NAME")]
+    pub(crate) latency_dist: Option<String>,
+    /// Neighbours that `broadcast` suggests: grid (the default), line, total, tree2, tree3 or tree4.
+    #[arg(long, help_heading = MAELSTROM, value_name = "NAME")]
+    pub(crate) topology: Option<String>,
+    /// Isolation levels to judge transactions by, with the meaning that their names have in Maelstrom.
+    #[arg(long, help_heading = MAELSTROM, value_name = "NAME,..")]
+    pub(crate) consistency_models: Option<String>,
 }
 
 impl TestArgs {
     pub(crate) fn spec(&self) -> TestSpec {
         let args = self.clone();
         let schedule = args.replay.map(Faults::Replay).or(args.schedule.map(Faults::File));
-        TestSpec {
+        let mut spec = TestSpec {
             target: args.target,
             running: args.running,
             allow: args.allow,
@@ -173,11 +194,24 @@ impl TestArgs {
             bugs: args.bug,
             options: args.option,
             model: args.model,
+            consistency_models: args.consistency_models,
+            availability: args.availability,
             keep_going: args.keep_going,
             allow_unrecovered: args.allow_unrecovered,
             points: args.points,
             pcap: args.pcap,
             data_cap: args.data_cap,
+        };
+        for (name, value) in [
+            ("bin", args.bin),
+            ("latency", args.latency),
+            ("latency-dist", args.latency_dist),
+            ("topology", args.topology),
+        ] {
+            if let Some(value) = value {
+                spec.set_maelstrom_option(name, &value);
+            }
         }
+        spec
     }
 }

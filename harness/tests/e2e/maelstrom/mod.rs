@@ -1,5 +1,7 @@
 //! Nodes that speak Maelstrom's protocol, in Python and JavaScript: correct ones pass, and each mistake is found.
 
+mod command_lines;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -143,7 +145,7 @@ fn nodes_are_numbered_from_zero() {
         return;
     };
     said.code(0);
-    assert!(folder.run().history().iter().all(|event| event.kind() != Type::Info));
+    assert!(folder.run().history().iter().all(|event| !event.is_client() || event.kind() != Type::Info));
 }
 
 /// The error 2001 was taken for 20, "no such key", and the read returned null.
