@@ -4,7 +4,7 @@
 # them; their services stay off. Run it as root or as a user with sudo. With `--unattended` sudo never asks for a password.
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
-# with Galera, and Mosquitto. Their services stay off, too.
+# with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md.
 #
 # With `--qemu` it also installs qemu (some 150 MB with what it needs) and puts Debian's cloud kernel (27 MB, unpacked 120 MB)
 # into the user's cache, not into /boot: some tests need a kernel with netem, and boot one in a virtual machine. They take
@@ -22,14 +22,16 @@ for option in "$@"; do
     case "$option" in
     --all)
         programs="$programs etcd:etcd-server python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
-        programs="$programs memcached:memcached nats-server:nats-server node:nodejs"
+        programs="$programs memcached:memcached nats-server:nats-server node:nodejs pytest:python3-pytest"
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
         # Ubuntu has chromium as a snap alone; the tests take Chrome, too.
         grep -q '^ID=debian' /etc/os-release && programs="$programs chromium:chromium"
         ;;
     --heavy)
         programs="$programs java:default-jre-headless rabbitmq-server:rabbitmq-server mariadbd:mariadb-server"
-        programs="$programs mosquitto:mosquitto rsync:rsync"
+        programs="$programs mosquitto:mosquitto rsync:rsync go:golang-go javac:default-jdk-headless"
+        [ -e /usr/share/java/junit-jupiter-api.jar ] || need="$need junit5"
+        [ -e /usr/share/java/jackson-databind.jar ] || need="$need libjackson2-databind-java"
         [ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
         [ -e /usr/lib/galera/libgalera_smm.so ] || need="$need galera-4"
         ;;

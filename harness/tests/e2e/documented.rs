@@ -5,7 +5,7 @@ use squall_testkit::has;
 use super::squall::Folder;
 
 const PAGE: &str = include_str!("../../docs/TARGETS.md");
-const SERVER: &str = include_str!("mydb/mydb.py");
+pub(crate) const SERVER: &str = include_str!("mydb/mydb.py");
 
 /// The text of the first example in this language that begins so.
 pub(crate) fn example(language: &str, begins: &str) -> String {
