@@ -208,7 +208,9 @@ fn root_cause(error: &dyn Error) -> String {
 
 #[derive(Deserialize)]
 struct Refusal {
-    error: String,
+    error: Option<String>,
+    /// etcd 3.6 and later send only this; earlier versions send the same text under both names.
+    message: Option<String>,
     /// The reference KV says whether that is certain; of others nobody knows.
     #[serde(default)]
     definite: bool,
@@ -223,7 +225,8 @@ async fn read(response: Response) -> Result<Value, Failure> {
         return serde_json::from_slice(&body).map_err(|_| unknown(format!("{status}, but no JSON")));
     }
     match serde_json::from_slice::<Refusal>(&body) {
-        Ok(refusal) => Err(Failure { definite: refusal.definite, status: code, error: refusal.error }),
-        Err(_) => Err(unknown(status.to_string())),
+        Ok(Refusal { error: Some(error), definite, .. }) => Err(Failure { definite, status: code, error }),
+        Ok(Refusal { message: Some(message), .. }) => Err(unknown(message)),
+        _ => Err(unknown(status.to_string())),
     }
 }

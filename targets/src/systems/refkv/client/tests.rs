@@ -136,3 +136,17 @@ async fn where_nobody_listens_nothing_was_sent() {
     assert_eq!(completion.kind, Type::Fail);
     assert!(completion.error.unwrap().starts_with("connect: Connection refused"));
 }
+
+/// etcd 3.6 sends no `error`, and a wrong password was reported as "400 Bad Request".
+#[tokio::test]
+async fn the_text_of_an_http_error_is_read_from_error_or_message() {
+    for (body, text) in [
+        (r#"{"code":3,"message":"invalid password"}"#, "invalid password"),
+        (r#"{"error":"invalid password","code":3,"message":"invalid password"}"#, "invalid password"),
+        (r#"{"code":3}"#, "400 Bad Request"),
+    ] {
+        let write = op("write", json!([1, 2]));
+        let (completion, _) = exchange(OpSet::Register, &write, &answer("400 Bad Request", body)).await;
+        assert_eq!(completion, Completion::info(text));
+    }
+}
