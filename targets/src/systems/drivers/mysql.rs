@@ -2,11 +2,13 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::time::sleep;
 
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
@@ -38,6 +40,10 @@ const DEFINITE: [u16; 13] = [
     1044, 1142, // access denied
     1064, 1146, // bad syntax; no such table
 ];
+
+/// How often the set-up is tried while a Galera node is not ready, and the pause between two tries.
+const SET_UP_TRIES: usize = 100;
+const SET_UP_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(MySql(purpose))))
@@ -271,7 +277,7 @@ impl Protocol for MySql {
     }
 
     async fn set_up(&self, connection: &mut Connection) -> Result<()> {
-        sql::set_up(connection, &self.0).await
+        set_up(connection, &self.0).await
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {
@@ -284,5 +290,51 @@ impl Protocol for MySql {
 
     fn is_usable(&self, connection: &Connection) -> bool {
         !connection.is_discarded
+    }
+}
+
+/// A Galera node that was ready may refuse statements with error 1047 for a moment, while another node joins.
+async fn set_up(session: &mut impl Session, purpose: &Purpose) -> Result<()> {
+    for _ in 1..SET_UP_TRIES {
+        match sql::set_up(session, purpose).await {
+            Err(error) if error.to_string().contains(": 1047 ") => sleep(SET_UP_PAUSE).await,
+            result => return result,
+        }
+    }
+    sql::set_up(session, purpose).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A server that answers its first statements with these errors.
+    struct Refusing(Vec<u16>);
+
+    #[async_trait]
+    impl Session for Refusing {
+        const IS_MYSQL: bool = true;
+
+        async fn query(&mut self, _: &str) -> Result<Answer, Failure> {
+            let Some(number) = self.0.pop() else { return Ok(Answer::default()) };
+            let packet = [&[0xff], &number.to_le_bytes()[..], b"#08S01refused"].concat();
+            Err(Packet(packet.into()).failure())
+        }
+
+        fn discard(&mut self) {}
+    }
+
+    #[tokio::test]
+    async fn the_set_up_is_tried_again_only_while_galera_is_not_ready() {
+        let purpose = Purpose {
+            op_set: "register".to_owned(),
+            run: "run".to_owned(),
+            options: Vec::new(),
+            endpoints: Default::default(),
+            login: Login::default(),
+        };
+        set_up(&mut Refusing(vec![1047, 1047]), &purpose).await.unwrap();
+        let denied = set_up(&mut Refusing(vec![1142]), &purpose).await.unwrap_err();
+        assert!(denied.to_string().ends_with("1142 refused"), "{denied}");
     }
 }
