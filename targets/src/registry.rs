@@ -50,6 +50,7 @@ pub static ALL: &[Entry] = &[
             ("appliers", "threads that apply the writes of other nodes"),
             ("gcache", "size of the cache for incremental state transfers"),
             ("isolation", ISOLATION),
+            ("provider", "absolute path of Galera's library, libgalera_smm.so"),
             ("sync-wait", "0, 1 or 7: reads wait for what other nodes did before"),
         ]
     ),
@@ -117,6 +118,8 @@ pub static ALL: &[Entry] = &[
         "zookeeper",
         "ZooKeeper, a cluster of any size",
         &[
+            ("jar", "absolute path of ZooKeeper's jar"),
+            ("libs", "the rest of its class path"),
             ("prealloc-kb", "step in which the transaction log grows"),
             ("reads", "local or sync"),
             ("snap-count", "transactions between two snapshots")

@@ -157,7 +157,7 @@ pub(crate) async fn run(
             open.end_progress();
             open.display = Display::new(Duration::ZERO, true);
             open.close().await.iter().for_each(|warning| eprintln!("warning  {warning}"));
-            return Err(error);
+            return Err(with_missing_file(error, &plan));
         }
     };
     let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
@@ -182,6 +182,18 @@ pub(crate) async fn run(
     let Stage { faults, notes, lacking, unhealed } = stage;
     open.unhealed = unhealed;
     Ok((Ran { history: recorded.history, faults, notes, lacking, is_interrupted, broken }, open))
+}
+
+/// If a target did not come up on local nodes and lacks a file of its `needs`, says so and how to get the file.
+fn with_missing_file(error: anyhow::Error, plan: &Plan) -> anyhow::Error {
+    let applies = error.is::<NothingRan>() && matches!(plan.environment, Environment::Local(_));
+    match plan.target.missing_files().first().filter(|_| applies) {
+        Some((file, how)) => {
+            Unavailable::new(format!("{file} does not exist, and {error:#}"), format!("install it: {how}"))
+                .into()
+        }
+        None => error,
+    }
 }
 
 /// Makes room for the pipes to the agents and the connections of the clients: the usual soft limit of 1,024 open files

@@ -230,6 +230,18 @@ fn the_track_record_of_a_system_is_run_again() {
     }
 }
 
+/// With Java and without ZooKeeper's jar, the error was only a `ClassNotFoundException`.
+#[test]
+fn a_system_that_lacks_a_file_says_how_to_get_it() {
+    if !has(&["java"]) {
+        return;
+    }
+    let said = Folder::new().squall("test -t zookeeper --nodes 1 -o jar=/no/such.jar").code(3);
+    for text in ["/no/such.jar does not exist", "apt-get install zookeeper"] {
+        assert!(said.stderr.contains(text), "{said:#?}");
+    }
+}
+
 #[test]
 fn a_target_file_is_found_or_its_mistake_is_told() {
     let folder = Folder::new();

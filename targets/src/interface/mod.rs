@@ -90,6 +90,12 @@ pub trait Target: Send + Sync {
         Vec::new()
     }
 
+    /// The files that it needs and this machine lacks, and how to get each. Asked when it has failed to start.
+    #[doc(hidden)]
+    fn missing_files(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
     /// The number of messages that its servers have sent to each other, if it counts them. Asked at the end of a run.
     #[doc(hidden)]
     async fn messages_between_servers(&self) -> Option<u64> {

@@ -427,6 +427,12 @@ impl Target for FileTarget {
         self.make_client(op_set, run, Some(logs))
     }
 
+    fn missing_files(&self) -> Vec<(String, String)> {
+        let places = Places::plain(&self.chosen).with("folder", self.folder.display().to_string());
+        let needs = self.spec.needs.iter().map(|(name, how)| (places.fill(name), how.clone()));
+        needs.filter(|(name, _)| name.starts_with('/') && !Path::new(name).exists()).collect()
+    }
+
     fn is_choice(&self, option: &str) -> bool {
         matches!(self.spec.options.get(option), Some(Choice::OneOf(_)))
     }

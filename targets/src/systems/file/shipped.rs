@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 
 use super::FileTarget;
+use super::places::Places;
 use super::spec::Spec;
 use crate::interface::{Target, TargetOptions};
 use crate::programs;
@@ -47,8 +48,9 @@ pub fn missing(name: &str) -> Vec<(String, String)> {
         let process = spec.process.iter().find(|process| process.argv[0] == program);
         process.map_or("", |process| process.path.as_str())
     };
-    let lacks = |(program, _): &(&String, &String)| !programs::is_here(folder_of(program), program);
-    spec.needs.iter().filter(lacks).map(|(program, how)| (program.clone(), how.clone())).collect()
+    let defaults = Places::plain(&spec.chosen(&TargetOptions::default()).unwrap_or_default());
+    let needs = spec.needs.iter().map(|(program, how)| (defaults.fill(program), how.clone()));
+    needs.filter(|(program, _)| !programs::is_here(folder_of(program), program)).collect()
 }
 
 /// The target that it describes, with these options.
@@ -83,6 +85,20 @@ mod tests {
             let listed: Vec<&str> = entry.options.iter().map(|(key, _)| *key).collect();
             assert_eq!(listed, spec.options.keys().collect::<Vec<_>>(), "{name}");
             assert!(!spec.needs.is_empty(), "{name} says how to get what it runs");
+        }
+    }
+
+    #[test]
+    fn options_say_where_zookeeper_and_galera_are() {
+        for (name, option) in [("zookeeper", "jar"), ("galera", "provider")] {
+            let missing_at = |path: &str| {
+                make(name, &TargetOptions::parse([format!("{option}={path}")]).unwrap())
+                    .unwrap()
+                    .missing_files()
+            };
+            assert_eq!(missing_at("/no/such/file")[0].0, "/no/such/file");
+            assert_eq!(missing_at("/bin/sh"), []);
+            assert!(missing(name).iter().all(|(file, _)| !file.contains('{')), "{name}");
         }
     }
 
