@@ -332,6 +332,7 @@ mod tests {
             options: Vec::new(),
             endpoints: Default::default(),
             login: Login::default(),
+            declared: Default::default(),
         };
         set_up(&mut Refusing(vec![1047, 1047]), &purpose).await.unwrap();
         let denied = set_up(&mut Refusing(vec![1142]), &purpose).await.unwrap_err();
