@@ -11,6 +11,8 @@
 //! **Judged by** `convergence` with `set-full` (`broadcast`, `g-set`) or `pn-counter` (counters), `echo`, and a checker
 //! of the committed offsets of `kafka`.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rand::Rng as _;
@@ -74,17 +76,25 @@ fn g_set(options: &Options) -> Workload {
 
 /// Each element is added once.
 fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
-    let (mut added, mut last_read_ns) = (0_u64, 0);
+    let (added, mut last_read_ns) = (Arc::new(AtomicU64::new(0)), 0);
+    let add = move |added: &AtomicU64| Op::new(f).value(added.fetch_add(1, Ordering::Relaxed));
+    // `convergence` takes every read after the last update for a final one. This last element keeps the reads of the
+    // main phase out of those: the nodes have had no time to agree by then.
+    let last_element = {
+        let added = added.clone();
+        from_fn(move |_| add(&added)).limit(1)
+    };
     let operations = from_fn(move |ctx| {
         let is_due = ctx.time_ns >= last_read_ns + READ_INTERVAL_NS;
-        if is_due || added < MIXED_MAX && ctx.rng.random() {
+        if is_due || added.load(Ordering::Relaxed) < MIXED_MAX && ctx.rng.random() {
             last_read_ns = ctx.time_ns;
             return Op::new("read");
         }
-        added += 1;
-        Op::new(f).value(added - 1)
+        add(&added)
     });
-    Workload::new(name, operations).finally(sleep(QUIET).then(last(options, Op::new("read")))).built_in()
+    Workload::new(name, operations)
+        .finally(last_element.then(sleep(QUIET)).then(last(options, Op::new("read"))))
+        .built_in()
 }
 
 fn g_counter(options: &Options) -> Workload {
