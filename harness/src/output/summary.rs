@@ -98,10 +98,10 @@ impl TestOutcome {
 
     /// The messages per operation and the stable latencies, of a run whose target counts messages.
     fn figures(&self, text: &mut String) {
-        let part = |name: &str| self.verdict.parts.iter().find(|part| part.checker == name);
-        let Some(messages) = part("messages") else { return };
+        let part = |stat: &str| self.verdict.parts.iter().find(|part| part.stats.contains_key(stat));
+        let Some(messages) = part("per_op") else { return };
         let _ = writeln!(text, "messages {}", messages.summary);
-        let latencies = part("set-full").and_then(|part| part.stats.get("visible_ms"));
+        let latencies = part("visible_ms").map(|part| &part.stats["visible_ms"]);
         let ms = ["p50", "p95", "p99", "max"].map(|name| latencies?[name].as_f64());
         if let [Some(median), Some(p95), Some(p99), Some(max)] = ms {
             let _ = writeln!(

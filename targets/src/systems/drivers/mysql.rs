@@ -326,14 +326,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_set_up_is_tried_again_only_while_galera_is_not_ready() {
-        let purpose = Purpose {
-            op_set: "register".to_owned(),
-            run: "run".to_owned(),
-            options: Vec::new(),
-            endpoints: Default::default(),
-            login: Login::default(),
-            declared: Default::default(),
-        };
+        let purpose = Purpose::default();
         set_up(&mut Refusing(vec![1047, 1047]), &purpose).await.unwrap();
         let denied = set_up(&mut Refusing(vec![1142]), &purpose).await.unwrap_err();
         assert!(denied.to_string().ends_with("1142 refused"), "{denied}");
