@@ -6,7 +6,8 @@
 //! reach other nodes late, but is on all of them in the end. `echo` returns what it was sent.
 //!
 //! **The end.** When the cluster is healed, nothing happens for ten seconds, as in Maelstrom: nodes that are written
-//! for it tell each other what is new every few seconds. Then every node is read.
+//! for it tell each other what is new every few seconds. Then every node is read. `broadcast` and `g-set` add one more
+//! element before the wait.
 //!
 //! **Judged by** `convergence` with `set-full` (`broadcast`, `g-set`) or `pn-counter` (counters), `echo`, and a checker
 //! of the committed offsets of `kafka`.
