@@ -274,11 +274,14 @@ impl<'a> Items<'a> {
             }
         }
         if self.crashed_drain || lost.len() <= self.crashed {
-            let takers =
-                if self.crashed_drain { "a drain".into() } else { format!("{} dequeues", self.crashed) };
+            let takers = if self.crashed_drain {
+                "a drain".into()
+            } else {
+                crate::history::text::count(self.crashed, "dequeue")
+            };
             let why = format!(
-                "{} elements were never dequeued, but {takers} of unknown outcome may have",
-                lost.len()
+                "{takers} of unknown outcome may have taken the {} that no other dequeue returned",
+                crate::history::text::count(lost.len(), "element")
             );
             return if lost.is_empty() { self.left(&owed) } else { Some(why) };
         }

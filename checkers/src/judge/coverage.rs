@@ -1,5 +1,7 @@
 //! The rule against empty passes: a history is valid only if it could have shown a violation.
 
+use serde_json::Value;
+
 use crate::history::CLIENT_MISTAKE;
 use crate::history::text::{count, thousands};
 use crate::{History, Type, Verdict};
@@ -25,6 +27,9 @@ struct Tally<'a> {
     ok: usize,
     /// Failures that prove something about the object, such as an empty queue.
     refusals: usize,
+    /// Transactions that write, up to the first that committed.
+    writing: usize,
+    has_committed_write: bool,
     mistakes: usize,
     first_mistake: Option<&'a str>,
     last_ok_ns: u64,
@@ -37,6 +42,10 @@ impl<'a> Tally<'a> {
     fn of(history: &'a History) -> Tally<'a> {
         let mut tally = Tally::default();
         for event in history.iter().filter(|event| event.is_client()) {
+            if !tally.has_committed_write && event.f() == "txn" && has_write(&event.value()) {
+                tally.writing += usize::from(event.kind() == Type::Invoke);
+                tally.has_committed_write = event.kind() == Type::Ok;
+            }
             match event.kind() {
                 Type::Invoke => {
                     tally.invoked += 1;
@@ -78,6 +87,9 @@ impl<'a> Tally<'a> {
                 count(self.ok, "operation")
             ));
         }
+        if self.writing > 0 && !self.has_committed_write {
+            return Some(format!("no transaction that writes was ok{}", usual_error().unwrap_or_default()));
+        }
         let silence_ns = self.last_invoke_ns.saturating_sub(self.last_ok_ns);
         (silence_ns >= SILENCE_MIN_NS.max(self.last_ok_ns) && self.since_ok >= OK_MIN).then(|| {
             let [silence, all] = [silence_ns, self.last_invoke_ns].map(|ns| ns as f64 / 1e9);
@@ -85,4 +97,8 @@ impl<'a> Tally<'a> {
             format!("no operation was ok in the last {silence:.0} of {all:.0} s{error}")
         })
     }
+}
+
+fn has_write(transaction: &Value) -> bool {
+    transaction.as_array().is_some_and(|steps| steps.iter().any(|step| step[0] == "w" || step[0] == "append"))
 }

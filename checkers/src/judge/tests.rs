@@ -138,6 +138,18 @@ fn a_run_whose_client_gives_many_malformed_answers_is_unknown() {
     assert!(check(&history).summary.ends_with("answers to 3 of 23 operations; the first: no key"));
 }
 
+#[test]
+fn a_run_in_which_only_read_only_transactions_commit_is_unknown() {
+    let reads = Vec::from_iter((0..12).map(|_| (0, "txn", json!([["r", 0, []]]))));
+    let mut history = run_of("append", None, &reads);
+    for (element, kind, expected) in [(1, Type::Fail, Valid::Unknown), (2, Type::Ok, Valid::True)] {
+        let op = Op::new("txn").process(Process::Client(1)).value(json!([["append", 0, element]]));
+        history.push(&op);
+        history.push(&op.kind(kind));
+        assert_eq!(valid(&history), expected);
+    }
+}
+
 /// A lock that was lost after 8 of 60 s was valid.
 #[test]
 fn a_run_without_a_success_in_its_second_half_is_unknown() {
