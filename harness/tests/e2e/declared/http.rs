@@ -115,7 +115,7 @@ fn unlisted_answers_and_cut_connections_are_info() {
         ("write [2,5]", "info connection closed"),
         ("write [3,5]", "info end of file"),
         ("write [4,5]", "info unlisted answer: HTTP 307"),
-        ("read [5,null]", "info no value at /node/value"),
+        ("read [5,null]", "info mistake in the client: no value at /node/value"),
         ("write [6,5]", r#"fail HTTP 429 {"header":"of me"}"#),
         ("delete [6,null]", "fail HTTP 429"),
         ("read [6,null]", "info unlisted answer: HTTP 429"),

@@ -104,3 +104,22 @@ fn mistakes_in_statements_are_named() {
         assert!(said.contains(error), "{wrong}: {said}");
     }
 }
+
+#[test]
+fn arrays_decimals_and_functions_do_not_make_a_correct_database_wrong() {
+    if !has_postgres() {
+        return;
+    }
+    let decimal = postgres().replace("k bigint, v bigint,", "k bigint, v numeric(10, 2),");
+    let of_query = decimal.replace("cas = \"UPDATE", "cas = \"WITH u AS (UPDATE");
+    let of_query = of_query.replace("v = {old}", "v = {old} RETURNING 1) SELECT count(*) > 0 FROM u");
+    let folder = Folder::new();
+    for (workload, file) in [
+        ("register", of_query),
+        ("append", postgres().replace("unnest(v)", "v")),
+        ("append", postgres().replace("unnest(v)", "to_json(v::text[])")),
+    ] {
+        folder.write("db.toml", file);
+        folder.squall(&format!("client db.toml -w {workload}")).code(0);
+    }
+}

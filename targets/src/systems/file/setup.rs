@@ -13,16 +13,19 @@ impl FileTarget {
     pub(super) async fn run_setup_step(&self, step: &Question, node: &Node) -> Result<()> {
         let limit = step.within().unwrap_or_else(|| self.ready_within());
         let deadline = Instant::now() + limit;
+        let hidden =
+            |text: String| self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
         loop {
             let error = match self.asker.request(step, node.ip, &self.places(node), Some(limit)).await {
                 Ok(answer) if answer.is_yes => return Ok(()),
-                Ok(answer) => anyhow!("unexpected answer: {:.200}", answer.text.trim()),
+                Ok(answer) => anyhow!("unexpected answer: {:.200}", hidden(answer.text).trim()),
                 Err(error) => error,
             };
             if Instant::now() > deadline {
                 let text = format!("the set-up step `{}` failed: {error:#}", self.told(step, node));
-                let text = self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
-                return Err(anyhow!(text).context(StartTimeout("the cluster could not be set up".to_owned())));
+                return Err(
+                    anyhow!(hidden(text)).context(StartTimeout("the cluster could not be set up".to_owned()))
+                );
             }
             sleep(TRY_EVERY).await;
         }

@@ -14,7 +14,9 @@ pub(super) struct Answer {
 impl Answer {
     pub(super) fn new(status: u16, body: &[u8]) -> Answer {
         let text = || Value::from(String::from_utf8_lossy(body).trim());
-        Answer { status, body: serde_json::from_slice(body).unwrap_or_else(|_| text()) }
+        // As a floating-point number, a long id would lose digits.
+        let json = serde_json::from_slice::<Value>(body).ok().filter(|json| !json.is_f64());
+        Answer { status, body: json.unwrap_or_else(text) }
     }
 
     /// The status and the start of the body, for an error message.

@@ -12,6 +12,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, Header
 use serde::Deserialize;
 use serde_json::Value;
 use squall_history::CAS_MISMATCH;
+use squall_history::CLIENT_MISTAKE;
 use squall_workloads::{Client, Completion, Node, Op, OpSet};
 
 use super::super::{Purpose, TIMEOUT};
@@ -209,8 +210,9 @@ fn completion(call: &Call<'_, Request>, op: &Op, answer: &Answer) -> Result<Comp
         Meaning::Ok => {
             let pointer = call.template.value.as_deref().unwrap_or_default();
             let found = select(&answer.body, pointer);
-            let found = found.with_context(|| format!("no value at {pointer} in {}", answer.summary()))?;
-            call.completion(op, found).map_err(|error| anyhow!(shortened(&error.to_string())))
+            let found = found.with_context(|| format!("no value at {pointer} in {}", answer.summary()));
+            let completion = found.and_then(|found| call.completion(op, found));
+            completion.map_err(|error| anyhow!("{CLIENT_MISTAKE}{}", shortened(&error.to_string())))
         }
     }
 }

@@ -381,8 +381,32 @@ fn scalar(value: Value) -> Result<Value> {
         Value::Array(_) | Value::Object(_) => bail!("expected a single value, found {value}"),
         Value::String(text) if text.is_empty() => bail!("the value is empty"),
         Value::String(text) => {
-            Ok(serde_json::from_str::<i64>(&text).map_or(Value::String(text), Value::from))
+            // Decimal columns return 1 as 1.00.
+            let whole =
+                text.split_once('.').filter(|(_, fraction)| fraction.bytes().all(|digit| digit == b'0'));
+            let number = serde_json::from_str::<i64>(whole.map_or(&text, |(whole, _)| whole));
+            Ok(number.map_or(Value::String(text), Value::from))
         }
+        Value::Number(number) if number.is_f64() => match number.as_f64().unwrap_or_default() {
+            real if real.abs() >= 2_f64.powi(53) => bail!("{number} has lost digits: return it as a string"),
+            real if real.fract() == 0.0 => Ok((real as i64).into()),
+            real => Ok(real.into()),
+        },
         other => Ok(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_keep_their_value_or_are_refused() {
+        let of_body = |body: &str| scalar(answers::Answer::new(200, body.as_bytes()).body).unwrap();
+        let long = "1267650600228229401496703205377";
+        let expected = [json!(7), json!(7), json!("7.5"), json!(long), json!("1e-999")];
+        assert_eq!(["7", "7.00", "7.5", long, "1e-999"].map(of_body), expected);
+        assert_eq!(scalar(json!(7.0)).unwrap(), 7);
+        assert!(scalar(serde_json::from_str(long).unwrap()).is_err());
     }
 }

@@ -38,7 +38,7 @@ pub(super) async fn perform<S: Session>(
         session.query("BEGIN").await?;
     }
     let answer = run(session, &call).await?;
-    let is_mismatch = call.operation.returns == Returns::Swapped && answer.changed == 0;
+    let is_mismatch = call.operation.returns == Returns::Swapped && !has_swapped(&call, &answer);
     if is_transaction {
         session.query(if is_mismatch { "ROLLBACK" } else { "COMMIT" }).await?;
     }
@@ -79,14 +79,23 @@ async fn run<S: Session>(session: &mut S, call: &Call<'_, Statements>) -> Result
     Ok(answer)
 }
 
-/// The value in the first column. The elements of a list are in separate rows, or separated by commas.
+/// Whether a cas took effect. A query, such as the call of a function, says so with its result.
+fn has_swapped(call: &Call<'_, Statements>, answer: &Answer) -> bool {
+    let last = call.template.texts().last().map(|text| text.trim_start().to_lowercase()).unwrap_or_default();
+    if answer.rows.is_empty() || ["update", "insert", "merge"].iter().any(|verb| last.starts_with(verb)) {
+        return answer.changed > 0;
+    }
+    answer.rows[0].first().and_then(Option::as_deref).is_some_and(|text| !["f", "false", "0"].contains(&text))
+}
+
+/// The value in the first column. The elements of a list are in separate rows, in an array, or separated by commas.
 fn found(call: &Call<'_, Statements>, answer: &Answer) -> Result<Value> {
     let column = answer.rows.iter().filter_map(|row| row.first()?.as_deref());
     match (call.operation.returns, answer.rows.len()) {
         (Returns::Nothing | Returns::Swapped, _) => Ok(Value::Null),
         (Returns::List, _) => Ok(column
-            .flat_map(|text| text.split(','))
-            .map(str::trim)
+            .flat_map(|text| text.trim_matches(['{', '}', '[', ']']).split(','))
+            .map(|text| text.trim().trim_matches('"'))
             .filter(|text| !text.is_empty())
             .collect()),
         (_, 0 | 1) => Ok(answer.first().into()),
