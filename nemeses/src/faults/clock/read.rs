@@ -122,7 +122,13 @@ mod tests {
                 }
                 true
             };
-            let missed = (0..200).find_map(|round| {
+            // On a busy machine, many rounds can pass before the first read succeeds.
+            let began = Instant::now();
+            let awaits_read = || !reads.load(Ordering::Relaxed) && began.elapsed() < Duration::from_secs(120);
+            let missed = (0..).take_while(|round| *round < 200 || awaits_read()).find_map(|round| {
+                if round >= 200 {
+                    thread::sleep(Duration::from_millis(10));
+                }
                 let send = |signal| kill(Pid::from_raw(pid), signal).unwrap();
                 send(Signal::SIGSTOP);
                 let stopped = becomes(&|state| state == 'T');
