@@ -21,7 +21,7 @@ sudo="sudo"
 for option in "$@"; do
     case "$option" in
     --all)
-        programs="$programs etcd:etcd-server python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
+        programs="$programs etcd:etcd-server etcdctl:etcd-client python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
         programs="$programs memcached:memcached nats-server:nats-server node:nodejs pytest:python3-pytest"
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
         # Ubuntu has chromium as a snap alone; the tests take Chrome, too.

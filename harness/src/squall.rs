@@ -92,7 +92,7 @@ impl Squall {
         let Some(file) = file_of(name) else {
             return Ok((name.to_owned(), self.find_target(name)?.make(options)?));
         };
-        let target = FileTarget::read(&file)?.with_options(options)?;
+        let target = FileTarget::open(&file, options)?;
         let of_workloads = [&self.workloads, &self.maelstrom, &self.variants].into_iter().flatten();
         let known: BTreeSet<&str> =
             of_workloads.map(|entry| entry.op_set).chain(OP_SETS.iter().map(|known| known.name)).collect();

@@ -2,6 +2,7 @@
 
 pub mod agent;
 pub mod cluster;
+mod images;
 mod interface;
 mod isolation;
 mod programs;

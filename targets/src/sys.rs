@@ -1,20 +1,26 @@
 //! The crate's only unsafe code: what neither the standard library nor nix can offer safely.
 
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::sys::stat::Mode;
-use nix::unistd::{ForkResult, Gid, Uid, fork, getegid, geteuid, getpid, getppid, read, setsid, write};
+use nix::unistd::{
+    ForkResult, Gid, Uid, chdir, fork, getegid, geteuid, getpid, getppid, pivot_root, read, setsid, write,
+};
 
 /// Forks a process that has one thread; with more it is an error, since a lock that another thread holds would stay
 /// locked in the child for ever.
@@ -130,6 +136,34 @@ pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
                 write(&open(*file, OFlag::O_WRONLY, Mode::empty())?, map.as_bytes())?;
             }
             Ok(())
+        });
+    }
+}
+
+/// Gives the process that `command` will start its own mounts, with these binds and with `root` as its root.
+/// Unlike after chroot(2), it can still make a user namespace.
+pub(crate) fn enter_root(command: &mut Command, root: &Path, binds: &[(PathBuf, PathBuf)], workdir: &Path) {
+    // A path with a zero byte becomes an empty one, which the kernel refuses.
+    let text = |path: &Path| CString::new(path.as_os_str().as_bytes()).unwrap_or_default();
+    let binds = Vec::from_iter(binds.iter().map(|(source, at)| (text(source), text(at))));
+    let (root, workdir) = (text(root), text(workdir));
+    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
+    unsafe {
+        command.pre_exec(move || {
+            unshare(CloneFlags::CLONE_NEWNS)?;
+            for (source, at) in &binds {
+                mount(
+                    Some(&**source),
+                    &**at,
+                    None::<&str>,
+                    MsFlags::MS_BIND | MsFlags::MS_REC,
+                    None::<&str>,
+                )?;
+            }
+            chdir(&*root)?;
+            pivot_root(c".", c".")?;
+            umount2(c".", MntFlags::MNT_DETACH)?;
+            Ok(chdir(&*workdir)?)
         });
     }
 }

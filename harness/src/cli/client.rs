@@ -132,7 +132,10 @@ pub(super) async fn run(
     };
     let node = match (running, &cluster) {
         (Some(address), _) => Node::new("n1", address.ip()),
-        (None, Some(cluster)) => cluster.nodes[0].node.clone(),
+        (None, Some(cluster)) => {
+            let serving = (0..cluster.nodes.len()).find(|at| target.serves_clients(*at));
+            cluster.nodes[serving.unwrap_or(0)].node.clone()
+        }
         (None, None) => unreachable!("there is a node or a cluster"),
     };
     // Keys of its own, so that it reads nothing of an earlier one.

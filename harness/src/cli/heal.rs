@@ -16,6 +16,7 @@ use crate::controller::environment;
 use crate::controller::environment::Environment;
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::run_log::RunLog;
+use crate::controller::up;
 use crate::exit::Exit;
 use crate::output::summary::RESULTS;
 use crate::spec::{EnvironmentSpec, TestSpec};
@@ -38,6 +39,12 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
         clean = heal_nodes(&options)?;
         if clean.len() < options.nodes.len() {
             exit = Exit::Environment;
+        }
+    }
+    for folder in fs::read_dir(store.dir().join(up::FOLDER)).into_iter().flatten().flatten() {
+        // `squall up` holds this lock while it runs.
+        if fs::File::open(folder.path()).is_ok_and(|folder| folder.try_lock().is_ok()) {
+            hide_secrets(&Run::at(folder.path()));
         }
     }
     let (mut healed, mut told) = (0, 0);
@@ -89,8 +96,8 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
 
 /// Hides the secrets in the logs of a run that was killed. They are not stored, so their variables must be set.
 fn hide_secrets(run: &Run) {
-    let spec = run.config().ok().and_then(|config| TestSpec::of_run(&config));
-    let options = spec.iter().flat_map(|spec| &spec.options);
+    let options = run.config().map(|config| config.target_options).unwrap_or_default();
+    let options = options.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
     let known =
         options.filter(|option| option.contains("=env:")).flat_map(|option| TargetOptions::parse([option]));
     let secrets: Vec<String> = known.flat_map(|option| option.secrets()).collect();

@@ -144,6 +144,11 @@ pub(crate) struct System {
 }
 
 impl System {
+    /// The options as a run stores them, without the values of secrets.
+    pub(crate) fn stored_options(&self) -> toml::Table {
+        options_table(&self.spec.redacted(|option| self.target.is_choice(option)))
+    }
+
     /// The values of options that must not be stored.
     pub(crate) fn secrets(&self) -> Vec<String> {
         self.options.split(|option| !self.target.is_choice(option)).0.secrets()
@@ -280,7 +285,8 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         extra: recorded(&environment, promise),
         ..RunConfig::default()
     }
-    .with_moving_clients();
+    .with_moving_clients()
+    .with_client_nodes(|position| target.serves_clients(position));
     let own_keys = match &environment {
         Environment::Running(running) => Some(OwnKeys::new(
             &spec.target,

@@ -14,7 +14,7 @@ use squall_targets::{Cluster, Target, Unavailable};
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, nemesis, once, seq};
 use squall_workloads::op_set::{Clients, OpSet};
-use squall_workloads::{Client, Workload};
+use squall_workloads::{Client, Node, Workload};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
@@ -239,13 +239,13 @@ async fn begin(
     let client = plan.target.client_of_run(&plan.workload.op_set, run.id(), logs)?;
     let client = ValidatedClient::of(client, &plan.workload.op_set);
     let client = TimeoutClient::new(Box::new(client), plan.op_timeout);
-    let nodes: Vec<_> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
+    let nodes = client_nodes(&plan.config, cluster);
     let client: Arc<dyn Client> = match clients_of(&plan.workload) {
         Clients::Move => Arc::new(MovingClient::new(Box::new(client), nodes.clone())),
         Clients::Leave | Clients::Stay => Arc::new(client),
     };
     *keys_file = plan.own_keys.as_ref().map(|keys| keys.write(run)).transpose()?;
-    set_up(client.as_ref(), cluster).await?;
+    set_up(client.as_ref(), nodes.first().context("no node serves clients")?).await?;
     sink.event(Event::Phase("starting the clients"));
     let early = tokio::select! {
         early = PreopenedClients::open(client, &nodes, plan.config.concurrency) => early?,
@@ -261,9 +261,19 @@ fn clients_of(workload: &Workload) -> Clients {
     OpSet::find(&workload.op_set).map_or(Clients::Leave, |op_set| op_set.clients)
 }
 
-async fn set_up(client: &dyn Client, cluster: &Cluster) -> Result<()> {
-    let mut client =
-        client.open(&cluster.nodes[0].node).await.context("no client could be opened for the setup")?;
+/// The nodes to which clients connect.
+fn client_nodes(config: &RunConfig, cluster: &Cluster) -> Vec<Node> {
+    let names = config.client_nodes();
+    cluster
+        .nodes
+        .iter()
+        .filter(|node| names.contains(&node.name()))
+        .map(|handle| handle.node.clone())
+        .collect()
+}
+
+async fn set_up(client: &dyn Client, node: &Node) -> Result<()> {
+    let mut client = client.open(node).await.context("no client could be opened for the setup")?;
     client.setup().await.map_err(|error| {
         NothingRan(format!("the setup of the workload failed: {}", secrets::hidden(format!("{error:#}"))))
     })?;
@@ -304,6 +314,7 @@ impl Stage {
             availability,
             ..
         } = plan;
+        let nodes = client_nodes(&config, cluster);
         let triggers = schedule.triggers();
         let points = schedule.records_points().then(|| Points {
             triggers: triggers.clone(),
@@ -333,7 +344,6 @@ impl Stage {
             restarted: Vec::new(),
         };
         let hands = NemesisClient { chaos: chaos.clone(), recovery_wait: recovery_wait.clone() };
-        let nodes: Vec<_> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
         let crew = Crew {
             concurrency: config.concurrency as usize,
             client: client.clone(),

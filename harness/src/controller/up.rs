@@ -13,6 +13,9 @@ use super::plan::System;
 use super::readiness::start_target;
 use super::secrets;
 
+/// The folder of the results that holds the logs of such clusters.
+pub(crate) const FOLDER: &str = "up";
+
 /// Starts the system with these kinds of faults prepared, and holds it until `stop` turns true.
 pub(crate) async fn up(
     system: &System,
@@ -27,9 +30,12 @@ pub(crate) async fn up(
         version,
         started,
         target: name.clone(),
+        target_options: system.stored_options(),
         nodes: environment.names(),
         ..RunConfig::default()
     };
+    let lock = std::fs::File::open(run.dir())?;
+    lock.lock()?;
     config.set_zero(SystemTime::now());
     run.write_config(&config)?;
     let logs = run.dir().join("nodes");

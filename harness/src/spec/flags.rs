@@ -165,6 +165,7 @@ impl TestSpec {
             "allow" => self.allow.extend(text.split(',').map(String::from)),
             "sticky" => self.sticky = switch()?,
             "option" => self.options.push(text.into()),
+            "driver" => self.options.push(format!("driver={text}")),
             "model" => self.model = Some(text.into()),
             "consistency-models" => self.consistency_models = Some(text.into()),
             "availability" => self.availability = Some(parse_availability(text).map_err(bad)?),

@@ -11,6 +11,7 @@ mod disks;
 mod documented;
 mod environments;
 mod guide;
+mod images;
 mod interrupt;
 mod large;
 mod leftovers;

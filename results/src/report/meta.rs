@@ -38,6 +38,7 @@ pub(crate) struct Meta<'a> {
     states: Vec<Vec<Span>>,
     concurrency: u32,
     clients_move: bool,
+    client_nodes: Vec<String>,
     clocks: Vec<ClockLine<'a>>,
 }
 
@@ -95,6 +96,7 @@ impl<'a> Meta<'a> {
             nodes: &data.config.nodes,
             concurrency: data.config.concurrency,
             clients_move: data.config.clients_move(),
+            client_nodes: data.config.client_nodes().into_iter().map(str::to_owned).collect(),
             clocks: ClockLine::all(&data.clocks),
         }
     }

@@ -74,6 +74,9 @@ mod hex {
     }
 }
 
+/// Among [`RunConfig::extra`]: see [`RunConfig::client_nodes`].
+const CLIENT_NODES: &str = "client_nodes";
+
 /// Among [`RunConfig::extra`]: see [`RunConfig::clients_move`].
 const CLIENTS_MOVE: &str = "clients_move";
 /// Among [`RunConfig::extra`]: see [`RunConfig::refused`].
@@ -151,6 +154,22 @@ impl RunConfig {
         self
     }
 
+    /// The nodes to which clients connect. These are all nodes, unless the target gives them different roles.
+    pub fn client_nodes(&self) -> Vec<&str> {
+        let listed = self.extra.get(CLIENT_NODES).and_then(toml::Value::as_array);
+        let is_listed = |node: &&str| listed.is_none_or(|all| all.iter().any(|it| it.as_str() == Some(node)));
+        self.nodes.iter().map(String::as_str).filter(is_listed).collect()
+    }
+
+    /// With clients only on the nodes at these positions.
+    #[doc(hidden)]
+    pub fn with_client_nodes(mut self, serves: impl Fn(usize) -> bool) -> RunConfig {
+        let serving = self.nodes.iter().enumerate().filter(|(position, _)| serves(*position));
+        let serving = Vec::from_iter(serving.map(|(_, node)| node.clone()));
+        self.extra.extend((serving != self.nodes).then(|| (CLIENT_NODES.to_owned(), serving.into())));
+        self
+    }
+
     /// Why the run never began, if it was refused.
     pub fn refused(&self) -> Option<&str> {
         self.extra.get(REFUSED).and_then(toml::Value::as_str)
@@ -222,7 +241,12 @@ impl RunConfig {
             return None;
         }
         let id = if self.clients_move() { id } else { id % self.concurrency };
-        Some(client_node(id, self.concurrency, self.nodes.len()))
+        if !self.extra.contains_key(CLIENT_NODES) {
+            return Some(client_node(id, self.concurrency, self.nodes.len()));
+        }
+        let serving = self.client_nodes();
+        let name = serving.get(client_node(id, self.concurrency, serving.len().max(1)))?;
+        self.nodes.iter().position(|node| node == name)
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod adopted;
 pub mod calls;
+mod container;
 mod control;
 pub(crate) mod crashes;
 mod ending;
@@ -28,6 +29,9 @@ mod tracee;
 mod watchdog;
 
 pub(crate) use adopted::UNWATCHED;
+#[doc(hidden)]
+pub use container::Container;
+pub(crate) use container::Volume;
 pub use control::ControlPath;
 pub(crate) use control::VARIABLE as CONTROL_VARIABLE;
 pub use fault::NodeFault;

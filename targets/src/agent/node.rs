@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,15 +15,17 @@ use squall_history::Unknown;
 
 use super::adopted::{self, Adopted};
 use super::calls::{Calls, Observer};
+use super::container::Root;
 use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
 use super::points::{POINTS, Points};
-use super::prepare::{Manner, prepare};
+use super::prepare::{Manner, check, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
 use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
+use crate::images::paths::remove;
 
 pub(super) struct Node {
     name: String,
@@ -123,6 +124,19 @@ impl Node {
                 let manner = prepare(&wanted, &self.data, &self.logs)?;
                 self.manners.insert(wanted.name, manner);
                 return Ok(Reply::Done);
+            }
+            Message::Container(mut container) => {
+                let (name, data) = (container.name.clone(), self.data.to_string_lossy());
+                container.env.values_mut().for_each(|value| *value = value.replace(DATA_DIR, &data));
+                let root = Root::prepare(container, &self.data)?;
+                self.points.iter().for_each(|points| points.add_volumes(&root.data_volumes));
+                self.manners.entry(name).or_default().root = Some(root);
+                return Ok(Reply::Done);
+            }
+            Message::Check { command, limit_ms } => {
+                let manner = self.manners.get(&command.name).context("the process was not prepared")?;
+                let failure = check(manner, &command.argv, Duration::from_millis(limit_ms))?;
+                return Ok(Reply::Observed { what: failure.into() });
             }
             Message::WatchLogs { patterns, ignore, exit_messages } => {
                 self.crashes.exit_messages = exit_messages;
@@ -319,8 +333,4 @@ fn settle(setup: &Setup, faults: &mut [Box<dyn NodeFault>]) -> Result<()> {
         fault.settle(&setup.data, needed).with_context(|| format!("preparing the fault {}", fault.kind()))?;
     }
     Ok(())
-}
-
-fn remove(path: &Path) -> io::Result<()> {
-    if fs::symlink_metadata(path)?.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }

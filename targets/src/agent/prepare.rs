@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Component, Path};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -12,12 +12,16 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::unistd::User;
 
 use super::Prepare;
+use super::container::Root;
 use super::logs::log;
 use super::protocol::DATA_DIR;
 use crate::{programs, sys};
 
 /// Time limit of a command that sets up data, below the 30 s for which the controller waits.
 const INIT_MAX: Duration = Duration::from_secs(28);
+
+/// The output of the last health check, in the node's own `/run`.
+const CHECK_OUTPUT: &str = "/run/health-check";
 
 /// Permissions of files: some hold secrets, and programs refuse those that others can read.
 const OWN: u32 = 0o600;
@@ -29,11 +33,16 @@ pub(super) struct Manner {
     path: String,
     /// Whether faults leave it alone.
     pub(super) spared: bool,
+    /// The image in which it runs.
+    pub(super) root: Option<Root>,
 }
 
 impl Manner {
     /// A command for this program, which is looked for in the process's own folder first.
     pub(super) fn command(&self, program: &str) -> Command {
+        if let Some(root) = &self.root {
+            return root.command(program);
+        }
         let found = programs::find_in(&self.path, program);
         let mut command = match &found {
             _ if program == "squall" => Command::new("/proc/self/exe"),
@@ -53,7 +62,9 @@ impl Manner {
 
     /// Makes the command run as the user. The last that is asked of it.
     pub(super) fn apply(&self, command: &mut Command) {
-        if let Some(user) = &self.user {
+        if let Some(root) = &self.root {
+            root.enter(command);
+        } else if let Some(user) = &self.user {
             sys::appear_as(command, user.uid, user.gid);
         }
     }
@@ -72,7 +83,7 @@ pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Mann
             Some(known.with_context(|| format!("there is no user {name} on this machine"))?)
         }
     };
-    let manner = Manner { user, path: wanted.path.clone(), spared: wanted.spared };
+    let manner = Manner { user, path: wanted.path.clone(), spared: wanted.spared, root: None };
     let done = data.join(format!(".{}-is-set-up", wanted.name));
     if !wanted.init.is_empty() && !done.exists() {
         let argv: Vec<String> = wanted.init.iter().map(|word| word.replace(DATA_DIR, &place)).collect();
@@ -97,22 +108,49 @@ fn set_up_data(manner: &Manner, wanted: &Prepare, argv: &[String], data: &Path, 
         .stdout(output.try_clone()?)
         .stderr(output);
     manner.apply(&mut command);
-    let mut child = command.spawn().with_context(|| format!("starting {program}"))?;
-    let began = Instant::now();
-    loop {
-        match child.try_wait()? {
-            Some(status) if status.success() => return Ok(()),
-            Some(status) => {
-                bail!("{program}, which sets up the data, failed ({status}): see {}.log", wanted.name)
-            }
-            None if began.elapsed() > INIT_MAX => {
-                child.kill()?;
-                child.wait()?;
-                bail!("{program}, which sets up the data, took more than {} s", INIT_MAX.as_secs());
-            }
-            None => sleep(Duration::from_millis(5)),
+    match wait_within(command.spawn().with_context(|| format!("starting {program}"))?, INIT_MAX)? {
+        Some(status) if status.success() => Ok(()),
+        Some(status) => {
+            bail!("{program}, which sets up the data, failed ({status}): see {}.log", wanted.name)
         }
+        None => bail!("{program}, which sets up the data, took more than {} s", INIT_MAX.as_secs()),
     }
+}
+
+/// Runs a health check. Returns why it failed, if it did.
+pub(super) fn check(manner: &Manner, argv: &[String], limit: Duration) -> Result<Option<String>> {
+    let [program, arguments @ ..] = argv else { bail!("the health check has no program") };
+    let output = File::create(CHECK_OUTPUT)?;
+    let mut command = manner.command(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
+    manner.apply(&mut command);
+    let child = command.spawn().with_context(|| format!("starting the health check {program}"))?;
+    Ok(match wait_within(child, limit)? {
+        Some(status) if status.success() => None,
+        Some(status) => {
+            let output = fs::read(CHECK_OUTPUT)?;
+            let output = String::from_utf8_lossy(&output);
+            Some(format!(
+                "failed ({status}): {}",
+                output.trim().lines().last().unwrap_or("it printed nothing")
+            ))
+        }
+        None => Some(format!("took more than {} s", limit.as_secs_f64())),
+    })
+}
+
+/// Kills the process if it does not end in time, and then returns `None`.
+fn wait_within(mut child: Child, limit: Duration) -> Result<Option<ExitStatus>> {
+    let began = Instant::now();
+    while began.elapsed() <= limit {
+        if let Some(status) = child.try_wait()? {
+            return Ok(Some(status));
+        }
+        sleep(Duration::from_millis(5));
+    }
+    child.kill()?;
+    child.wait()?;
+    Ok(None)
 }
 
 /// Makes a file below `data`, unless it is there: the process may have changed it since.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
 
+use super::container::Container;
 use super::points::PointsRequest;
 use super::{Guard, Service};
 use crate::isolation::node::LocalNode;
@@ -174,6 +175,17 @@ pub enum Message {
     },
     /// Make what a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
+    /// From now on, start a process in this image. Reply: `Done`.
+    #[doc(hidden)]
+    Container(Container),
+    /// Run a command in the image of the process with its name. Reply: `Observed`, with why it failed, or null.
+    #[doc(hidden)]
+    Check {
+        /// The command.
+        command: Spawn,
+        /// Its time limit in milliseconds.
+        limit_ms: u64,
+    },
     /// From now on, search the logs for crashes. Reply: `Done`.
     WatchLogs {
         /// Texts that make a line a crash.

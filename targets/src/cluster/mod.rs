@@ -23,6 +23,7 @@ pub use crashes::CrashRules;
 pub use pipe::PipeLink;
 use wanted::Wanted;
 
+use crate::agent::Container;
 use crate::agent::points::PointsRequest;
 pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{Message, Prepare, Reply, Request, Spawn};
@@ -113,6 +114,19 @@ impl NodeHandle {
             Reply::Done => Ok(()),
             other => self.unexpected("prepare", &other),
         }
+    }
+
+    /// Makes a process run in an image from now on.
+    pub(crate) async fn prepare_container(&self, container: Container) -> Result<()> {
+        match self.accepted(self.agent.send_message(Message::Container(container)).await?)? {
+            Reply::Done => Ok(()),
+            other => self.unexpected("container", &other),
+        }
+    }
+
+    /// Runs a health check in the image of a process. Returns why it failed, if it did.
+    pub(crate) async fn check(&self, command: Spawn, limit: Duration) -> Result<Option<String>> {
+        self.observed("check", Message::Check { command, limit_ms: limit.as_millis() as u64 }).await
     }
 
     /// Starts a process on the node; its output goes to the node's `<name>.log`. Returns its pid there.

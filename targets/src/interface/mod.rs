@@ -80,6 +80,11 @@ pub trait Target: Send + Sync {
         anyhow::bail!("this target can only be tested where squall starts it: its `runs_at` is missing")
     }
 
+    /// Whether clients connect to the node at this position, from 0. At least one node must serve them.
+    fn serves_clients(&self, _position: usize) -> bool {
+        true
+    }
+
     /// Whether clients only ask at these addresses where the server is, as with Redis Sentinel.
     fn redirects_clients(&self) -> bool {
         false

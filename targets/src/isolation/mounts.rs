@@ -6,12 +6,17 @@ use std::path::Path;
 
 use anyhow::Context;
 use nix::errno::Errno;
+use nix::fcntl::{OFlag, open};
 use nix::mount::{MsFlags, mount};
+use nix::sys::stat::Mode;
 
 use crate::unavailable::Unavailable;
 
 /// What stays visible under the fresh `/run`: places where a person's files may lie.
 const KEPT: [&str; 2] = ["/run/user", "/run/media"];
+
+/// Stays visible to the controller, which reads images from Docker's store. Nodes do not see it.
+const DOCKER_SOCKET: &str = "/run/docker.sock";
 
 /// Keeps every later mount inside this mount namespace.
 pub(crate) fn private() -> anyhow::Result<()> {
@@ -46,7 +51,12 @@ pub(crate) fn tmpfs(at: &str, mode: &str) -> anyhow::Result<()> {
 /// and `iptables` will not work without its own.
 pub(crate) fn run() -> anyhow::Result<()> {
     let kept: Vec<_> = KEPT.iter().filter_map(|path| Some((path, fs::File::open(path).ok()?))).collect();
+    let docker = open(DOCKER_SOCKET, OFlag::O_PATH | OFlag::O_CLOEXEC, Mode::empty());
     tmpfs("/run", "755")?;
+    if let Ok(socket) = docker {
+        fs::File::create(DOCKER_SOCKET).context("making a mount point in /run")?;
+        bind(Path::new(&format!("/proc/self/fd/{}", socket.as_raw_fd())), DOCKER_SOCKET)?;
+    }
     for (path, directory) in kept {
         fs::create_dir(path).with_context(|| format!("making {path}"))?;
         bind(Path::new(&format!("/proc/self/fd/{}", directory.as_raw_fd())), path)?;
@@ -66,6 +76,24 @@ pub(crate) fn tmp() -> anyhow::Result<()> {
         bind(Path::new(&format!("/proc/self/fd/{}", directory.as_raw_fd())), &path.to_string_lossy())?;
     }
     Ok(())
+}
+
+/// Mounts a writable view of `lower` at `folder/root`. Changes go to `folder/upper`.
+pub(crate) fn overlay(lower: &Path, folder: &Path) -> anyhow::Result<()> {
+    for name in ["lower", "upper", "work", "root"] {
+        fs::create_dir_all(folder.join(name))?;
+    }
+    let at = folder.display();
+    // The options below cannot name a path that has a colon or a comma.
+    bind(lower, &format!("{at}/lower"))?;
+    let options = format!("lowerdir={at}/lower,upperdir={at}/upper,workdir={at}/work");
+    let root = folder.join("root");
+    let overlay =
+        |options: &str| mount(Some("overlay"), &root, Some("overlay"), MsFlags::empty(), Some(options));
+    overlay(&format!("{options},userxattr")).or_else(|_| overlay(&options)).map_err(|errno| {
+        let what = format!("an overlay file system cannot be mounted: {errno}");
+        Unavailable::new(what, "load the module overlay; without root, images need Linux 5.11").into()
+    })
 }
 
 /// Shows `source` at `at` too.

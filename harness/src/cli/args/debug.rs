@@ -57,6 +57,9 @@ pub(crate) struct UpArgs {
     /// Option of the target: see `squall explain TARGET`.
     #[arg(long, short = 'o', value_name = "KEY=VALUE")]
     option: Vec<String>,
+    /// Built-in client for the services of a compose file, such as `etcd`. Short for `-o driver=NAME`.
+    #[arg(long, value_name = "NAME")]
+    driver: Option<String>,
     /// Switch on a bug of the reference KV: see `squall list bugs`.
     #[arg(long, env = "SQUALL_BUG", value_name = "NAME,..", value_parser = parse_bug, value_delimiter = ',')]
     bug: Vec<String>,
@@ -70,7 +73,12 @@ pub(crate) struct UpArgs {
 impl UpArgs {
     pub(crate) fn spec(&self) -> TestSpec {
         TestSpec {
-            options: self.option.clone(),
+            options: self
+                .option
+                .iter()
+                .cloned()
+                .chain(self.driver.iter().map(|name| format!("driver={name}")))
+                .collect(),
             bugs: self.bug.clone(),
             faults: Faults::List(self.nemesis.clone()),
             environment: self.environment.spec(),

@@ -122,6 +122,9 @@ pub(crate) struct TestArgs {
     /// Option of the target: see `squall explain TARGET`.
     #[arg(long, short = 'o', value_name = "KEY=VALUE")]
     pub(crate) option: Vec<String>,
+    /// Built-in client for the services of a compose file, such as `etcd`. Short for `-o driver=NAME`.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) driver: Option<String>,
     /// Model to judge the run by, such as `snapshot-isolation`, instead of what the target promises: see
     /// `squall list models`.
     #[arg(long, env = "SQUALL_MODEL", value_name = "NAME")]
@@ -192,7 +195,11 @@ impl TestArgs {
             ops_per_key: args.ops_per_key,
             seed: args.seed,
             bugs: args.bug,
-            options: args.option,
+            options: args
+                .option
+                .into_iter()
+                .chain(args.driver.map(|name| format!("driver={name}")))
+                .collect(),
             model: args.model,
             consistency_models: args.consistency_models,
             availability: args.availability,

@@ -19,9 +19,6 @@ use crate::controller::{self, plan};
 use crate::exit::{BadArgument, Exit, NothingRan};
 use crate::signals::{SecondSignal, Stop};
 
-/// The folder beside the runs that has a folder for each cluster of `squall up`.
-const UP: &str = "up";
-
 pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Result<Ended> {
     let spec = args.spec();
     let system = plan::system(squall, &spec)?;
@@ -30,7 +27,11 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     let prepared = schedule.map_err(|error| BadArgument(format!("{error:#}")))?.preparations(0);
     create_results_dir(store)?;
     // Every controller has the same pid in its cell.
-    let folder = store.dir().join(UP).join(format!("{}-{}", Timestamp::now().compact(), std::process::id()));
+    let folder = store.dir().join(controller::up::FOLDER).join(format!(
+        "{}-{}",
+        Timestamp::now().compact(),
+        std::process::id()
+    ));
     if let Environment::Local(_) = system.environment
         && let Place::Outside { code } = local::enter()?
     {
@@ -50,7 +51,9 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
         |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
     let mut folders: Vec<PathBuf> = match &held.cluster {
         Some(folder) => vec![folder.clone()],
-        None => below(store.dir().to_owned()).chain(below(store.dir().join(UP))).collect(),
+        None => {
+            below(store.dir().to_owned()).chain(below(store.dir().join(controller::up::FOLDER))).collect()
+        }
     };
     folders.sort();
     runtime()?.block_on(async {

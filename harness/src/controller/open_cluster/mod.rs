@@ -86,7 +86,9 @@ impl OpenCluster {
         let mut evidence = Evidence::default();
         self.display.event(Event::Phase("collecting evidence"));
         if let Ok(client) = self.client() {
-            let readers = rereads::Readers { client, cluster: &self.cluster, op_timeout: self.op_timeout };
+            let mut cluster = self.cluster.clone();
+            cluster.nodes.retain(|node| config.client_nodes().contains(&node.name()));
+            let readers = rereads::Readers { client, cluster: &cluster, op_timeout: self.op_timeout };
             evidence.after_healing = readers.reread(config, history, anomaly, &self.op_set).await;
         }
         if self.data_cap == 0 || matches!(self.environment, Environment::Running(_)) {

@@ -182,3 +182,19 @@ fn nothing_is_left_when_squall_is_killed_while_a_shell_is_open() {
     user.squall("fault").code(4);
     assert!(fs::symlink_metadata(user.folder.run().path("control.sock")).is_err());
 }
+
+#[test]
+fn heal_removes_secrets_from_the_logs_of_a_killed_cluster() {
+    let user = User::new();
+    let argv = r#"["sh", "-c", "echo {password}; exec sleep 600"]"#;
+    user.folder.write("db.toml", format!("options.password = ''\n[[process]]\nname = 'db'\nargv = {argv}"));
+    let mut up = user.holds("up -t db.toml --nodes 1 -o password=hunter2222");
+    up.kill().unwrap();
+    up.wait().unwrap();
+    let cluster = fs::read_dir(user.folder.results().join("up")).unwrap().next().unwrap().unwrap().path();
+    until("the end of the cluster", || fs::File::open(&cluster).unwrap().try_lock().ok());
+    let log = cluster.join("nodes/n1/db.log");
+    fs::write(&log, "hunter2222\n").unwrap();
+    ended(user.command("heal").env("SQUALL_SECRET_PASSWORD", "hunter2222")).code(0);
+    assert!(!fs::read_to_string(log).unwrap().contains("hunter"));
+}

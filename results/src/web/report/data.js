@@ -154,7 +154,7 @@ const processText = process => process ? String(process - 1) : "nemesis";
 
 /** The node that a process talks to: see `RunConfig::node_of`. */
 function nodeOf(run, process) {
-  const { concurrency, nodes, clients_move } = run.meta;
+  const { concurrency, client_nodes: nodes, clients_move } = run.meta;
   if (!process || !concurrency || !nodes.length) return "";
   const id = process - 1, generation = clients_move ? Math.floor(id / concurrency) : 0;
   return nodes[(id % concurrency + generation) % nodes.length];

@@ -68,6 +68,11 @@ impl Points {
         Points { inspection, counts: Mutex::default(), holds: Arc::default() }
     }
 
+    /// Notes where a process in an image sees folders of the data directory.
+    pub(super) fn add_volumes(&self, volumes: &[(PathBuf, PathBuf)]) {
+        locked(&self.inspection).0.volumes.extend(volumes.iter().cloned());
+    }
+
     /// Notes that a process of the target is about to start.
     pub(super) fn starting(&self) {
         locked(&self.counts).advance(Stage::Running, Stage::Restart);

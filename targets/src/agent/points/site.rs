@@ -1,6 +1,6 @@
 //! Decodes a system call into its kind and the file or socket that it acts on.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpStream;
@@ -109,13 +109,15 @@ pub(super) fn watched() -> Vec<Watched> {
 
 pub(super) struct Sites {
     data: PathBuf,
+    /// For each volume's path in an image, its folder in the data directory.
+    pub(super) volumes: BTreeMap<PathBuf, PathBuf>,
     /// The normalized name of each path and socket that was seen; `None` if it has no points.
     names: HashMap<OsString, Option<Arc<str>>>,
 }
 
 impl Sites {
     pub(super) fn new(data: PathBuf) -> Sites {
-        Sites { data, names: HashMap::new() }
+        Sites { data, volumes: BTreeMap::new(), names: HashMap::new() }
     }
 
     /// `None` unless the call acts on the data directory or on an internet socket.
@@ -146,6 +148,9 @@ impl Sites {
     }
 
     fn file_name(&self, path: &std::path::Path) -> Option<String> {
+        let mut volumes = self.volumes.iter().rev();
+        let in_volume = volumes.find_map(|(seen, folder)| Some(folder.join(path.strip_prefix(seen).ok()?)));
+        let path = in_volume.as_deref().unwrap_or(path);
         let relative = path.strip_prefix(&self.data).ok()?.to_string_lossy();
         let relative = relative.trim_end_matches(" (deleted)");
         Some(if relative.is_empty() { ".".to_owned() } else { normalized(relative) })

@@ -3,6 +3,8 @@
 
 mod adapter;
 mod complaints;
+mod compose;
+mod container;
 mod hunt;
 mod maintenance;
 mod places;
@@ -28,12 +30,13 @@ use squall_workloads::{Client, Node};
 use tokio::time::sleep;
 
 use self::adapter::Adapter;
+use self::container::Containers;
 use self::maintenance::Outcomes;
 use self::places::Places;
 use self::question::{Asker, Question};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
-use self::spec::{Choice, Process, Spec};
+use self::spec::{Choice, Process, Spec, includes};
 use super::drivers::{self, Purpose};
 use super::endpoints::Endpoints;
 use super::login::{self, Login};
@@ -80,6 +83,9 @@ pub struct FileTarget {
     outcomes: Outcomes,
     /// The values of the secret options, which errors must not quote.
     secrets: Vec<String>,
+    containers: Containers,
+    /// Warnings about the file itself.
+    file_warnings: Vec<String>,
 }
 
 /// The `path` of each process, with its placeholders replaced.
@@ -94,17 +100,36 @@ impl FileTarget {
     /// # Errors
     /// A file that cannot be read, or says something that makes no sense: with line and column.
     pub fn read(path: &Path) -> Result<FileTarget> {
+        FileTarget::read_with_driver(path, None)
+    }
+
+    /// Reads the file and applies the options. A compose file also takes the option `driver`.
+    #[doc(hidden)]
+    pub fn open(path: &Path, options: &TargetOptions) -> Result<FileTarget> {
+        let (driver, options) = options.split(|key| key == "driver" && compose::is_compose(path));
+        FileTarget::read_with_driver(path, driver.last("driver"))?.with_options(&options)
+    }
+
+    fn read_with_driver(path: &Path, driver: Option<&str>) -> Result<FileTarget> {
         let text = fs::read_to_string(path)
             .with_context(|| format!("reading the target file {}", path.display()))?;
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
         let folder = fs::canonicalize(folder.unwrap_or(Path::new(".")))
             .with_context(|| format!("the folder of {}", path.display()))?;
+        if compose::is_compose(path) {
+            let (spec, file_warnings) = compose::parse(&text, &folder, driver)
+                .with_context(|| format!("compose file {}", path.display()))?;
+            return Ok(FileTarget { file_warnings, ..FileTarget::new(spec, folder)? });
+        }
         FileTarget::parse(&text, folder).with_context(|| format!("target file {}", path.display()))
     }
 
     /// The target that such a text describes, whose client is started in this folder.
     fn parse(text: &str, folder: PathBuf) -> Result<FileTarget> {
-        let spec = Spec::parse(text)?;
+        FileTarget::new(Spec::parse(text)?, folder)
+    }
+
+    fn new(spec: Spec, folder: PathBuf) -> Result<FileTarget> {
         let known = spec.client.as_ref().map_or(Ok(Vec::new()), |client| client.known())?;
         // A workload's op set is looked up by reference; there are a handful in the life of a program.
         let op_sets = known.into_iter().map(|name| &*String::leak(name.to_owned())).collect();
@@ -126,6 +151,8 @@ impl FileTarget {
             workload,
             outcomes,
             secrets: Vec::new(),
+            containers: Containers::default(),
+            file_warnings: Vec::new(),
         })
     }
 
@@ -221,6 +248,18 @@ impl FileTarget {
             .with("folder", self.folder.display().to_string())
     }
 
+    /// The number of a node, from 1.
+    fn id(&self, node: &Node) -> usize {
+        let all = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().position(|other| other.name == node.name).map_or(1, |at| at + 1)
+    }
+
+    /// The processes that run on a node.
+    fn processes(&self, node: &Node) -> impl Iterator<Item = &Process> {
+        let id = self.id(node);
+        self.spec.process.iter().filter(move |process| includes(&process.on, id))
+    }
+
     /// The name of its built-in client.
     fn driver(&self) -> Option<&str> {
         self.spec.client.as_ref()?.driver.as_deref()
@@ -289,13 +328,13 @@ impl FileTarget {
     fn preparation(&self, process: &Process, is_first: bool, node: &Node) -> Option<Prepare> {
         let places = self.places(node);
         let mut files = Default::default();
-        if self.spec.process.first().is_some_and(|first| first.name == process.name) {
+        if self.processes(node).next().is_some_and(|first| first.name == process.name) {
             files = self.spec.files_of(is_first);
         }
         (process.needs_preparation() || !files.is_empty()).then(|| Prepare {
             name: process.name.clone(),
             files: files.into_iter().map(|(name, text)| (places.fill(&name), places.fill(&text))).collect(),
-            user: process.user.as_ref().map(|user| places.fill(user)),
+            user: process.user.as_ref().filter(|_| process.image.is_none()).map(|user| places.fill(user)),
             path: places.fill(&process.path),
             init: self.command(&process.init, node),
             env: process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect(),
@@ -324,7 +363,11 @@ impl Target for FileTarget {
         *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = all;
         let places = self.places(&node.node);
         let is_new = !node.was_started();
-        for process in &self.spec.process {
+        self.load_images().await?;
+        for process in self.processes(&node.node) {
+            if is_new {
+                self.await_dependencies(process, cluster).await?;
+            }
             if let Some(after) = process.after.as_ref().filter(|_| is_new) {
                 self.wait_for(after, &node.node).await.with_context(|| {
                     StartTimeout(format!("`after` of process {} timed out", process.name))
@@ -336,7 +379,14 @@ impl Target for FileTarget {
             }
             let more = process.bootstrap.iter().filter(|_| is_first && is_new);
             let more = more.chain(process.others.iter().filter(|_| !is_first));
-            let argv = self.command(&Vec::from_iter(process.argv.iter().chain(more).cloned()), &node.node);
+            let more = self.command(&Vec::from_iter(more.cloned()), &node.node);
+            if let Some(image) = &process.image {
+                let argv = self.prepare_container(process, image, cluster, node).await?;
+                let spawned = node.spawn(Spawn::new(&process.name, [argv, more].concat())).await;
+                spawned.with_context(|| format!("{} in the image {image}", process.name))?;
+                continue;
+            }
+            let argv = [self.command(&process.argv, &node.node), more].concat();
             let env = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect();
             let spawned = node.spawn(Spawn { name: process.name.clone(), argv, env }).await;
             spawned.map_err(|error| self.cannot_start(&process.argv, error))?;
@@ -361,7 +411,11 @@ impl Target for FileTarget {
 
     async fn set_up(&self, cluster: &Cluster) -> Result<()> {
         for step in &self.spec.setup {
-            self.run_setup_step(step, &cluster.nodes[0].node).await?;
+            let mut nodes = cluster.nodes.iter().map(|handle| &handle.node);
+            let first = nodes
+                .find(|node| self.serves_clients(self.id(node) - 1))
+                .context("no node serves clients")?;
+            self.run_setup_step(step, first).await?;
         }
         Ok(())
     }
@@ -375,8 +429,14 @@ impl Target for FileTarget {
         if running.is_empty() {
             bail!("{}: no process runs; its log says why", node.name());
         }
+        self.containers.healthy(node).await?;
+        if !self.serves_clients(self.id(&node.node) - 1) {
+            return Ok(());
+        }
+        let has_image = self.spec.process.iter().any(|process| process.image.is_some());
+        let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some();
         // Questions over HTTP know neither passwords nor certificates.
-        if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() {
+        if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {
             let mut client = self.client(self.op_sets[0])?.open(&node.node).await?;
             return client.ready().await.with_context(|| format!("{} lets no client in", node.name()));
         }
@@ -399,6 +459,10 @@ impl Target for FileTarget {
         *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) =
             nodes.iter().map(|(node, _)| node.clone()).collect();
         Ok(())
+    }
+
+    fn serves_clients(&self, position: usize) -> bool {
+        self.spec.client.as_ref().is_none_or(|client| includes(&client.on, position + 1))
     }
 
     fn redirects_clients(&self) -> bool {
@@ -456,7 +520,7 @@ impl Target for FileTarget {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.outcomes.warnings()
+        [self.file_warnings.clone(), self.containers.warnings(), self.outcomes.warnings()].concat()
     }
 
     fn crash_rules(&self) -> CrashRules {

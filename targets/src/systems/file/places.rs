@@ -104,9 +104,10 @@ fn is_filled(name: &str, key: &str) -> bool {
     let off_node = !is_each && name != "data";
     match Vec::from_iter(key.split('.')).as_slice() {
         ["options", ..] => !is_each && !is_option,
-        ["process", "argv" | "init" | "bootstrap" | "others"] => true,
+        ["process", "argv" | "command" | "init" | "bootstrap" | "others"] => true,
+        ["process", "volumes"] => off_node,
         ["process", "env", ..] | ["files", ..] => !is_each,
-        ["process", "path" | "user"] => is_option || name == "folder",
+        ["process", "path" | "user" | "image"] => is_option || name == "folder",
         ["client", "argv"] | ["cluster", "create"] => name != "data",
         ["cluster", "each"] => !is_each && name != "cluster",
         [

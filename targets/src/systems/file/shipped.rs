@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use serde_json::{Map, Value, json};
 
 use super::FileTarget;
 use super::places::Places;
@@ -38,7 +39,26 @@ pub fn shipped(name: &str) -> Option<&'static str> {
 pub fn file_of(name: &str) -> Option<PathBuf> {
     let own = shipped(name).map(|_| PathBuf::from(format!("{name}.toml"))).filter(|own| own.is_file());
     let file = own.unwrap_or_else(|| PathBuf::from(name));
-    file.extension().is_some_and(|extension| extension == "toml").then_some(file)
+    let is_file = file.extension().is_some_and(|it| ["toml", "yaml", "yml"].iter().any(|known| it == *known));
+    is_file.then_some(file)
+}
+
+/// The tables of the driver's built-in target that hold however the servers are started: the client with its options,
+/// and the question for the leader unless it needs a program.
+pub(super) fn defaults_of_driver(driver: &str) -> Map<String, Value> {
+    // In reverse, so that mariadb comes before galera.
+    let mut files = FILES.iter().rev().filter_map(|(_, text)| toml::from_str::<Map<_, _>>(text).ok());
+    let mut file = files.find(|file| file["client"]["driver"] == driver).unwrap_or_default();
+    let of_servers = json!([file.get("process"), file.get("files")]).to_string();
+    let promises = json!(file.get("client").map(|client| &client["promises"])).to_string();
+    if let Some(Value::Object(options)) = file.get_mut("options") {
+        options.retain(|name, _| promises.contains(name) || !of_servers.contains(&format!("{{{name}}}")));
+    }
+    file.retain(|table, value| match table.as_str() {
+        "primaries" => value.get("run").is_none(),
+        _ => ["client", "options", "crashes"].contains(&table.as_str()),
+    });
+    file
 }
 
 /// The programs that a built-in target needs and this machine lacks, and how to get each.

@@ -1,6 +1,7 @@
 //! What stands in a target file.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
@@ -98,13 +99,29 @@ pub(super) enum FileText {
 }
 
 /// A process of a node.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Process {
     /// Names it, and its log.
     pub(super) name: String,
-    /// Program and arguments.
+    /// Program and arguments. With an image, they replace its entry point and its command.
+    #[serde(default)]
     pub(super) argv: Vec<String>,
+    /// The numbers of the nodes on which it runs, from 1. Empty means all.
+    #[serde(default)]
+    pub(super) on: Vec<usize>,
+    /// The image that is its root.
+    #[serde(default)]
+    pub(super) image: Option<String>,
+    /// The arguments of the image's entry point.
+    #[serde(default)]
+    pub(super) command: Vec<String>,
+    /// Folders of the image that are in the data directory, and files of this machine: `[SOURCE:]TARGET[:ro]`.
+    #[serde(default)]
+    pub(super) volumes: Vec<String>,
+    /// What only a compose file says.
+    #[serde(skip)]
+    pub(super) service: Option<Service>,
     /// Environment variables.
     #[serde(default)]
     pub(super) env: BTreeMap<String, String>,
@@ -131,7 +148,38 @@ pub(super) struct Process {
     pub(super) spared: bool,
 }
 
+/// The settings of a compose file's service that a target file does not have.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Service {
+    pub(super) entrypoint: Option<Vec<String>>,
+    pub(super) command: Option<Vec<String>>,
+    pub(super) working_dir: Option<String>,
+    pub(super) hostname: Option<String>,
+    /// The host names by which others reach it.
+    pub(super) names: Vec<String>,
+    /// The services that start before it, and whether each must be healthy.
+    pub(super) depends_on: Vec<(String, bool)>,
+    /// Replaces the image's health check.
+    pub(super) health_test: Option<Vec<String>>,
+    pub(super) health_timeout: Option<Duration>,
+}
+
+/// Whether a list of node numbers, such as `on`, includes this one.
+pub(super) fn includes(on: &[usize], id: usize) -> bool {
+    on.is_empty() || on.contains(&id)
+}
+
 impl Process {
+    fn check(&self) -> Result<()> {
+        if self.image.is_some() {
+            ensure!(self.init.is_empty() && self.path.is_empty(), "an image takes no init and no path");
+        } else {
+            ensure!(!self.argv.is_empty(), "argv is empty");
+            ensure!(self.command.is_empty() && self.volumes.is_empty(), "command and volumes need an image");
+        }
+        Ok(())
+    }
+
     /// Whether a node has something to do before it can be started.
     pub(super) fn needs_preparation(&self) -> bool {
         self.user.is_some() || self.spared || !self.path.is_empty() || !self.init.is_empty()
@@ -172,6 +220,9 @@ pub(super) struct ClientSpec {
     /// How the one that is built in logs in.
     #[serde(default)]
     pub(super) login: Option<LoginSpec>,
+    /// The numbers of the nodes to which clients connect, from 1. Empty means all.
+    #[serde(default)]
+    pub(super) on: Vec<usize>,
     /// Whether one program serves all clients of a node.
     #[serde(default)]
     pub(super) shared: bool,
@@ -232,73 +283,93 @@ impl ClientSpec {
 impl Spec {
     pub(super) fn parse(text: &str) -> Result<Spec> {
         let spec: Spec = toml::from_str(text).map_err(|error| with_nearest(&error))?;
-        match &spec.running {
-            None => ensure!(!spec.process.is_empty(), "a target has at least one [[process]]"),
+        spec.check()?;
+        let options: Vec<&str> = spec.options.keys().map(String::as_str).collect();
+        let has_driver =
+            spec.client.as_ref().is_some_and(|client| client.driver.is_some() && client.http.is_empty());
+        places::check(&text.parse()?, &options, has_driver)?;
+        Ok(spec)
+    }
+
+    /// Checks the node numbers of `on`.
+    fn check_roles(&self) -> Result<()> {
+        let of_client = self.client.iter().flat_map(|client| &client.on);
+        for id in self.process.iter().flat_map(|process| &process.on).chain(of_client) {
+            let nodes = self.nodes.context("`on` needs a fixed number of nodes, such as nodes = 3")?;
+            ensure!((1..=nodes).contains(id), "`on` has {id}, but the nodes are numbered 1 to {nodes}");
+        }
+        for id in (1..=self.nodes.unwrap_or(0)).filter(|_| self.running.is_none()) {
+            let is_used = self.process.iter().any(|process| !process.spared && includes(&process.on, id));
+            ensure!(is_used, "node {id} has no process on which faults can act");
+        }
+        Ok(())
+    }
+
+    pub(super) fn check(&self) -> Result<()> {
+        match &self.running {
+            None => ensure!(!self.process.is_empty(), "a target has at least one [[process]]"),
             Some(running) => {
-                ensure!(spec.process.is_empty(), "a cluster that is [running] has no [[process]] to start");
-                ensure!(spec.setup.is_empty(), "a cluster that is [running] takes no [[setup]]");
+                ensure!(self.process.is_empty(), "a cluster that is [running] has no [[process]] to start");
+                ensure!(self.setup.is_empty(), "a cluster that is [running] takes no [[setup]]");
                 running.checked()?;
             }
         }
-        for process in &spec.process {
-            ensure!(!process.argv.is_empty(), "process {}: argv is empty", process.name);
+        for process in &self.process {
+            process.check().with_context(|| format!("process {}", process.name))?;
         }
         ensure!(
-            spec.process.is_empty() || spec.process.iter().any(|process| !process.spared),
+            self.process.is_empty() || self.process.iter().any(|process| !process.spared),
             "all processes are spared: faults have none to act on"
         );
-        for (name, choice) in &spec.options {
+        for (name, choice) in &self.options {
             ensure!(
                 !places::NAMES.contains(&name.as_str()),
                 "an option cannot be called {name}: {{{name}}} is taken"
             );
             ensure!(!matches!(choice, Choice::OneOf(all) if all.is_empty()), "option {name} has no values");
             if let Choice::OneOf(all) = choice
-                && let Some(promise) = spec.client.as_ref().and_then(|client| client.promises.as_ref())
+                && let Some(promise) = self.client.as_ref().and_then(|client| client.promises.as_ref())
                 && let Some(value) = promise.values_of(name).into_iter().find(|value| !all.contains(value))
             {
                 bail!("promises.{name}: {}", Unknown::new("value", value, all.iter().map(String::as_str)));
             }
         }
         let mut texts =
-            spec.crashes.patterns.iter().chain(&spec.crashes.ignore).chain(&spec.crashes.exit_messages);
+            self.crashes.patterns.iter().chain(&self.crashes.ignore).chain(&self.crashes.exit_messages);
         ensure!(
             texts.all(|text| !matches!(text.as_str(), "" | "^")),
             "[crashes]: an empty text matches every line"
         );
-        for (name, text) in &spec.files {
+        for (name, text) in &self.files {
             let is_group = ["first", "others"].contains(&name.as_str());
             ensure!(
                 is_group || matches!(text, FileText::Text(_)),
                 "files.{name} is a text, or its name stands in quotes: files.\"server.conf\""
             );
         }
-        let options: Vec<&str> = spec.options.keys().map(String::as_str).collect();
-        spec.client.as_ref().map_or(Ok(()), |client| client.checked(&options))?;
-        let allowed = spec.options.iter().map(|(name, choice)| (name.as_str(), choice.allowed())).collect();
-        spec.hunt.check(&allowed, spec.client.as_ref().and_then(|client| client.promises.as_ref()))?;
-        let has_driver =
-            spec.client.as_ref().is_some_and(|client| client.driver.is_some() && client.http.is_empty());
-        for (name, operation) in &spec.maintenance {
+        let options: Vec<&str> = self.options.keys().map(String::as_str).collect();
+        self.client.as_ref().map_or(Ok(()), |client| client.checked(&options))?;
+        let allowed = self.options.iter().map(|(name, choice)| (name.as_str(), choice.allowed())).collect();
+        self.hunt.check(&allowed, self.client.as_ref().and_then(|client| client.promises.as_ref()))?;
+        for (name, operation) in &self.maintenance {
             operation.check(name).with_context(|| format!("maintenance.{name}"))?;
         }
-        places::check(&text.parse()?, &options, has_driver)?;
-        if let Some(settled) = &spec.settled {
+        if let Some(settled) = &self.settled {
             ensure!(
-                settled.primaries.is_none() || spec.primaries.is_some(),
+                settled.primaries.is_none() || self.primaries.is_some(),
                 "settled.primaries needs [primaries], which says whether a node leads"
             );
         }
-        let each = spec.settled.iter().filter_map(|settled| settled.each.as_ref());
+        let each = self.settled.iter().filter_map(|settled| settled.each.as_ref());
         ensure!(
-            spec.primaries.iter().chain(each.clone()).all(|question| question.within().is_none()),
+            self.primaries.iter().chain(each.clone()).all(|question| question.within().is_none()),
             "only [ready] and after take within"
         );
-        let after = spec.process.iter().filter_map(|process| process.after.as_ref());
-        for question in spec.ready.iter().chain(&spec.primaries).chain(each).chain(after).chain(&spec.setup) {
+        let after = self.process.iter().filter_map(|process| process.after.as_ref());
+        for question in self.ready.iter().chain(&self.primaries).chain(each).chain(after).chain(&self.setup) {
             question.checked()?;
         }
-        Ok(spec)
+        self.check_roles()
     }
 
     /// The value of each option.

@@ -117,6 +117,10 @@ impl Target for Running {
         node.spawn(Spawn::new("service", ["start"])).await.map(drop)
     }
 
+    fn serves_clients(&self, position: usize) -> bool {
+        self.target.serves_clients(position)
+    }
+
     fn redirects_clients(&self) -> bool {
         self.target.redirects_clients()
     }

@@ -60,7 +60,12 @@ impl Running {
         args: &EnvironmentSpec,
     ) -> Result<Option<Running>> {
         let is_file = |text: &str| text.ends_with(".toml") || Path::new(text).is_file();
+        let is_compose = |text: &str| text.ends_with(".yaml") || text.ends_with(".yml");
         let (spec, file, needs_target) = match given {
+            Some(name) if is_compose(name) => bail!(BadArgument(format!(
+                "--running takes addresses or a target file; to let squall start the services, use -t {name}"
+            ))),
+            None if is_compose(target) => return Ok(None),
             Some(name) if is_file(name) => {
                 let Some((spec, says_more)) = read(name)? else {
                     bail!(BadArgument(format!(

@@ -1,0 +1,81 @@
+//! Builds images of this machine's programs, and runs squall with a cache of images of its own.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::squall::{Folder, Said, ended};
+
+pub(super) struct Images {
+    pub(super) folder: Folder,
+    /// Not below `/tmp`, which nodes do not see.
+    cache: TempDir,
+}
+
+impl Images {
+    pub(super) fn new() -> Images {
+        let images = Images { folder: Folder::new(), cache: TempDir::new_in("/var/tmp").unwrap() };
+        images.shell(&format!("chmod 777 {}", images.cache.path().display()));
+        images
+    }
+
+    pub(super) fn shell(&self, script: &str) -> String {
+        ended(self.folder.command("sh").args(["-ec", script])).code(0).stdout
+    }
+
+    /// Adds an executable file to an image that is not built yet.
+    pub(super) fn add(&self, image: &str, path: &str, text: &str) {
+        self.shell(&format!("install -D /dev/null {image}.root/{path}"));
+        self.folder.write(&format!("{image}.root/{path}"), text);
+    }
+
+    /// Writes `NAME.tar` and the folder `NAME.image`. Both are a Docker archive and an OCI layout at once.
+    pub(super) fn build(&self, name: &str, programs: &[&str], folders: &[&str], config: &Value) {
+        let (programs, folders) = (programs.join(" "), folders.join(" "));
+        self.shell(&format!(
+            r#"mkdir -p {name}.root/tmp {name}.image/blobs/sha256
+            for program in {programs}; do
+                [ -e "$program" ] || program=$(which "$program")
+                cp -L --parents "$program" $(ldd "$program" | grep -o '/[^ ]*') {name}.root
+            done
+            for folder in {folders}; do mkdir -p {name}.root$folder; cp -a $folder/. {name}.root$folder; done
+            tar -cf blob -C {name}.root ."#
+        ));
+        let store = || {
+            let digest = self.shell("sha256sum blob")[..64].to_owned();
+            self.shell(&format!("mv blob {name}.image/blobs/sha256/{digest}"));
+            (format!("sha256:{digest}"), format!("blobs/sha256/{digest}"))
+        };
+        let store_json = |json: Value| {
+            self.folder.write("blob", json.to_string());
+            store()
+        };
+        let layer = store();
+        let rootfs = json!({"type": "layers", "diff_ids": [layer.0]});
+        let config = store_json(json!({"os": "linux", "config": config, "rootfs": rootfs}));
+        let manifest = store_json(json!({"config": {"digest": config.0}, "layers": [{"digest": layer.0}]}));
+        let write =
+            |file: &str, json: Value| self.folder.write(&format!("{name}.image/{file}"), json.to_string());
+        write("index.json", json!({"manifests": [{"digest": manifest.0}]}));
+        write("manifest.json", json!([{"Config": config.1, "Layers": [layer.1]}]));
+        self.shell(&format!("tar -cf {name}.tar -C {name}.image ."));
+    }
+
+    pub(super) fn clear_cache(&self) {
+        let _ = fs::remove_dir_all(self.cache.path().join("squall"));
+    }
+
+    pub(super) fn squall(&self, args: &str) -> Said {
+        self.run(self.folder.command(env!("CARGO_BIN_EXE_squall")), args)
+    }
+
+    pub(super) fn squall_unprivileged(&self, args: &str) -> Said {
+        self.run(self.folder.unprivileged(self.folder.own_squall()), args)
+    }
+
+    fn run(&self, mut squall: Command, args: &str) -> Said {
+        ended(squall.args(args.split(' ')).env("XDG_CACHE_HOME", self.cache.path()))
+    }
+}

@@ -1,0 +1,190 @@
+//! Images as nodes, and compose files. The images are made of this machine's programs.
+
+mod builder;
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::json;
+use squall_testkit::{has, has_fuse, skip};
+
+use self::builder::Images;
+use crate::documented::example;
+
+fn etcd_or_skip() -> Option<Images> {
+    has(&["etcd", "etcdctl"]).then(|| {
+        let images = Images::new();
+        images.build("etcd", &["etcd", "etcdctl"], &[], &json!({}));
+        images.folder.write("compose.yaml", example("yaml", "# compose.yaml"));
+        images.folder.write(".env", "ETCD_IMAGE=./etcd.tar\n");
+        images
+    })
+}
+
+#[test]
+fn the_etcd_of_the_manual_survives_faults_without_root() {
+    let Some(images) = etcd_or_skip() else { return };
+    let steps = ["partition:n1", "kill:n2", "clock:hour@n3"].iter().enumerate();
+    let steps =
+        steps.map(|(at, fault)| format!("[[step]]\nat = '{}s'\nfor = '1s'\nfault = '{fault}'\n", 2 + at));
+    images.folder.write("faults.toml", String::from_iter(steps));
+    let test = "test -t compose.yaml --driver etcd --schedule faults.toml --time-limit 12s";
+    images.squall_unprivileged(test).code(0);
+    assert!(images.folder.latest().confirms(&["partition", "kill", "clock"]));
+}
+
+#[test]
+fn crash_points_name_the_files_in_a_volume() {
+    let Some(images) = etcd_or_skip() else { return };
+    images.squall("test -t compose.yaml --driver etcd --points --time-limit 2s").code(0);
+    let points = images.squall("points latest").code(0).stdout;
+    assert!(points.contains("fsync:wal/N-N.wal") && points.contains("fileutil.Fdatasync"), "{points}");
+}
+
+/// Like that of the official image: it changes the user, and sets up the data at the first start.
+const POSTGRES_ENTRY_POINT: &str = r#"#!/bin/sh
+set -e
+if [ "$(id -u)" = 0 ]; then exec gosu postgres "$0" "$@"; fi
+if [ ! -s "$PGDATA/PG_VERSION" ]; then
+    if [ "$PRIMARY" ]; then pg_basebackup -h "$PRIMARY" -D "$PGDATA" -R -c fast; else
+        initdb -A trust --locale C
+        printf 'host all all all trust\nhost replication all all trust\n' >> "$PGDATA/pg_hba.conf"
+    fi
+fi
+exec "$@"
+"#;
+
+const POSTGRES: &str = "
+services:
+  replica:
+    image: ./pg.tar
+    environment: [PRIMARY=db]
+    depends_on: {primary: {condition: service_healthy}}
+  primary:
+    image: ./pg.tar
+    container_name: db
+    restart: always
+    command: postgres -h * -k /tmp -c synchronous_standby_names=* -c fsync=${FSYNC:-on}
+    healthcheck: {test: pg_isready -h db}
+x-squall: {driver: postgres, clients: [primary]}
+";
+
+fn postgres_or_skip() -> Option<Images> {
+    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let Some(home) = versions.map(|it| it.path()).find(|it| it.join("bin/postgres").exists()) else {
+        skip("not installed: postgresql");
+        return None;
+    };
+    let (home, images) = (home.to_str().unwrap(), Images::new());
+    images.add("pg", "etc/passwd", "postgres:x:999:999::/var/lib/postgresql:/bin/sh\n");
+    images.add("pg", "usr/bin/entry", POSTGRES_ENTRY_POINT);
+    let programs = ["postgres", "initdb", "pg_basebackup", "pg_isready"].map(|it| format!("{home}/bin/{it}"));
+    let modules = ["plpgsql", "dict_snowball", "libpqwalreceiver"].map(|it| format!("{home}/lib/{it}.so"));
+    let programs = programs.iter().chain(&modules).map(String::as_str).chain(["/bin/sh", "id"]);
+    let config = json!({
+        "Entrypoint": ["entry"],
+        "Cmd": ["postgres", "-k", "/tmp"],
+        "Env": [format!("PATH={home}/bin:/usr/bin:/bin"), "PGDATA=/var/lib/postgresql/data/pg"],
+        "Volumes": {"/var/lib/postgresql/data": {}},
+    });
+    images.build("pg", &Vec::from_iter(programs), &["/usr/share/postgresql", "/usr/share/zoneinfo"], &config);
+    images.folder.write("compose.yaml", POSTGRES);
+    Some(images)
+}
+
+/// Commits wait for the replica, so they prove that it found the primary by name.
+#[test]
+fn a_primary_and_its_replica_start_in_order_as_their_user_without_root() {
+    let Some(images) = postgres_or_skip() else { return };
+    images.squall_unprivileged("test -t compose.yaml -w append --time-limit 3s").code(0);
+    let run = images.folder.latest();
+    assert!(run.holds("nodes/n1/replica.log", "started streaming WAL"));
+    // The replica would refuse every write, and the run would blame the wrong node.
+    assert!(!run.holds("nodes/n1/replica.log", "read-only transaction"));
+    let spans = images.squall("export latest --to perfetto").code(0).stdout;
+    assert!(spans.contains(" on n2") && !spans.contains(" on n1"));
+}
+
+/// Reports what it finds, and at its first start writes a saved and an unsaved file to its volume.
+const REPORTER: &str = r#"
+[[process]]
+name = "db"
+image = "./sh.tar"
+user = "7:8"
+env = { WHO = "{node}" }
+volumes = ["/data", "./conf:/etc/conf:ro"]
+command = ['''
+echo "$WHO $KEPT $(id -u):$(id -g) in $PWD finds" /data/* /etc/conf/*
+[ -e /data/saved ] || { echo > /data/saved; sync /data/saved /data; echo > /data/unsaved; echo > /etc/conf/new; }
+exec sleep 600''']
+[client]
+op-sets = ["echo"]
+argv = ["sed", "-u", 's/"f":"echo"/"type":"ok"/']
+"#;
+
+fn reporter() -> Images {
+    let images = Images::new();
+    images.add("sh", "data/seed", "");
+    let config = json!({
+        "Entrypoint": ["/bin/sh", "-c"],
+        "Cmd": ["false"],
+        "Env": ["KEPT=k"],
+        "WorkingDir": "/w",
+        "Healthcheck": {"Test": ["CMD-SHELL", "test -e /etc/conf/new"]},
+    });
+    images.build("sh", &["/bin/sh", "id", "sync", "sleep"], &[], &config);
+    fs::create_dir(images.folder.path().join("conf")).unwrap();
+    images.folder.write("conf/own", "");
+    images.folder.write("db.toml", REPORTER);
+    images
+}
+
+const FIRST_REPORT: &str = "n1 k 7:8 in /w finds /data/seed /etc/conf/own\n";
+
+#[test]
+fn a_power_failure_takes_what_was_not_saved_from_a_volume() {
+    if !has_fuse() {
+        return;
+    }
+    let images = reporter();
+    images.folder.write("power.toml", "[[step]]\nat = '2s'\nfor = '500ms'\nfault = 'power:lost@n1'\n");
+    images.squall("test -t db.toml -w echo --nodes 1 --schedule power.toml --time-limit 4s").code(0);
+    let log = images.folder.latest().text("nodes/n1/db.log");
+    let second = "n1 k 7:8 in /w finds /data/saved /data/seed /etc/conf/new /etc/conf/own\n";
+    assert_eq!(log, format!("{FIRST_REPORT}{second}"));
+    assert!(!images.folder.path().join("conf/new").exists());
+}
+
+#[test]
+fn an_image_comes_from_an_oci_layout_or_a_compressed_archive() {
+    let images = reporter();
+    images.shell("gzip sh.tar; rm sh.image/manifest.json");
+    for reference in ["./sh.image", "sh.tar.gz"] {
+        images.clear_cache();
+        let _ = fs::remove_dir_all(images.folder.results());
+        images.folder.write("db.toml", REPORTER.replace("./sh.tar", reference));
+        images.squall("test -t db.toml -w echo --nodes 1 --time-limit 1s").code(0);
+        assert!(images.folder.latest().holds("nodes/n1/db.log", FIRST_REPORT));
+    }
+    images.folder.write("sh.tar.gz", "no archive");
+    let said = images.squall("test -t db.toml -w echo --nodes 1");
+    assert!(said.stderr.contains("image sh.tar.gz: it is not a complete tar archive"), "{said:#?}");
+}
+
+#[test]
+fn an_image_comes_from_the_store_of_docker() {
+    if !Command::new("docker").arg("info").output().is_ok_and(|output| output.status.success()) {
+        return skip("no Docker engine");
+    }
+    let images = reporter();
+    let name = format!("squall-test-{}", std::process::id());
+    images.folder.write("db.toml", REPORTER.replace("./sh.tar", &name));
+    let test = || images.squall("test -t db.toml -w echo --nodes 1 --time-limit 1s");
+    assert!(test().code(3).stderr.contains(&format!("docker pull {name}")));
+    fs::remove_dir_all(images.folder.results()).unwrap();
+    images.shell(&format!("docker tag \"$(docker load -q -i sh.tar | sed 's/.*: //')\" {name}"));
+    let said = test();
+    images.shell(&format!("docker rmi {name}"));
+    said.code(0);
+    assert!(images.folder.latest().holds("nodes/n1/db.log", FIRST_REPORT));
+}

@@ -1,0 +1,165 @@
+//! Makes an image the root of a process: an overlay that takes its changes, with volumes in the node's data directory.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use nix::unistd::{Gid, Pid, Uid, getpid, sethostname};
+use serde::{Deserialize, Serialize};
+
+use crate::images::paths::resolve;
+use crate::isolation::mounts;
+use crate::sys;
+
+/// Holds a folder for each process that runs in an image. It is in memory, and lasts as long as the node.
+const CONTAINERS: &str = "/run/containers";
+
+/// The image in which a process runs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Container {
+    /// The name of the process.
+    pub(crate) name: String,
+    /// The unpacked image.
+    pub(crate) image: PathBuf,
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    pub(crate) workdir: PathBuf,
+    pub(crate) hostname: Option<String>,
+    /// Lines for `/etc/hosts`, besides those of the node.
+    pub(crate) hosts: String,
+    /// The whole environment.
+    pub(crate) env: BTreeMap<String, String>,
+    pub(crate) volumes: Vec<Volume>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Volume {
+    /// Its path in the image.
+    pub(crate) target: PathBuf,
+    /// A file or folder of the machine that it starts as a copy of. Otherwise it starts with the image's content.
+    pub(crate) source: Option<PathBuf>,
+    /// Whether it is in the node's data directory, where disk faults act.
+    pub(crate) is_data: bool,
+}
+
+/// A root that is ready to be entered.
+pub(super) struct Root {
+    path: PathBuf,
+    /// What is mounted where, in this order, at each start.
+    binds: Vec<(PathBuf, PathBuf)>,
+    /// The path that the process sees for each volume in the data directory, and its place there.
+    pub(super) data_volumes: Vec<(PathBuf, PathBuf)>,
+    container: Container,
+}
+
+impl Root {
+    /// Makes what is missing. `data` is the node's data directory.
+    pub(super) fn prepare(mut container: Container, data: &Path) -> Result<Root> {
+        ensure!(getpid() == Pid::from_raw(1), "images run on local nodes only");
+        let own = Path::new(CONTAINERS).join(&container.name);
+        let path = own.join("root");
+        if !own.join("hosts").exists() {
+            mounts::overlay(&container.image, &own)?;
+            container.hostname.as_ref().map(sethostname).transpose().context("setting the host name")?;
+            // As in Docker, any user may listen on any port. Without the setting, only low ports are affected.
+            let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+            fs::write(own.join("hosts"), fs::read_to_string("/run/hosts")? + &container.hosts)?;
+        }
+        let mut wanted = vec![(own.join("hosts"), PathBuf::from("/etc/hosts"))];
+        let shared = ["/proc", "/dev", "/sys"].map(Path::new).into_iter().chain([data]);
+        wanted.extend(shared.filter(|it| it.exists()).map(|it| (it.to_owned(), it.to_owned())));
+        let mut data_volumes = Vec::new();
+        container.volumes.sort_by(|one, other| one.target.cmp(&other.target));
+        for volume in &container.volumes {
+            let in_image = resolve(&path, &volume.target)?;
+            let name = volume.target.to_string_lossy().trim_matches('/').replace('/', "-");
+            let is_data = volume.is_data && !volume.source.as_ref().is_some_and(|source| source.is_file());
+            let place = if is_data { data.join(&container.name) } else { own.join("copies") }.join(name);
+            if !place.try_exists()? {
+                fill(&place, volume.source.as_ref().unwrap_or(&in_image))
+                    .with_context(|| format!("filling the volume {}", volume.target.display()))?;
+            }
+            if is_data {
+                data_volumes.push((Path::new("/").join(in_image.strip_prefix(&path)?), place.clone()));
+            }
+            wanted.push((place, volume.target.clone()));
+        }
+        fs::create_dir_all(resolve(&path, &container.workdir)?).context("making the working directory")?;
+        let mut root = Root { path, binds: Vec::new(), data_volumes, container };
+        for (source, target) in wanted {
+            root.bind(source, &target)
+                .with_context(|| format!("making {} in the image", target.display()))?;
+        }
+        Ok(root)
+    }
+
+    /// Makes the mount point, which may lie in an earlier volume.
+    fn bind(&mut self, source: PathBuf, target: &Path) -> Result<()> {
+        let at = resolve(&self.path, target)?;
+        let mut earlier = self.binds.iter().rev();
+        let outer = earlier.find_map(|(source, outer)| Some((source, at.strip_prefix(outer).ok()?)));
+        let point = outer.map_or(Ok(at.clone()), |(source, rest)| resolve(source, rest))?;
+        if source.is_dir() {
+            fs::create_dir_all(&point)?;
+        } else if !point.exists() {
+            point.parent().map(fs::create_dir_all).transpose()?;
+            File::create(&point)?;
+        }
+        self.binds.push((source, at));
+        Ok(())
+    }
+
+    /// A command with the image's environment. The program is looked up after the root was entered.
+    pub(super) fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        command.env_clear().envs(&self.container.env);
+        command
+    }
+
+    /// Makes the command run in this root, as the image's user.
+    pub(super) fn enter(&self, command: &mut Command) {
+        let Container { uid, gid, workdir, .. } = &self.container;
+        sys::enter_root(command, &self.path, &self.binds, workdir);
+        if (*uid, *gid) != (0, 0) {
+            sys::appear_as(command, Uid::from_raw(*uid), Gid::from_raw(*gid));
+        }
+    }
+}
+
+/// Makes a volume as a copy of `source`, or empty if there is none. No power failure takes it away.
+fn fill(place: &Path, source: &Path) -> Result<()> {
+    let folder = place.parent().context("it has no name")?;
+    fs::create_dir_all(folder)?;
+    if source.exists() {
+        copy(&source.canonicalize()?, place)?
+    } else {
+        fs::create_dir(place)?
+    }
+    for folder in folder.ancestors().take(2) {
+        File::open(folder)?.sync_all()?;
+    }
+    Ok(())
+}
+
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    let found = fs::symlink_metadata(from)?;
+    if found.is_symlink() {
+        return Ok(symlink(fs::read_link(from)?, to)?);
+    } else if found.is_file() {
+        fs::copy(from, to).with_context(|| format!("copying {}", from.display()))?;
+    } else if found.is_dir() {
+        fs::create_dir(to)?;
+        for entry in fs::read_dir(from)? {
+            let name = entry?.file_name();
+            copy(&from.join(&name), &to.join(&name))?;
+        }
+        fs::set_permissions(to, found.permissions())?;
+    } else {
+        bail!("{} is neither a file nor a folder", from.display());
+    }
+    Ok(File::open(to)?.sync_all()?)
+}

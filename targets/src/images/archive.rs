@@ -1,0 +1,168 @@
+//! Reads the files of a Docker archive or an OCI layout, as a tar file or as a folder.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read, Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::{ARCHITECTURE, paths};
+
+const GZIP: &[u8] = &[0x1f, 0x8b];
+const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+
+/// How many indexes may lead to a manifest.
+const NESTING_MAX: usize = 4;
+
+pub(super) enum Archive {
+    Folder(PathBuf),
+    /// The offset and the size of each member.
+    Tar(PathBuf, BTreeMap<PathBuf, (u64, u64)>),
+}
+
+/// The names of an image's files in its archive.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Manifest {
+    pub(super) config: String,
+    /// The lowest layer is first.
+    pub(super) layers: Vec<String>,
+}
+
+/// An OCI index or an OCI manifest.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct OciDocument {
+    manifests: Vec<Descriptor>,
+    config: Option<Descriptor>,
+    layers: Vec<Descriptor>,
+}
+
+#[derive(Deserialize)]
+struct Descriptor {
+    digest: String,
+    platform: Option<Platform>,
+}
+
+#[derive(Deserialize)]
+struct Platform {
+    architecture: String,
+}
+
+impl Descriptor {
+    fn file(&self) -> String {
+        format!("blobs/{}", self.digest.replace(':', "/"))
+    }
+}
+
+impl Archive {
+    /// A compressed archive is decompressed into `scratch`.
+    pub(super) fn open(path: &Path, scratch: &Path) -> Result<Archive> {
+        if path.is_dir() {
+            return Ok(Archive::Folder(path.to_owned()));
+        }
+        let mut file =
+            BufReader::new(File::open(path).with_context(|| format!("opening {}", path.display()))?);
+        let mut path = path.to_owned();
+        let start = file.fill_buf()?;
+        if start.starts_with(GZIP) || start.starts_with(ZSTD) {
+            path = scratch.join("archive.tar");
+            io::copy(&mut decompressed(file)?, &mut File::create(&path)?).context("decompressing it")?;
+        }
+        // The parser's errors quote the bytes that it stumbled over.
+        let members = members(&path).ok().context("it is not a complete tar archive")?;
+        Ok(Archive::Tar(path, members))
+    }
+
+    /// The decompressed content of a member.
+    pub(super) fn reader(&self, name: &str) -> Result<Box<dyn Read>> {
+        let missing = || format!("the archive has no {name}");
+        Ok(match self {
+            Archive::Folder(folder) => {
+                decompressed(File::open(paths::resolve(folder, name.as_ref())?).with_context(missing)?)?
+            }
+            Archive::Tar(path, members) => {
+                let &(offset, size) = members.get(&paths::normalized(name.as_ref())).with_context(missing)?;
+                let mut file = File::open(path)?;
+                file.seek(SeekFrom::Start(offset))?;
+                decompressed(file.take(size))?
+            }
+        })
+    }
+
+    pub(super) fn read(&self, name: &str) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.reader(name)?.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
+        serde_json::from_slice(&self.read(name)?).with_context(|| format!("reading {name}"))
+    }
+
+    pub(super) fn manifest(&self) -> Result<Manifest> {
+        if self.reader("manifest.json").is_ok() {
+            return only(self.json("manifest.json")?);
+        }
+        if self.reader("index.json").is_err() {
+            bail!(
+                "it has neither manifest.json nor index.json: make it with `docker save`, not `docker export`"
+            );
+        }
+        let mut document: OciDocument = self.json("index.json")?;
+        for _ in 0..NESTING_MAX {
+            if let Some(config) = document.config {
+                let layers = document.layers.iter().map(Descriptor::file).collect();
+                return Ok(Manifest { config: config.file(), layers });
+            }
+            document
+                .manifests
+                .retain(|it| it.platform.as_ref().is_none_or(|it| it.architecture == ARCHITECTURE));
+            document = self.json(&only(document.manifests)?.file())?;
+        }
+        bail!("its index leads to no image")
+    }
+}
+
+fn only<T>(mut images: Vec<T>) -> Result<T> {
+    match images.len() {
+        1 => Ok(images.remove(0)),
+        0 => bail!("it holds no image for {ARCHITECTURE}"),
+        many => bail!("it holds {many} images: save each into an archive of its own"),
+    }
+}
+
+fn members(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
+    let (mut members, mut links) = (BTreeMap::new(), Vec::new());
+    for entry in tar::Archive::new(File::open(path)?).entries_with_seek()? {
+        let entry = entry?;
+        let name = paths::normalized(&entry.path()?);
+        match entry.link_name()? {
+            // Docker stores a repeated layer as a link to its first copy.
+            Some(link) if entry.header().entry_type().is_symlink() => {
+                links.push((paths::normalized(&name.with_file_name(&*link)), name));
+            }
+            Some(link) => links.push((paths::normalized(&link), name)),
+            None => drop(members.insert(name, (entry.raw_file_position(), entry.size()))),
+        }
+    }
+    for (original, name) in links {
+        members.extend(members.get(&original).map(|&place| (name, place)));
+    }
+    Ok(members)
+}
+
+fn decompressed(reader: impl Read + 'static) -> io::Result<Box<dyn Read>> {
+    let mut reader = BufReader::new(reader);
+    let start = reader.fill_buf()?;
+    Ok(if start.starts_with(GZIP) {
+        Box::new(flate2::bufread::MultiGzDecoder::new(reader))
+    } else if start.starts_with(ZSTD) {
+        Box::new(zstd::Decoder::with_buffer(reader)?)
+    } else {
+        Box::new(reader)
+    })
+}

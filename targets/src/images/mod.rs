@@ -1,0 +1,179 @@
+//! Container images: finding one, unpacking it into a cache, and reading its configuration.
+
+mod archive;
+mod layers;
+pub(crate) mod paths;
+mod users;
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use nix::unistd::geteuid;
+use serde::Deserialize;
+
+use self::archive::Archive;
+use crate::unavailable::Unavailable;
+
+/// An unpacked image.
+#[derive(Debug)]
+pub(crate) struct Image {
+    /// Its file system, which is never changed.
+    pub(crate) root: PathBuf,
+    pub(crate) config: Config,
+}
+
+/// How an image wants to be run. Docker writes `null` for what is not set.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Config {
+    pub(crate) entrypoint: Option<Vec<String>>,
+    pub(crate) cmd: Option<Vec<String>>,
+    pub(crate) env: Option<Vec<String>>,
+    pub(crate) user: Option<String>,
+    pub(crate) working_dir: Option<String>,
+    pub(crate) volumes: Option<BTreeMap<String, serde_json::Value>>,
+    pub(crate) healthcheck: Option<Healthcheck>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Healthcheck {
+    pub(crate) test: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct ConfigFile {
+    #[serde(default)]
+    architecture: String,
+    #[serde(default)]
+    config: Option<Config>,
+}
+
+/// This machine's architecture, as images name it.
+const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+
+impl Image {
+    /// The image with this reference: an archive or an OCI layout (relative to `folder`), or a name in Docker's store.
+    /// It is unpacked once per digest.
+    pub(crate) fn load(reference: &str, folder: &Path) -> Result<Image> {
+        let is_path = reference.starts_with(['.', '/'])
+            || [".tar", ".tar.gz", ".tgz", ".tar.zst"].iter().any(|ending| reference.ends_with(ending));
+        let cache = Cache::open()?;
+        let loaded = if is_path { cache.unpack(&folder.join(reference)) } else { cache.save(reference) };
+        loaded.and_then(|place| Image::open(&place)).with_context(|| format!("image {reference}"))
+    }
+
+    fn open(place: &Path) -> Result<Image> {
+        let file: ConfigFile = serde_json::from_slice(&fs::read(place.join("config.json"))?)
+            .context("reading the image's configuration")?;
+        ensure!(
+            ["", ARCHITECTURE].contains(&file.architecture.as_str()),
+            "it is built for {}, and this machine is {ARCHITECTURE}",
+            file.architecture
+        );
+        Ok(Image { root: place.join("root"), config: file.config.unwrap_or_default() })
+    }
+}
+
+/// The folder of unpacked images, locked against other squall processes.
+struct Cache {
+    folder: PathBuf,
+    _lock: File,
+}
+
+impl Cache {
+    fn open() -> Result<Cache> {
+        let own = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+        let own = own.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
+        // Nodes have a /tmp and a /run of their own, and would not see the images there.
+        let own = own.filter(|own| own.is_absolute() && !own.starts_with("/tmp") && !own.starts_with("/run"));
+        let is_usable = |folder: &PathBuf| {
+            DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
+                && fs::symlink_metadata(folder).is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
+        };
+        let shared = PathBuf::from(format!("/var/tmp/squall-images-{}", outer_uid()));
+        let mut folders = own.map(|own| own.join("squall/images")).into_iter().chain([shared]);
+        let folder = folders.find(is_usable).ok_or_else(|| {
+            Unavailable::new(
+                "there is no folder for images",
+                "set XDG_CACHE_HOME to a folder outside of /tmp",
+            )
+        })?;
+        let lock = File::open(&folder)?;
+        lock.lock()?;
+        Ok(Cache { folder, _lock: lock })
+    }
+
+    /// An empty folder for work in progress. What a killed process left there is removed.
+    fn scratch(&self, name: &str) -> Result<PathBuf> {
+        let path = self.folder.join(name);
+        paths::remove(&path)?;
+        fs::create_dir(&path).with_context(|| format!("making {}", path.display()))?;
+        Ok(path)
+    }
+
+    /// Returns the folder of the unpacked image.
+    fn unpack(&self, path: &Path) -> Result<PathBuf> {
+        let scratch = self.scratch("unpacking")?;
+        let archive = Archive::open(path, &scratch)?;
+        let manifest = archive.manifest()?;
+        let config = archive.read(&manifest.config)?;
+        let digest = ring::digest::digest(&ring::digest::SHA256, &config);
+        let place = self.folder.join(String::from_iter(digest.as_ref().iter().map(|it| format!("{it:02x}"))));
+        if !place.exists() {
+            let root = scratch.join("image/root");
+            fs::create_dir_all(&root)?;
+            for layer in &manifest.layers {
+                layers::apply(archive.reader(layer)?, &root).with_context(|| format!("unpacking {layer}"))?;
+            }
+            fs::write(scratch.join("image/config.json"), config)?;
+            fs::rename(scratch.join("image"), &place)?;
+        }
+        paths::remove(&scratch)?;
+        Ok(place)
+    }
+
+    /// Unpacks an image of Docker's store.
+    fn save(&self, name: &str) -> Result<PathBuf> {
+        let id = docker(name, &["image", "inspect", "--format", "{{.Id}}", "--", name])?;
+        let id = id.trim().trim_start_matches("sha256:");
+        let place = self.folder.join(id);
+        if place.exists() {
+            return Ok(place);
+        }
+        let scratch = self.scratch("saving")?;
+        let archive = scratch.join("image.tar");
+        docker(name, &["save", "--output", &archive.to_string_lossy(), id])?;
+        let unpacked = self.unpack(&archive)?;
+        // With containerd's store, an image's id is not the digest of its configuration.
+        if unpacked != place {
+            paths::remove(&place)?;
+            std::os::unix::fs::symlink(&unpacked, &place)?;
+        }
+        paths::remove(&scratch)?;
+        Ok(unpacked)
+    }
+}
+
+/// The user who started squall. Without root, squall runs as user 0 of a namespace.
+fn outer_uid() -> String {
+    let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    match Vec::from_iter(map.split_whitespace()).as_slice() {
+        [_, outer, "1"] => (*outer).to_owned(),
+        _ => geteuid().to_string(),
+    }
+}
+
+fn docker(image: &str, arguments: &[&str]) -> Result<String> {
+    let said = match Command::new("docker").args(arguments).stdin(Stdio::null()).output() {
+        Ok(output) if output.status.success() => return Ok(String::from_utf8_lossy(&output.stdout).into()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => format!("docker cannot be started: {error}"),
+    };
+    let remedy = format!("run `docker pull {image}`, or name an archive of `docker save` or `podman save`");
+    Err(Unavailable::new(said, remedy).into())
+}

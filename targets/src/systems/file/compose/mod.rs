@@ -1,0 +1,211 @@
+//! Reads a compose file as a target: each replica of each service is a node.
+
+mod service;
+mod yaml;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::{Map, Value, json};
+use squall_history::{Unknown, text};
+
+use self::service::{entries, items, translate};
+use self::yaml::Variables;
+use super::shipped;
+use super::spec::{Process, Spec};
+use crate::cluster::local::NODES_MAX;
+use crate::systems::drivers;
+
+/// The tables of a target file that `x-squall` may have.
+const TABLES: [&str; 9] =
+    ["client", "crashes", "hunt", "maintenance", "options", "primaries", "ready", "settled", "setup"];
+
+pub(super) fn is_compose(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+}
+
+/// The target, and warnings about the file. `driver` replaces the one that the file names.
+pub(super) fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(Spec, Vec<String>)> {
+    let mut variables = Variables::of(folder)?;
+    let (mut file, names) = yaml::parse(text, &mut variables)?;
+    let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
+    let mut list = |key: &str| {
+        Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
+    };
+    let (clients, ignored, of_file) = (list("clients"), list("ignore"), list("driver"));
+
+    let known = ["services", "volumes", "networks", "version", "name"];
+    let unknown = file.keys().filter(|key| !key.starts_with("x-") && !known.contains(&key.as_str()));
+    let mut unsupported = Vec::from_iter(unknown.cloned());
+    for (_, volume) in entries(file.remove("volumes").unwrap_or_default()) {
+        let keys = entries(volume).into_iter().map(|(key, _)| key);
+        unsupported.extend(keys.filter(|key| key == "external").map(|key| format!("volumes.{key}")));
+    }
+    let (mut processes, mut nodes, mut volume_users) = (Vec::new(), 0, BTreeMap::new());
+    for name in &names {
+        let keys = Map::from_iter(entries(file["services"][name].take()));
+        // As with `docker compose up`, a service that needs a profile is not started.
+        if keys.contains_key("profiles") {
+            continue;
+        }
+        let service = translate(name, keys, folder, &variables).with_context(|| format!("service {name}"))?;
+        ensure!(service.replicas <= NODES_MAX - nodes, "a local cluster has at most {NODES_MAX} nodes");
+        for volume in service.volumes {
+            let is_shared = volume_users.insert(volume.clone(), name).is_some_and(|other| other != name);
+            ensure!(
+                !is_shared && service.replicas < 2,
+                "volume {volume} is shared, but each node has its own disk"
+            );
+        }
+        unsupported.extend(service.unsupported);
+        let on = Vec::from_iter(nodes + 1..=nodes + service.replicas);
+        nodes += service.replicas;
+        processes.extend((service.replicas > 0).then_some(Process { on, ..service.process }));
+    }
+    ensure!(nodes > 0, "it has no `services`");
+    unsupported.retain(|key| !ignored.contains(key));
+    unsupported.sort();
+    unsupported.dedup();
+    ensure!(
+        unsupported.is_empty(),
+        "squall cannot honour {}: if the test does not depend on that, add `x-squall: {{ignore: [{}]}}`",
+        text::list(unsupported.iter().cloned()),
+        unsupported.join(", ")
+    );
+    check_dependencies(&processes)?;
+
+    let mut spec = client_spec(own, driver.or(of_file.first().map(String::as_str)))?;
+    let client = spec.client.as_mut().context(
+        "squall needs a client for it: name a built-in one, such as --driver etcd, or describe one in x-squall",
+    )?;
+    for name in &clients {
+        client.on.extend(&find(&processes, name).context("x-squall.clients")?.on);
+    }
+    (spec.nodes, spec.process) = (Some(nodes), processes);
+    spec.check()?;
+    let unset =
+        variables.unset.iter().map(|name| format!("the variable {name} is not set, and was read as empty"));
+    Ok((spec, unset.collect()))
+}
+
+fn find<'a>(processes: &'a [Process], name: &str) -> Result<&'a Process> {
+    let found = processes.iter().find(|process| process.name == name);
+    Ok(found.ok_or_else(|| Unknown::new("service", name, processes.iter().map(|it| it.name.as_str())))?)
+}
+
+/// Refuses dependencies on unknown services, and cycles.
+fn check_dependencies(processes: &[Process]) -> Result<()> {
+    let needs = |process: &Process| {
+        Vec::from_iter(process.service.iter().flat_map(|it| &it.depends_on).map(|(name, _)| name.clone()))
+    };
+    for process in processes {
+        for name in needs(process) {
+            find(processes, &name).with_context(|| format!("depends_on of {}", process.name))?;
+        }
+    }
+    let mut waiting = Vec::from_iter(processes);
+    while let Some(free) =
+        waiting.iter().position(|it| waiting.iter().all(|other| !needs(it).contains(&other.name)))
+    {
+        waiting.remove(free);
+    }
+    ensure!(
+        waiting.is_empty(),
+        "depends_on has a cycle among {}",
+        text::list(waiting.iter().map(|it| &it.name))
+    );
+    Ok(())
+}
+
+/// The tables of `x-squall`, on top of what the built-in target of the driver says about clients and leaders.
+fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec> {
+    if let Some(key) = own.keys().find(|key| !TABLES.contains(&key.as_str())) {
+        bail!(Unknown::new(
+            "key of x-squall",
+            key,
+            TABLES.into_iter().chain(["clients", "driver", "ignore"])
+        ));
+    }
+    let driver = driver.or_else(|| own.get("client")?["driver"].as_str()).map(str::to_owned);
+    if let Some(driver) = driver {
+        drivers::find(&driver)?;
+        for (table, usual) in shipped::defaults_of_driver(&driver) {
+            match (own.entry(&table).or_insert(usual.clone()), usual) {
+                (Value::Object(given), Value::Object(usual)) if table != "primaries" => {
+                    for (key, value) in usual {
+                        given.entry(key).or_insert(value);
+                    }
+                }
+                _ => {}
+            }
+        }
+        if let Value::Object(client) = own.entry("client").or_insert(json!({})) {
+            client.insert("driver".to_owned(), driver.into());
+        }
+    }
+    serde_json::from_value(own.into()).context("x-squall")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> Result<Spec> {
+        parse(text, Path::new("/no/such/folder"), Some("etcd")).map(|(spec, _)| spec)
+    }
+
+    #[test]
+    fn replicas_are_nodes_in_the_order_of_the_file() {
+        let text = "
+            services:
+              store: {image: s, deploy: {replicas: 3}, command: run 'a b', environment: [A=1=2], ports: [80]}
+              debug: {image: d, profiles: [debug], privileged: true}
+              proxy: {image: p, depends_on: {store: {condition: service_healthy}}, networks: {n: {aliases: [lb]}}}
+            x-squall: {clients: proxy}";
+        let spec = read(text).unwrap();
+        let [store, proxy] = spec.process.as_slice() else { panic!("{spec:?}") };
+        assert_eq!(
+            (spec.nodes, &store.on, &spec.client.as_ref().unwrap().on),
+            (Some(4), &vec![1, 2, 3], &vec![4])
+        );
+        assert_eq!(store.service.clone().unwrap().command.unwrap(), ["run", "a b"]);
+        assert_eq!(store.env["A"], "1=2");
+        assert_eq!(proxy.service.clone().unwrap().names, ["proxy", "lb"]);
+        assert_eq!(proxy.service.clone().unwrap().depends_on, [("store".to_owned(), true)]);
+        // Options that only change the arguments of the built-in target would have no effect.
+        assert_eq!(Vec::from_iter(spec.options.keys()), ["reads"]);
+        assert!(spec.primaries.is_some());
+    }
+
+    #[test]
+    fn every_driver_with_a_built_in_target_makes_a_target() {
+        for driver in ["etcd", "redis", "redis-sentinel", "postgres", "patroni", "mysql", "zookeeper", "nats"]
+        {
+            parse("services: {a: {image: a}}", Path::new("/"), Some(driver)).expect(driver);
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_honoured_is_named() {
+        for (services, named) in [
+            (
+                "a: {image: a, privileged: true, deploy: {resources: {}}}",
+                "ignore: [deploy.resources, privileged]",
+            ),
+            ("a: {image: a, networks: {n: {ipv4_address: x}}}", "networks.ipv4_address"),
+            ("a: {build: .}", "service a: it has no `image`"),
+            ("a: {image: a, depends_on: [aa]}", "no service `aa`"),
+            ("a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}", "cycle among a and b"),
+            ("a: {image: a, volumes: [v:/a]}, b: {image: b, volumes: [v:/b]}", "volume v is shared"),
+            ("a: {image: a, scale: 101}", "at most 100 nodes"),
+            ("a: {image: a, command: \"'\"}", "command: a quote is not closed"),
+            ("../a: {image: a}", "only letters"),
+            ("", "no `services`"),
+        ] {
+            let error = format!("{:#}", read(&format!("services: {{{services}}}")).unwrap_err());
+            assert!(error.contains(named), "{services}: {error}");
+        }
+        read("services: {a: {image: a, privileged: true}}\nx-squall: {ignore: [privileged]}").unwrap();
+    }
+}

@@ -1,0 +1,240 @@
+//! Processes that run in images: their command, user and volumes, their health checks, and their order of start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use tokio::time::sleep;
+
+use super::spec::{Process, Service};
+use super::{FileTarget, StartTimeout, TRY_EVERY};
+use crate::agent::{Container, Spawn, Volume};
+use crate::cluster::{Cluster, NodeHandle};
+use crate::images::Image;
+use crate::interface::Target as _;
+use crate::unavailable::Unavailable;
+
+/// The search path of an image that names none.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The longest that a health check may take, below the 30 s for which the controller waits for an agent.
+const CHECK_MAX: Duration = Duration::from_secs(20);
+
+/// What a target has learned about its containers.
+#[derive(Default)]
+pub(super) struct Containers {
+    images: tokio::sync::Mutex<BTreeMap<String, Arc<Image>>>,
+    /// The health check of each node that has not passed it yet.
+    unchecked: Mutex<BTreeMap<String, Check>>,
+    /// The processes that have no volume.
+    without_data: Mutex<BTreeSet<String>>,
+}
+
+#[derive(Clone)]
+struct Check {
+    process: String,
+    argv: Vec<String>,
+    limit: Duration,
+}
+
+impl Containers {
+    async fn image(&self, reference: &str, folder: &Path) -> Result<Arc<Image>> {
+        let mut images = self.images.lock().await;
+        if !images.contains_key(reference) {
+            let (name, folder) = (reference.to_owned(), folder.to_owned());
+            let image = tokio::task::spawn_blocking(move || Image::load(&name, &folder)).await??;
+            images.insert(reference.to_owned(), Arc::new(image));
+        }
+        Ok(images[reference].clone())
+    }
+
+    /// Runs the node's health check until it has passed once. A check occupies the agent, so that a later one could
+    /// delay the healing of a fault.
+    pub(super) async fn healthy(&self, node: &NodeHandle) -> Result<()> {
+        let unchecked = || self.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(Check { process, argv, limit }) = unchecked().get(node.name()).cloned() else {
+            return Ok(());
+        };
+        if let Some(failure) = node.check(Spawn::new(&process, argv), limit).await? {
+            bail!("the health check of {process} {failure}");
+        }
+        unchecked().remove(node.name());
+        Ok(())
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let names = self.without_data.lock().unwrap_or_else(PoisonError::into_inner);
+        let warning =
+            |name| format!("{name} has no volume, so power failures and disk faults do not reach its files");
+        names.iter().map(warning).collect()
+    }
+}
+
+impl FileTarget {
+    /// Prepares the image of a process on a node, and returns the command to start there.
+    pub(super) async fn prepare_container(
+        &self,
+        process: &Process,
+        reference: &str,
+        cluster: &Cluster,
+        node: &NodeHandle,
+    ) -> Result<Vec<String>> {
+        let places = self.places(&node.node);
+        let usual = Service::default();
+        let service = process.service.as_ref().unwrap_or(&usual);
+        // A compose file has no placeholders.
+        let fill = |text: &str| if process.service.is_some() { text.to_owned() } else { places.fill(text) };
+        let words = |words: &[String]| (!words.is_empty()).then(|| self.command(words, &node.node));
+        let image = self.containers.image(&fill(reference), &self.folder).await?;
+        let config = &image.config;
+
+        let command = service.command.clone().or_else(|| words(&process.command));
+        let argv = match service.entrypoint.clone().or_else(|| words(&process.argv)) {
+            Some(entrypoint) => [entrypoint, command.unwrap_or_default()],
+            None => {
+                [config.entrypoint.clone(), command.or(config.cmd.clone())].map(Option::unwrap_or_default)
+            }
+        }
+        .concat();
+        let program = argv.first().with_context(|| format!("{}: the image has no command", process.name))?;
+
+        let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
+        let of_image = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
+        env.extend(of_image.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        env.extend(process.env.iter().map(|(name, value)| (name.clone(), fill(value))));
+        let mut account =
+            image.account(&fill(process.user.as_ref().or(config.user.as_ref()).map_or("", |it| it)))?;
+        if account.uid == 0 {
+            account = image.account_of_script(program, &env["PATH"]).unwrap_or(account);
+        }
+        env.entry("HOME".to_owned()).or_insert(account.home);
+        env.entry("HOSTNAME".to_owned())
+            .or_insert(service.hostname.clone().unwrap_or(node.name().to_owned()));
+
+        let of_image = config.volumes.iter().flat_map(BTreeMap::keys);
+        let volumes = self.volumes(of_image.cloned().chain(process.volumes.iter().map(|it| fill(it))))?;
+        if !volumes.iter().any(|volume| volume.is_data) && !argv.iter().any(|word| word.contains("{data}")) {
+            self.containers
+                .without_data
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(process.name.clone());
+        }
+        let workdir = service.working_dir.as_ref().or(config.working_dir.as_ref());
+        node.prepare_container(Container {
+            name: process.name.clone(),
+            image: image.root.clone(),
+            uid: account.uid,
+            gid: account.gid,
+            workdir: Path::new("/").join(workdir.map_or("", |it| it)),
+            hostname: service.hostname.clone(),
+            hosts: self.hosts(cluster),
+            env,
+            volumes,
+        })
+        .await?;
+
+        let test = service.health_test.as_ref().or(config.healthcheck.as_ref().map(|check| &check.test));
+        if let Some(argv) = test.filter(|_| !node.was_started()).and_then(|test| check_command(test)) {
+            let limit = service.health_timeout.map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
+            let mut unchecked = self.containers.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+            unchecked.insert(node.name().to_owned(), Check { process: process.name.clone(), argv, limit });
+        }
+        Ok(argv)
+    }
+
+    /// Reads volumes in the form `[SOURCE:]TARGET[:ro]`. A later one replaces an earlier one with its target.
+    fn volumes(&self, texts: impl Iterator<Item = String>) -> Result<Vec<Volume>> {
+        let mut volumes = BTreeMap::new();
+        for text in texts {
+            let (source, target, mode) = match Vec::from_iter(text.split(':')).as_slice() {
+                [target] => ("", *target, ""),
+                [source, target] => (*source, *target, ""),
+                [source, target, mode] => (*source, *target, *mode),
+                _ => bail!("volume {text}: write it as [SOURCE:]TARGET[:ro]"),
+            };
+            let is_below_root = target.starts_with('/') && Path::new(target).file_name().is_some();
+            ensure!(is_below_root, "volume {text}: its place in the image must be a path such as /data");
+            let source = match source.strip_prefix("~/") {
+                Some(rest) => Some(std::env::home_dir().unwrap_or_default().join(rest)),
+                None => source.starts_with(['.', '/']).then(|| self.folder.join(source)),
+            };
+            let source = source.map(|source| visible(&source)).transpose()?;
+            let is_data = !mode.split(',').any(|flag| flag == "ro");
+            volumes.insert(PathBuf::from(target), Volume { target: target.into(), source, is_data });
+        }
+        Ok(volumes.into_values().collect())
+    }
+
+    /// The lines of `/etc/hosts` with the names of all services.
+    fn hosts(&self, cluster: &Cluster) -> String {
+        let mut text = String::new();
+        for (process, service) in self.spec.process.iter().filter_map(|it| Some((it, it.service.as_ref()?))) {
+            for node in process.on.iter().filter_map(|id| cluster.nodes.get(id - 1)) {
+                text.push_str(&format!("{} {}\n", node.node.ip, service.names.join(" ")));
+            }
+        }
+        text
+    }
+
+    /// Waits for the services that this one depends on.
+    pub(super) async fn await_dependencies(&self, process: &Process, cluster: &Cluster) -> Result<()> {
+        for (name, needs_health) in process.service.iter().flat_map(|service| &service.depends_on) {
+            let ids =
+                self.spec.process.iter().filter(|other| other.name == *name).flat_map(|other| &other.on);
+            for node in ids.filter_map(|id| cluster.nodes.get(id - 1)) {
+                let deadline = Instant::now() + self.ready_within();
+                loop {
+                    let state = match node.was_started() {
+                        false => Err(anyhow!("it was not started")),
+                        true if !needs_health => Ok(()),
+                        true if node.has_ended().await? => bail!("{name} has ended: see {name}.log"),
+                        true => self.containers.healthy(node).await,
+                    };
+                    match state {
+                        Ok(()) => break,
+                        Err(error) if Instant::now() > deadline => {
+                            return Err(
+                                error.context(StartTimeout(format!("{} waited for {name}", process.name)))
+                            );
+                        }
+                        Err(_) => sleep(TRY_EVERY).await,
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Loads all images, so that no node waits for another whose image is missing.
+    pub(super) async fn load_images(&self) -> Result<()> {
+        let services = self.spec.process.iter().filter(|process| process.service.is_some());
+        for reference in services.filter_map(|process| process.image.as_ref()) {
+            self.containers.image(reference, &self.folder).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The command of a health check in Docker's form; `None` for `["NONE"]`.
+fn check_command(test: &[String]) -> Option<Vec<String>> {
+    match test.split_first()? {
+        (kind, argv) if kind == "CMD" => Some(argv.to_vec()),
+        (kind, line) if kind == "CMD-SHELL" => Some(vec!["/bin/sh".into(), "-c".into(), line.join(" ")]),
+        _ => None,
+    }
+}
+
+/// Refuses a path that nodes would take for missing, because they have a `/tmp` and a `/run` of their own.
+fn visible(path: &Path) -> Result<PathBuf> {
+    let Ok(path) = path.canonicalize() else { return Ok(path.to_owned()) };
+    let is_kept =
+        std::env::current_dir().is_ok_and(|here| here != Path::new("/tmp") && path.starts_with(here));
+    if path.starts_with("/run") || (path.starts_with("/tmp") && !is_kept) {
+        let remedy = "start squall in the folder that holds it, or move it out of /tmp and /run";
+        bail!(Unavailable::new(format!("nodes cannot see {}", path.display()), remedy));
+    }
+    Ok(path)
+}
