@@ -110,7 +110,8 @@ fn glue_commands(text: &str) -> String {
         let begins_clause = glued.is_empty() || glued.ends_with([':', ',']) || word.starts_with('(');
         glued += if is_quoted || is_command { GLUE } else { " " };
         glued += word;
-        is_quoted ^= word.matches('`').count() % 2 == 1 && (is_quoted || text.matches('`').count() % 2 == 0);
+        is_quoted ^=
+            word.matches('`').count() % 2 == 1 && (is_quoted || text.matches('`').count().is_multiple_of(2));
         is_command |= begins_clause && PROGRAMS.contains(&word.trim_start_matches('('));
         is_command &= !word.trim_end_matches([',', '.']).ends_with([';', ')']);
     }

@@ -17,6 +17,12 @@ use crate::sys;
 /// Holds a folder for each process that runs in an image. It is in memory, and lasts as long as the node.
 const CONTAINERS: &str = "/run/containers";
 
+/// The folders that a process in an image shares with its node.
+const SHARED: [&str; 3] = ["/proc", "/dev", "/sys"];
+
+/// Parts of the paths of files that need not survive a power failure.
+const TRANSIENT: [&str; 7] = ["/run/", "/var/log/", ".pid", ".lock", ".log", "hsperfdata", "__pycache__"];
+
 /// The image in which a process runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -67,16 +73,29 @@ impl Root {
             container.hostname.as_ref().map(sethostname).transpose().context("setting the host name")?;
             // As in Docker, any user may listen on any port. Without the setting, only low ports are affected.
             let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-            fs::write(own.join("hosts"), fs::read_to_string("/run/hosts")? + &container.hosts)?;
+            // A service may be called like another node, such as n1.
+            let is_taken =
+                |line: &&str| container.hosts.split_whitespace().any(|it| line.ends_with(&format!(" {it}")));
+            let of_node = fs::read_to_string("/run/hosts")?;
+            let kept =
+                String::from_iter(of_node.lines().filter(|it| !is_taken(it)).flat_map(|it| [it, "\n"]));
+            fs::write(own.join("hosts"), kept + &container.hosts)?;
         }
         let mut wanted = vec![(own.join("hosts"), PathBuf::from("/etc/hosts"))];
-        let shared = ["/proc", "/dev", "/sys"].map(Path::new).into_iter().chain([data]);
+        let shared = SHARED.map(Path::new).into_iter().chain([data]);
         wanted.extend(shared.filter(|it| it.exists()).map(|it| (it.to_owned(), it.to_owned())));
         let mut data_volumes = Vec::new();
         container.volumes.sort_by(|one, other| one.target.cmp(&other.target));
         for volume in &container.volumes {
             let in_image = resolve(&path, &volume.target)?;
-            let name = volume.target.to_string_lossy().trim_matches('/').replace('/', "-");
+            let is_below = |folder: &str| in_image.starts_with(path.join(&folder[1..]));
+            ensure!(
+                is_below("/dev/shm") || !SHARED.into_iter().any(is_below),
+                "a volume cannot be at {}: that folder is the machine's",
+                volume.target.display()
+            );
+            let name =
+                volume.target.to_string_lossy().trim_matches('/').replace('+', "%2B").replace('/', "+");
             let is_data = volume.is_data && !volume.source.as_ref().is_some_and(|source| source.is_file());
             let place = if is_data { data.join(&container.name) } else { own.join("copies") }.join(name);
             if !place.try_exists()? {
@@ -111,6 +130,27 @@ impl Root {
         }
         self.binds.push((source, at));
         Ok(())
+    }
+
+    /// A file that the process has written outside of its volumes, where disk faults do not act.
+    pub(super) fn unprotected_file(&self) -> Option<PathBuf> {
+        let upper = self.path.with_file_name("upper");
+        let mut paths = vec![upper.clone()];
+        while let Some(path) = paths.pop() {
+            let (Ok(found), Ok(name)) = (fs::symlink_metadata(&path), path.strip_prefix(&upper)) else {
+                continue;
+            };
+            let name = Path::new("/").join(name);
+            if found.is_dir() {
+                paths.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+            } else if found.is_file()
+                && found.len() > 0
+                && !TRANSIENT.iter().any(|part| name.to_string_lossy().contains(part))
+            {
+                return Some(name);
+            }
+        }
+        None
     }
 
     /// A command with the image's environment. The program is looked up after the root was entered.

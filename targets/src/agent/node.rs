@@ -130,8 +130,9 @@ impl Node {
                 container.env.values_mut().for_each(|value| *value = value.replace(DATA_DIR, &data));
                 let root = Root::prepare(container, &self.data)?;
                 self.points.iter().for_each(|points| points.add_volumes(&root.data_volumes));
+                let what = root.unprotected_file().map(|file| file.display().to_string()).into();
                 self.manners.entry(name).or_default().root = Some(root);
-                return Ok(Reply::Done);
+                return Ok(Reply::Observed { what });
             }
             Message::Check { command, limit_ms } => {
                 let manner = self.manners.get(&command.name).context("the process was not prepared")?;

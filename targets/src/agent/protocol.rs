@@ -175,7 +175,7 @@ pub enum Message {
     },
     /// Make what a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
-    /// From now on, start a process in this image. Reply: `Done`.
+    /// From now on, start a process in this image. Reply: `Observed`, with a file outside of its volumes, or null.
     #[doc(hidden)]
     Container(Container),
     /// Run a command in the image of the process with its name. Reply: `Observed`, with why it failed, or null.

@@ -116,12 +116,9 @@ impl NodeHandle {
         }
     }
 
-    /// Makes a process run in an image from now on.
-    pub(crate) async fn prepare_container(&self, container: Container) -> Result<()> {
-        match self.accepted(self.agent.send_message(Message::Container(container)).await?)? {
-            Reply::Done => Ok(()),
-            other => self.unexpected("container", &other),
-        }
+    /// Makes a process run in an image from now on. Returns a file that it has written outside of its volumes.
+    pub(crate) async fn prepare_container(&self, container: Container) -> Result<Option<String>> {
+        self.observed("container", Message::Container(container)).await
     }
 
     /// Runs a health check in the image of a process. Returns why it failed, if it did.

@@ -108,9 +108,7 @@ impl Archive {
             return only(self.json("manifest.json")?);
         }
         if self.reader("index.json").is_err() {
-            bail!(
-                "it has neither manifest.json nor index.json: make it with `docker save`, not `docker export`"
-            );
+            bail!("it has neither manifest.json nor index.json: it is cut off, or not from `docker save`");
         }
         let mut document: OciDocument = self.json("index.json")?;
         for _ in 0..NESTING_MAX {

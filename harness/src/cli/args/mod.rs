@@ -338,7 +338,10 @@ mod tests {
     fn the_command_line_and_the_spec_read_all_flags_alike() {
         let mut used = Vec::new();
         let of_maelstrom = crate::spec::tests::MAELSTROM_FLAGS.split(' ').map(String::from).collect();
-        for words in crate::spec::tests::command_lines().into_iter().chain([of_maelstrom, Vec::new()]) {
+        let of_compose = ["-t", "compose.yaml", "--driver", "etcd"].map(String::from).to_vec();
+        for words in
+            crate::spec::tests::command_lines().into_iter().chain([of_maelstrom, of_compose, Vec::new()])
+        {
             let all = ["squall", "test"].into_iter().chain(words.iter().map(String::as_str));
             let Command::Test(args) = Cli::try_parse_from(all).unwrap().command else { unreachable!() };
             assert_eq!(args.spec(), crate::TestSpec::from_flags(&words).unwrap());

@@ -188,3 +188,38 @@ fn an_image_comes_from_the_store_of_docker() {
     said.code(0);
     assert!(images.folder.latest().holds("nodes/n1/db.log", FIRST_REPORT));
 }
+
+/// The services are called like the other's node.
+const CROSSED: &str = r#"
+services:
+  n2:
+    image: ./sh.tar
+    volumes: [/x/y, /x-y]
+    command: ['echo kept > /state; echo > /x/y/f; while read -r l; do echo "$$l"; done < /etc/hosts;
+      echo /x-y/*; echo > /done; exec sleep 600']
+    healthcheck: {test: test -e /done}
+  n1: {image: ./sh.tar, command: [exec sleep 600], healthcheck: {disable: true}}
+x-squall:
+  client: {op-sets: [echo], argv: [sed, -u, 's/"f":"echo"/"type":"ok"/']}
+"#;
+
+#[test]
+fn services_keep_their_names_and_what_a_run_cannot_cover_is_named() {
+    let images = reporter();
+    images.folder.write("compose.yaml", CROSSED);
+    images.folder.write("compose.override.yaml", "");
+    images.folder.write("kill.toml", "[[step]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill:n1'\n");
+    let said = images.squall("test -t compose.yaml -w echo --schedule kill.toml --time-limit 2s").code(0);
+    let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
+    for warning in ["n2 wrote /state outside", "n1 has no volume", "compose.override.yaml was not read"] {
+        assert!(words.contains(warning), "{words}");
+    }
+    let log = images.folder.latest().text("nodes/n1/n2.log");
+    assert!(log.contains("10.92.0.2 n1\n") && !log.contains("10.92.0.1 n1\n"), "{log}");
+    assert!(log.contains("/x-y/*"), "{log}");
+    for (volume, error) in [("./typo:/c:ro", "typo does not exist"), ("/dev/null", "is the machine's")] {
+        images.folder.write("compose.yaml", CROSSED.replace("/x/y,", &format!("'{volume}',")));
+        let said = images.squall("test -t compose.yaml -w echo");
+        assert!(said.code != 0 && said.stderr.contains(error), "{said:#?}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Processes that run in images: their command, user and volumes, their health checks, and their order of start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -28,8 +28,8 @@ pub(super) struct Containers {
     images: tokio::sync::Mutex<BTreeMap<String, Arc<Image>>>,
     /// The health check of each node that has not passed it yet.
     unchecked: Mutex<BTreeMap<String, Check>>,
-    /// The processes that have no volume.
-    without_data: Mutex<BTreeSet<String>>,
+    /// For each process, why disk faults may miss its data.
+    unprotected: Mutex<BTreeMap<String, String>>,
 }
 
 #[derive(Clone)]
@@ -65,10 +65,10 @@ impl Containers {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        let names = self.without_data.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.unprotected.lock().unwrap_or_else(PoisonError::into_inner);
         let warning =
-            |name| format!("{name} has no volume, so power failures and disk faults do not reach its files");
-        names.iter().map(warning).collect()
+            |(name, why)| format!("{name} {why}, so power failures and disk faults may miss its data");
+        all.iter().map(warning).collect()
     }
 }
 
@@ -115,15 +115,9 @@ impl FileTarget {
 
         let of_image = config.volumes.iter().flat_map(BTreeMap::keys);
         let volumes = self.volumes(of_image.cloned().chain(process.volumes.iter().map(|it| fill(it))))?;
-        if !volumes.iter().any(|volume| volume.is_data) && !argv.iter().any(|word| word.contains("{data}")) {
-            self.containers
-                .without_data
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(process.name.clone());
-        }
+        let has_data = volumes.iter().any(|it| it.is_data) || argv.iter().any(|word| word.contains("{data}"));
         let workdir = service.working_dir.as_ref().or(config.working_dir.as_ref());
-        node.prepare_container(Container {
+        let container = Container {
             name: process.name.clone(),
             image: image.root.clone(),
             uid: account.uid,
@@ -133,12 +127,19 @@ impl FileTarget {
             hosts: self.hosts(cluster),
             env,
             volumes,
-        })
-        .await?;
+        };
+        let stray = node.prepare_container(container).await?;
+        let why = stray.map(|file| format!("wrote {file} outside of its volumes"));
+        let why = why.or((!has_data).then(|| "has no volume".to_owned()));
+        let why = why.map(|why| (process.name.clone(), why));
+        self.containers.unprotected.lock().unwrap_or_else(PoisonError::into_inner).extend(why);
 
         let test = service.health_test.as_ref().or(config.healthcheck.as_ref().map(|check| &check.test));
         if let Some(argv) = test.filter(|_| !node.was_started()).and_then(|test| check_command(test)) {
-            let limit = service.health_timeout.map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
+            let limit = service
+                .health_timeout
+                .filter(|it| !it.is_zero())
+                .map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
             let mut unchecked = self.containers.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
             unchecked.insert(node.name().to_owned(), Check { process: process.name.clone(), argv, limit });
         }
@@ -163,6 +164,9 @@ impl FileTarget {
             };
             let source = source.map(|source| visible(&source)).transpose()?;
             let is_data = !mode.split(',').any(|flag| flag == "ro");
+            if let Some(missing) = source.as_ref().filter(|source| !is_data && !source.exists()) {
+                bail!("volume {text}: {} does not exist", missing.display());
+            }
             volumes.insert(PathBuf::from(target), Volume { target: target.into(), source, is_data });
         }
         Ok(volumes.into_values().collect())

@@ -117,8 +117,9 @@ impl FileTarget {
         let folder = fs::canonicalize(folder.unwrap_or(Path::new(".")))
             .with_context(|| format!("the folder of {}", path.display()))?;
         if compose::is_compose(path) {
-            let (spec, file_warnings) = compose::parse(&text, &folder, driver)
+            let (spec, mut file_warnings) = compose::parse(&text, &folder, driver)
                 .with_context(|| format!("compose file {}", path.display()))?;
+            file_warnings.extend(compose::override_warning(path));
             return Ok(FileTarget { file_warnings, ..FileTarget::new(spec, folder)? });
         }
         FileTarget::parse(&text, folder).with_context(|| format!("target file {}", path.display()))
@@ -421,7 +422,7 @@ impl Target for FileTarget {
     }
 
     fn ready_within(&self) -> Duration {
-        self.spec.ready.as_ref().and_then(Question::within).unwrap_or(READY_MAX)
+        self.spec.ready.as_ref().and_then(Question::within).or(self.spec.ready_within).unwrap_or(READY_MAX)
     }
 
     async fn ready(&self, node: &NodeHandle) -> Result<()> {

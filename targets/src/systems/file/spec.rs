@@ -48,6 +48,9 @@ pub(super) struct Spec {
     /// Whether a node answers clients. Without it, it does as soon as its processes run.
     #[serde(default)]
     pub(super) ready: Option<Question>,
+    /// How long nodes may take to become ready, where a compose file has no question for that.
+    #[serde(skip)]
+    pub(super) ready_within: Option<Duration>,
     /// Steps that run once on the first node, after all nodes are ready.
     #[serde(default)]
     pub(super) setup: Vec<Question>,

@@ -12,6 +12,7 @@ use squall_history::{Unknown, text};
 
 use self::service::{entries, items, translate};
 use self::yaml::Variables;
+use super::question::duration;
 use super::shipped;
 use super::spec::{Process, Spec};
 use crate::cluster::local::NODES_MAX;
@@ -20,6 +21,9 @@ use crate::systems::drivers;
 /// The tables of a target file that `x-squall` may have.
 const TABLES: [&str; 9] =
     ["client", "crashes", "hunt", "maintenance", "options", "primaries", "ready", "settled", "setup"];
+
+/// Variables that every shell has.
+const USUAL: [&str; 3] = ["HOME", "PWD", "USER"];
 
 pub(super) fn is_compose(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
@@ -40,13 +44,15 @@ pub(super) fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(
     let mut unsupported = Vec::from_iter(unknown.cloned());
     for (_, volume) in entries(file.remove("volumes").unwrap_or_default()) {
         let keys = entries(volume).into_iter().map(|(key, _)| key);
-        unsupported.extend(keys.filter(|key| key == "external").map(|key| format!("volumes.{key}")));
+        unsupported.extend(
+            keys.filter(|key| key == "external" || key == "driver_opts").map(|key| format!("volumes.{key}")),
+        );
     }
     let (mut processes, mut nodes, mut volume_users) = (Vec::new(), 0, BTreeMap::new());
     for name in &names {
-        let keys = Map::from_iter(entries(file["services"][name].take()));
+        let mut keys = Map::from_iter(entries(file["services"][name].take()));
         // As with `docker compose up`, a service that needs a profile is not started.
-        if keys.contains_key("profiles") {
+        if !items(keys.remove("profiles").unwrap_or_default()).is_empty() {
             continue;
         }
         let service = translate(name, keys, folder, &variables).with_context(|| format!("service {name}"))?;
@@ -75,18 +81,38 @@ pub(super) fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(
     );
     check_dependencies(&processes)?;
 
+    // A time limit alone keeps the driver's own check.
+    let ready = own.get("ready").and_then(Value::as_object).filter(|ready| ready.len() == 1);
+    let within = ready.and_then(|ready| ready.get("within")?.as_str()).map(duration).transpose()?;
+    own.retain(|key, _| key != "ready" || within.is_none());
     let mut spec = client_spec(own, driver.or(of_file.first().map(String::as_str)))?;
     let client = spec.client.as_mut().context(
-        "squall needs a client for it: name a built-in one, such as --driver etcd, or describe one in x-squall",
+        "squall needs a client for it: name a built-in one, such as -o driver=etcd, or describe one in x-squall",
     )?;
     for name in &clients {
         client.on.extend(&find(&processes, name).context("x-squall.clients")?.on);
     }
-    (spec.nodes, spec.process) = (Some(nodes), processes);
+    (spec.nodes, spec.process, spec.ready_within) = (Some(nodes), processes, within);
     spec.check()?;
     let unset =
         variables.unset.iter().map(|name| format!("the variable {name} is not set, and was read as empty"));
-    Ok((spec, unset.collect()))
+    let of_shell = variables
+        .used
+        .iter()
+        .filter(|name| std::env::var_os(name).is_some() && !USUAL.contains(&name.as_str()));
+    let of_shell = of_shell
+        .map(|name| format!("the run does not store the variable {name}: set it again to repeat the run"));
+    Ok((spec, unset.chain(of_shell).collect()))
+}
+
+/// A warning if `docker compose up` would merge another file into this one.
+pub(super) fn override_warning(path: &Path) -> Option<String> {
+    let other = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
+    let other = other.into_iter().find(|other| other.is_file())?;
+    Some(format!(
+        "{} was not read: test the output of `docker compose config` to include it",
+        other.display()
+    ))
 }
 
 fn find<'a>(processes: &'a [Process], name: &str) -> Result<&'a Process> {
@@ -176,6 +202,17 @@ mod tests {
         // Options that only change the arguments of the built-in target would have no effect.
         assert_eq!(Vec::from_iter(spec.options.keys()), ["reads"]);
         assert!(spec.primaries.is_some());
+    }
+
+    #[test]
+    fn variables_of_the_shell_are_named_and_a_time_limit_needs_no_question() {
+        let text = "\u{feff}services: {a: {image: a, profiles: [], user: $PATH$NO_SUCH}}\n\
+                    x-squall: {ready: {within: 3s}}";
+        let (spec, warnings) = parse(text, Path::new("/no/such/folder"), Some("etcd")).unwrap();
+        assert!(
+            warnings[0].contains("NO_SUCH is not set") && warnings[1].contains("variable PATH: set it again")
+        );
+        assert!(spec.ready.is_none() && spec.ready_within.unwrap().as_secs() == 3);
     }
 
     #[test]

@@ -52,6 +52,8 @@ pub(super) fn translate(
     let image =
         text(&take("image")).context("it has no `image`: build it, and name the result with `image`")?;
 
+    ensure!(!image.is_empty(), "its `image` is empty: is a variable not set?");
+
     let mut env = BTreeMap::new();
     for file in items(take("env_file")) {
         let path = folder.join(text(file.get("path").unwrap_or(&file)).context("env_file names no file")?);
@@ -93,7 +95,8 @@ pub(super) fn translate(
             _ => unsupported.push(format!("deploy.{key}")),
         }
     }
-    let replicas = text(&replicas).map_or(Ok(1), |it| it.parse()).context("replicas is not a number")?;
+    let replicas: usize =
+        text(&replicas).map_or(Ok(1), |it| it.parse()).context("replicas is not a number")?;
 
     let health = take("healthcheck");
     let health_test = match &health["test"] {
@@ -114,7 +117,7 @@ pub(super) fn translate(
         entrypoint: words(take("entrypoint")).context("entrypoint")?,
         command: words(take("command")).context("command")?,
         working_dir: text(&take("working_dir")),
-        hostname,
+        hostname: hostname.or_else(|| (replicas == 1).then(|| name.to_owned())),
         names,
         depends_on,
         health_test,

@@ -8,11 +8,15 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::{Map, Value};
 use yaml_rust2::{Yaml, YamlLoader};
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 /// The values of variables, and the names that were used without one.
 #[derive(Default)]
 pub(super) struct Variables {
     pub(super) values: BTreeMap<String, String>,
     pub(super) unset: BTreeSet<String>,
+    /// The names that were used with a value.
+    pub(super) used: BTreeSet<String>,
 }
 
 impl Variables {
@@ -34,6 +38,7 @@ impl Variables {
         let text = fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
         let mut known = Variables { values: self.values.clone(), ..Variables::default() };
         let mut found = BTreeMap::new();
+        let text = text.trim_start_matches(BYTE_ORDER_MARK);
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let line = line.strip_prefix("export ").unwrap_or(line);
             let Some((name, value)) = line.split_once('=') else {
@@ -42,7 +47,10 @@ impl Variables {
             };
             let (name, value) = (name.trim().to_owned(), value.trim_start());
             let quoted = |quote: char| {
-                let text = value[1..].rsplit_once(quote).map(|(text, _)| text);
+                let text = value[1..]
+                    .match_indices(quote)
+                    .map(|(end, _)| &value[1..=end])
+                    .find(|it| !it.ends_with('\\'));
                 text.with_context(|| format!("{}: the value of {name} must end on its line", path.display()))
             };
             let value = match value.chars().next() {
@@ -79,6 +87,7 @@ impl Variables {
 
     fn expression(&mut self, text: &str) -> Result<String> {
         let (name, rule) = text.split_at(name_length(text));
+        self.used.extend(self.values.contains_key(name).then(|| name.to_owned()));
         let value =
             self.values.get(name).filter(|value| !(rule.starts_with(':') && value.is_empty())).cloned();
         match (rule.strip_prefix(':').unwrap_or(rule).split_at_checked(1), value) {
@@ -137,7 +146,7 @@ fn closing_brace(text: &str) -> Option<usize> {
 
 /// The document, and the names of its services in the order of the file.
 pub(super) fn parse(text: &str, variables: &mut Variables) -> Result<(Map<String, Value>, Vec<String>)> {
-    let documents = YamlLoader::load_from_str(text)?;
+    let documents = YamlLoader::load_from_str(text.trim_start_matches(BYTE_ORDER_MARK))?;
     let [document] = documents.as_slice() else { bail!("a compose file has one YAML document") };
     let Value::Object(file) = variables.convert(document)? else { bail!("it has no `services`") };
     let written = document["services"].as_hash().into_iter().flat_map(|services| services.keys());
@@ -176,7 +185,7 @@ mod tests {
     #[test]
     fn a_file_of_variables_has_quotes_and_comments() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&file, "# no\nexport B=$A # why\nC='$A #'\nD=\"$B\\n\"\nA\nE=\n").unwrap();
+        fs::write(&file, "\u{feff}# no\nexport B=$A # why\nC='$A #' # it's\nD=\"$B\\n\"\nA\nE=\n").unwrap();
         let read = variables().read_file(file.path()).unwrap();
         assert_eq!(Vec::from_iter(read.values()), ["a", "a", "$A #", "a\n", ""]);
     }
