@@ -110,7 +110,8 @@ fn a_lost_write_comes_with_its_log_lines_its_packets_its_data_and_a_bug_report()
         "Lost for good",
         &format!("| add {element} | ok |"),
         ": partition ",
-        "became leader",
+        // Which lines are chosen depends on the node that wins the election, and on when it does.
+        "log lines around it\n\n```text\n",
         "of 1 run ",
     ] {
         assert!(issue.contains(text), "{text:?} is not in {issue}");
