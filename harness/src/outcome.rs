@@ -32,7 +32,7 @@ pub struct TestOutcome {
     /// The crash points at which faults were injected before the worst anomaly, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
-    /// What every node returned for the keys of the worst anomaly after all faults were healed, such as
+    /// The answers of all nodes for the keys of the worst anomaly after all faults were healed, such as
     /// `lost for good: no node has element 7`. Only the run itself can tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_healing: Option<String>,

@@ -427,7 +427,7 @@ impl Stage {
             } else {
                 "healing"
             }));
-            // Whatever happened, nothing stays broken; healing what the generators healed already does nothing.
+            // All faults are healed, however the run ended. Healing a fault a second time does nothing.
             recovery_wait.heal(&chaos, outcome.is_ok() && !ending.is_violated()).await
         };
         self.notes.extend(unhealed.iter().map(not_healed));

@@ -55,7 +55,7 @@ pub(crate) struct Volume {
 /// A root that is ready to be entered.
 pub(super) struct Root {
     path: PathBuf,
-    /// What is mounted where, in this order, at each start.
+    /// The source and mount point of each bind, mounted in this order at each start.
     binds: Vec<(PathBuf, PathBuf)>,
     /// The path that the process sees for each volume in the data directory, and its place there.
     pub(super) data_volumes: Vec<(PathBuf, PathBuf)>,

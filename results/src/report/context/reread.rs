@@ -97,7 +97,7 @@ impl Reread {
         })
     }
 
-    /// What the last answer of each node shows.
+    /// The conclusion from the last answer of each node.
     pub fn conclude(&self, answers: Vec<(String, Result<Value, String>)>) -> AfterHealing {
         let mut after = AfterHealing { witness: self.witness.clone(), ..AfterHealing::default() };
         for (node, answer) in answers {

@@ -75,7 +75,7 @@ pub struct KeptData {
 pub struct Reruns {
     /// The runs that came to a verdict.
     pub runs: usize,
-    /// Those that were invalid.
+    /// The runs that were invalid.
     pub invalid: usize,
 }
 

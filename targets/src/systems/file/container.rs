@@ -22,7 +22,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// The longest that a health check may take, below the 30 s for which the controller waits for an agent.
 const CHECK_MAX: Duration = Duration::from_secs(20);
 
-/// What a target has learned about its containers.
+/// The loaded images, pending health checks and warnings of a target's containers.
 #[derive(Default)]
 pub(super) struct Containers {
     images: tokio::sync::Mutex<BTreeMap<String, Arc<Image>>>,

@@ -122,7 +122,7 @@ pub(super) struct Process {
     /// Folders of the image that are in the data directory, and files of this machine: `[SOURCE:]TARGET[:ro]`.
     #[serde(default)]
     pub(super) volumes: Vec<String>,
-    /// What only a compose file says.
+    /// The settings that only a compose file has.
     #[serde(skip)]
     pub(super) service: Option<Service>,
     /// Environment variables.

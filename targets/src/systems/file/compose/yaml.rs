@@ -20,7 +20,7 @@ pub(super) struct Variables {
 }
 
 impl Variables {
-    /// Those of the environment, and below them those of `.env` in this folder.
+    /// The variables of `.env` in this folder, overridden by the environment.
     pub(super) fn of(folder: &Path) -> Result<Variables> {
         let text = |text: std::ffi::OsString| text.into_string().ok();
         let values = std::env::vars_os().filter_map(|(name, value)| text(name).zip(text(value))).collect();
