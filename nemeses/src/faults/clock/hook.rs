@@ -121,17 +121,17 @@ impl<'a> Hook<'a> {
     }
 
     fn found(&self) -> Result<Found> {
+        let function = &self.vdso.functions[0];
+        let mut code = vec![0; function.len()];
+        self.memory.read_exact_at(&mut code, self.base + function.start as u64)?;
+        if code == self.vdso.image[function.clone()] {
+            return Ok(Found::Genuine);
+        }
         let (stub, [_, _, params]) = clock_stub();
         let mut code = vec![0; params];
         self.memory.read_exact_at(&mut code, self.stub())?;
-        if code == stub[..params] {
-            return Ok(Found::Hooked);
-        }
-        let genuine = &self.vdso.image[self.vdso.functions[0].clone()];
-        let mut code = vec![0; genuine.len()];
-        self.memory.read_exact_at(&mut code, self.base + self.vdso.functions[0].start as u64)?;
-        ensure!(code == genuine, "pid {} has a changed vDSO", self.pid);
-        Ok(Found::Genuine)
+        ensure!(code == stub[..params], "pid {} has a changed vDSO", self.pid);
+        Ok(Found::Hooked)
     }
 
     /// Where our functions lie. They do not replace the kernel's in place: a function there may be as short as a jump.
@@ -161,9 +161,9 @@ impl<'a> Hook<'a> {
         Ok(())
     }
 
+    /// Our functions stay, unused: a signal handler that has interrupted one of them will return to it.
     fn give_back(&self) -> Result<()> {
-        let spare = self.vdso.spare..self.vdso.spare + clock_stub().0.len();
-        for changed in self.vdso.functions.iter().chain([&spare]) {
+        for changed in &self.vdso.functions {
             let code = &self.vdso.image[changed.clone()];
             self.memory.write_all_at(code, self.base + changed.start as u64)?;
         }

@@ -1,5 +1,7 @@
 //! Reads the clock of another process, through that process' own eyes.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,6 +25,9 @@ const STEP_MAX: Duration = Duration::from_secs(60);
 
 /// Where the call shall return to: no code can lie there.
 const NOWHERE: u64 = 0x10;
+
+/// The bytes of stack that the call may use, its result included.
+const SCRATCH: usize = 2048;
 
 /// What clock 0 (CLOCK_REALTIME) or 1 (CLOCK_MONOTONIC) shows to the process, in nanoseconds: its main thread is
 /// stopped, calls its own `clock_gettime`, and goes on where it was.
@@ -50,21 +55,27 @@ pub(super) fn offset(pid: i32, vdso: &Vdso, which: usize) -> Result<(i64, i64, D
     Ok((seen - true_ns, true_ns, Duration::from_nanos((after - before) as u64)))
 }
 
+/// Runs the call on the far end of the main thread's stack, whose content is put back afterwards. The thread's present
+/// stack may have no room: below that of a goroutine lies the memory of another, which goes on running.
 fn call(thread: &Tracee, entry: u64, clock: u64) -> Result<i64> {
     let id = thread.id();
+    let scratch = vdso::mapping(&id.to_string(), "[stack]")?.context("it has no stack")?.start;
+    let memory = File::options().read(true).write(true).open(format!("/proc/{id}/mem"))?;
+    let mut content = [0; SCRATCH];
+    memory.read_exact_at(&mut content, scratch)?;
     let saved = ptrace::getregs(id)?;
-    // Below what the interrupted function may use without saying so.
-    let result = (saved.rsp - 1024) & !63;
+    let result = scratch + SCRATCH as u64 - 16;
     let mut registers = saved;
     (registers.rip, registers.rdi, registers.rsi, registers.rsp) = (entry, clock, result, result - 8);
     // Else the kernel would start an interrupted system call anew, with our registers.
     registers.orig_rax = u64::MAX;
-    ptrace::write(id, (result - 8) as ptrace::AddressType, NOWHERE as i64)?;
+    memory.write_all_at(&NOWHERE.to_le_bytes(), result - 8)?;
     ptrace::setregs(id, registers)?;
     let called = step_through(thread);
     let word = |at: u64| ptrace::read(id, at as ptrace::AddressType);
     let time = called.and_then(|()| Ok(word(result)? * 1_000_000_000 + word(result + 8)?));
     ptrace::setregs(id, saved)?;
+    memory.write_all_at(&content, scratch)?;
     time
 }
 

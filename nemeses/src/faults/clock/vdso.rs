@@ -42,18 +42,20 @@ impl Vdso {
 
 /// Where the vDSO of a process lies.
 pub(super) fn find(process: &str) -> Result<Range<u64>> {
+    let range = mapping(process, "[vdso]")?.with_context(|| format!("process {process} has no vDSO"))?;
+    ensure!(range.end > range.start && range.end - range.start <= 1 << 20, "a vDSO of {range:x?}");
+    Ok(range)
+}
+
+/// The addresses of the mapping with this name, such as `[stack]`.
+pub(super) fn mapping(process: &str, name: &str) -> Result<Option<Range<u64>>> {
     let maps = fs::read_to_string(format!("/proc/{process}/maps"))
         .with_context(|| format!("reading the maps of {process}"))?;
-    let line = maps
-        .lines()
-        .find(|line| line.ends_with("[vdso]"))
-        .with_context(|| format!("process {process} has no vDSO"))?;
+    let Some(line) = maps.lines().find(|line| line.ends_with(name)) else { return Ok(None) };
     let address = |text: &str| u64::from_str_radix(text, 16).context("an address");
     let (start, end) =
         line.split_whitespace().next().and_then(|range| range.split_once('-')).context("a range")?;
-    let range = address(start)?..address(end)?;
-    ensure!(range.end > range.start && range.end - range.start <= 1 << 20, "a vDSO of {range:x?}");
-    Ok(range)
+    Ok(Some(address(start)?..address(end)?))
 }
 
 /// The extent of a function in a 64-bit little-endian ELF image (*System V ABI, AMD64 supplement*): looked up in the

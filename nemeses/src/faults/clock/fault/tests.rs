@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::SystemTime;
 
+use super::super::super::processes::tests::Running;
 use super::super::super::testnet::{in_namespaces, measured};
 use super::super::vdso;
 use super::*;
@@ -239,10 +240,86 @@ fn a_clock_function_that_is_a_jump_is_replaced_too() {
         near(reader.ahead_ms()[0], 3.6e6, 500.0);
         assert!(hook.restore().unwrap());
         near(reader.ahead_ms()[0], 0.0, 500.0);
-        let mut image = vec![0; vdso.image.len()];
+        let mut image = vec![0; vdso.spare];
         memory.read_exact_at(&mut image, at).unwrap();
-        assert!(image == vdso.image, "it is as it was");
+        assert!(vdso.image.starts_with(&image), "the kernel's code is as it was");
     });
+}
+
+/// Compiles a C program and starts it. Returns a function that sends it a line and reads its answer.
+fn c_program(source: &str) -> (Running, impl FnMut(&str) -> String + use<>) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("program");
+    std::fs::write(path.with_extension("c"), source).unwrap();
+    assert!(
+        Command::new("cc").arg(path.with_extension("c")).arg("-o").arg(&path).status().unwrap().success()
+    );
+    let mut child = Command::new(path).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let (mut input, mut lines) =
+        (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()).lines());
+    assert_eq!(lines.next().unwrap().unwrap(), "up");
+    let ask = move |text: &str| {
+        let _ = input.write_all(text.as_bytes());
+        lines.next().map_or("ended".to_owned(), Result::unwrap)
+    };
+    (Running(child), ask)
+}
+
+/// Regression: healing removed the code that the handler returned to. Go handles every signal, SIGCONT too.
+#[test]
+fn a_signal_handler_that_interrupted_a_clock_read_survives_the_healing() {
+    const PROGRAM: &str = r#"
+        #include <signal.h>
+        #include <time.h>
+        #include <unistd.h>
+        static volatile int waited;
+        static void wait_for_line(int signal) { char c; write(1, "in\n", 3); read(0, &c, 1); waited = 1; }
+        int main(void) {
+            signal(SIGUSR1, wait_for_line);
+            write(1, "up\n", 3);
+            for (struct timespec now;; clock_gettime(CLOCK_REALTIME, &now))
+                if (waited) { waited = 0; write(1, "out\n", 4); }
+        }"#;
+    if !squall_testkit::has(&["cc"]) {
+        return;
+    }
+    let ((program, mut ask), vdso) = (c_program(PROGRAM), Vdso::own().unwrap());
+    let hook = Hook::open(program.pid(), &vdso).unwrap().unwrap();
+    for _ in 0..20 {
+        hook.skew(&"offset=1h".parse::<Skew>().unwrap().by_clock(0), now(), [0; 2], false).unwrap();
+        // Time to enter our function, where it then spends most of its time.
+        thread::sleep(Duration::from_millis(5));
+        nix::sys::signal::kill(nix::unistd::Pid::from_raw(program.pid()), nix::sys::signal::SIGUSR1).unwrap();
+        assert_eq!(ask(""), "in");
+        assert!(hook.restore().unwrap());
+        assert_eq!(ask("\n"), "out");
+    }
+}
+
+/// Regression: the reading wrote 1 KiB below the stack pointer, which in Go is the stack of another goroutine.
+#[test]
+fn a_reading_leaves_the_memory_below_a_small_stack_alone() {
+    const PROGRAM: &str = r#"
+        #include <string.h>
+        #include <ucontext.h>
+        #include <unistd.h>
+        static char memory[8192], zeros[4096], c;
+        static void wait_for_line(void) { write(1, "up\n", 3); read(0, &c, 1); }
+        int main(void) {
+            ucontext_t outer, small;
+            write(1, "", 0), read(0, &c, 0); /* Lets the dynamic linker work on the large stack. */
+            getcontext(&small);
+            small.uc_stack.ss_sp = memory + 4096, small.uc_stack.ss_size = 512, small.uc_link = &outer;
+            makecontext(&small, wait_for_line, 0);
+            swapcontext(&outer, &small);
+            write(1, memcmp(memory, zeros, 4096) ? "broken\n" : "intact\n", 7);
+        }"#;
+    if !squall_testkit::has(&["cc"]) {
+        return;
+    }
+    let (program, mut ask) = c_program(PROGRAM);
+    assert!(read::clock(program.pid(), &Vdso::own().unwrap(), 0).unwrap() > 0);
+    assert_eq!(ask("\n"), "intact");
 }
 
 #[test]
