@@ -273,7 +273,13 @@ impl Said {
     /// Asserts the exit code.
     #[track_caller]
     pub(crate) fn code(self, code: i32) -> Said {
-        assert_eq!(self.code, code, "{self:#?}");
+        // The answer comes first, because logs of CI may be cut after a few lines.
+        assert_eq!(
+            self.code,
+            code,
+            "{}\n{self:#?}",
+            self.stdout.lines().take(4).collect::<Vec<_>>().join(" / ")
+        );
         self
     }
 

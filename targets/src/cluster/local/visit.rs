@@ -53,11 +53,19 @@ pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &
     if let Some(settings) = terminal.ok().filter(|_| status.signal().is_some()) {
         let _ = termios::tcsetattr(stdin(), termios::SetArg::TCSANOW, &settings);
     }
-    // The init of an ending node has closed its files, but stays until its last process was reaped.
-    if status.signal() == Some(Signal::SIGKILL as i32) && fs::read_link("/proc/1/exe").is_err() {
+    if status.signal() == Some(Signal::SIGKILL as i32) && init_is_ending() {
         eprintln!("\nthe cluster has ended");
     }
     Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
+}
+
+/// Whether the node's init has exited, or was killed and has not run since. It stays in `/proc` until its last process
+/// was reaped.
+fn init_is_ending() -> bool {
+    let status = fs::read_to_string("/proc/1/status").unwrap_or_default();
+    let pending = status.lines().find_map(|line| line.strip_prefix("ShdPnd:")).unwrap_or_default();
+    let pending = u64::from_str_radix(pending.trim(), 16).unwrap_or(0);
+    pending & 1 << (Signal::SIGKILL as i32 - 1) != 0 || fs::read_link("/proc/1/exe").is_err()
 }
 
 /// The folder of the node's init in the `/proc` of the cell.
