@@ -4,7 +4,8 @@
 # them; their services stay off. Run it as root or as a user with sudo. With `--unattended` sudo never asks for a password.
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
-# with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md.
+# with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
+# and so does Podman.
 #
 # With `--qemu` it also installs qemu (some 150 MB with what it needs) and puts Debian's cloud kernel (27 MB, unpacked 120 MB)
 # into the user's cache, not into /boot: some tests need a kernel with netem, and boot one in a virtual machine. They take
@@ -24,12 +25,14 @@ for option in "$@"; do
         programs="$programs etcd:etcd-server etcdctl:etcd-client python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
         programs="$programs memcached:memcached nats-server:nats-server node:nodejs pytest:python3-pytest"
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
+        # The tests of registries push their images with Docker.
+        ! command -v docker >/dev/null 2>&1 || programs="$programs docker-registry:docker-registry"
         # Ubuntu has chromium as a snap alone; the tests take Chrome, too.
         grep -q '^ID=debian' /etc/os-release && programs="$programs chromium:chromium"
         ;;
     --heavy)
         programs="$programs java:default-jre-headless rabbitmq-server:rabbitmq-server mariadbd:mariadb-server"
-        programs="$programs mosquitto:mosquitto rsync:rsync go:golang-go javac:default-jdk-headless"
+        programs="$programs mosquitto:mosquitto rsync:rsync go:golang-go javac:default-jdk-headless podman:podman"
         [ -e /usr/share/java/junit-jupiter-api.jar ] || need="$need junit5"
         [ -e /usr/share/java/jackson-databind.jar ] || need="$need libjackson2-databind-java"
         [ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
@@ -73,7 +76,7 @@ case "$need" in
 *openssh-server*) ! command -v systemctl >/dev/null 2>&1 || $sudo systemctl mask -q ssh.service ssh.socket || true ;;
 esac
 # The tests start servers of their own, too.
-for service in etcd redis-server postgresql memcached nats-server slurmctld slurmd munge rabbitmq-server mariadb mosquitto; do
+for service in etcd redis-server postgresql memcached nats-server slurmctld slurmd munge rabbitmq-server mariadb mosquitto docker-registry; do
     case "$need" in
     *$service*) ! command -v systemctl >/dev/null 2>&1 || $sudo systemctl mask -q "$service.service" || true ;;
     esac

@@ -106,7 +106,7 @@ impl Setting {
     pub fn of(target: Option<&dyn Target>, nodes: usize, interval: Duration) -> Setting {
         let can = |able: fn(&dyn Target) -> bool| target.is_none_or(able);
         Setting {
-            nodes,
+            nodes: nodes.saturating_sub(target.map_or(0, Target::spared_nodes)),
             primaries: can(|target| target.primaries().is_some()),
             membership: can(|target| target.membership().is_some()),
             transfer: can(|target| target.transfer().is_some()),

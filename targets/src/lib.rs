@@ -2,6 +2,7 @@
 
 pub mod agent;
 pub mod cluster;
+mod engine;
 mod images;
 mod interface;
 mod isolation;

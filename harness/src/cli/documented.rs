@@ -26,7 +26,7 @@ fn is_placeholder(word: &str) -> bool {
 }
 
 fn is_file(target: &str) -> bool {
-    target.ends_with(".toml") || target.ends_with(".yaml")
+    squall_targets::systems::file::file_of(target).is_some()
 }
 
 /// Parses a command as squall does, and looks its names up.

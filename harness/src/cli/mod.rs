@@ -111,13 +111,22 @@ fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: 
         return Err(bad(&format!("the client does not know the op set {op_set}, but {known}")).into());
     }
     if args.running.is_none()
-        && let Place::Outside { code } = local::enter()?
+        && let Place::Outside { code } = enter_cell(target.as_ref())?
     {
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }
     let logs = results.join("client");
     let tried = client::run(target.as_ref(), op_set, args, &logs, json);
     Ok(Ended::Exit(runtime()?.block_on(tried)?))
+}
+
+/// Enters the namespaces of a local cluster. They have no way out, so the target first gets what it needs.
+fn enter_cell(target: &dyn squall_targets::Target) -> Result<Place> {
+    target.fetch().map_err(|error| match error.is::<squall_targets::Unavailable>() {
+        true => error,
+        false => BadArgument(format!("{error:#}")).into(),
+    })?;
+    local::enter()
 }
 
 fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use anyhow::Result;
 use squall_checkers::{Budget, Judge, Valid, Verdict};
 use squall_results::{Evidence, Figures, Run, RunData, Store, seed_hex};
-use squall_targets::cluster::local::{self, Place};
+use squall_targets::cluster::local::Place;
 
 use super::args::DemoArgs;
-use super::{BadArgument, Ended, create_results_dir};
+use super::{BadArgument, Ended, create_results_dir, enter_cell};
 use crate::controller::environment::Environment;
 use crate::controller::hold::Held;
 use crate::controller::key_cleanup::OwnKeys;
@@ -97,7 +97,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
     }
     create_results_dir(store)?;
     if let Environment::Local(_) = plan.environment
-        && let Place::Outside { code } = local::enter()?
+        && let Place::Outside { code } = enter_cell(plan.target.as_ref())?
     {
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }

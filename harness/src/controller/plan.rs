@@ -9,6 +9,7 @@ use squall_checkers::{Judge, Unknown};
 use squall_nemeses::{Forecast, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store, Timestamp};
+use squall_targets::systems::file::{IN_PLACE, is_compose};
 use squall_targets::target::TargetOptions;
 use squall_targets::{Target, systems};
 use squall_workloads::workload::Options;
@@ -182,17 +183,16 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
         }
         bug.args.iter().for_each(|arg| target_options.push("flag", *arg));
     }
+    if running.is_some() && is_compose(spec.target.as_ref()) {
+        target_options.push(IN_PLACE, "true");
+    }
     if spec.target == "refkv" {
         check_design(&target_options, &spec.bugs).map_err(|error| bad(&error))?;
     }
     let made = squall.make_target(&spec.target, &target_options);
     let (target_name, target) = made.map_err(|error| bad(&format!("{error:#}")))?;
     let (target, spec, environment): (Arc<dyn Target>, _, _) = match running {
-        Some(running) => {
-            let target = systems::running::Running::new(target, running.addresses().to_vec());
-            let target = target.named(&running.hosts());
-            (Arc::new(target), spec.clone(), Environment::Running(running))
-        }
+        Some(running) => (Arc::new(running.wrap(target)), spec.clone(), Environment::Running(running)),
         None => {
             let environment = spec.environment.suited_to(target.as_ref())?;
             let spec = TestSpec { environment, ..spec.clone() };
@@ -288,12 +288,14 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     .with_moving_clients()
     .with_client_nodes(|position| target.serves_clients(position));
     let own_keys = match &environment {
-        Environment::Running(running) => Some(OwnKeys::new(
-            &spec.target,
-            &stored.options,
-            &workload.op_set,
-            (running.addresses(), running.hosts()),
-        )),
+        Environment::Running(running) => {
+            let in_place = target_options.last(IN_PLACE).map(|value| format!("{IN_PLACE}={value}"));
+            let options = Vec::from_iter(stored.options.iter().cloned().chain(in_place));
+            let all = running.addresses().iter().copied().zip(running.hosts()).enumerate();
+            let (addresses, hosts): (Vec<_>, _) =
+                all.filter(|(at, _)| target.serves_clients(*at)).map(|it| it.1).unzip();
+            Some(OwnKeys::new(&spec.target, &options, &workload.op_set, (&addresses, hosts)))
+        }
         Environment::Local(_) | Environment::Ssh(_) => None,
     };
     Ok(Plan {

@@ -31,7 +31,8 @@ pub(crate) async fn refuse(
 ) -> Result<()> {
     let Some(nemesis) = nemeses.iter().find(|name| !ON_NODES.contains(&name.as_str())) else { return Ok(()) };
     let began = Instant::now();
-    for node in &cluster.nodes {
+    let serving = || cluster.nodes.iter().enumerate().filter(|(at, _)| target.serves_clients(*at));
+    for (_, node) in serving() {
         while is_foreign(node).await? {
             if began.elapsed() > LISTENS_WITHIN {
                 let name = node.name();
@@ -60,8 +61,9 @@ pub(crate) async fn refuse(
     if running.is_behind_proxy() || target.redirects_clients() {
         return Ok(());
     }
-    for (node, address) in cluster.nodes.iter().zip(running.addresses()) {
-        if belongs_to_others(&node.observe("signal").await?, *address) {
+    for (at, node) in serving() {
+        let address = running.addresses()[at];
+        if belongs_to_others(&node.observe("signal").await?, address) {
             bail!(NothingRan(format!(
                 "clients connect to {address}, which belongs to none of the processes that [running] names on \
                  {}: {nemesis} would act on another server. Correct service, container or pids; if a proxy listens \

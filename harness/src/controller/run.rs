@@ -145,7 +145,8 @@ pub(crate) async fn run(
         if plan.hold {
             hold::prepare(&cluster, &plan.environment).await;
         }
-        let scene = Scene { cluster: &cluster, target: plan.target.as_ref() };
+        let exposed = cluster.without_last(plan.target.spared_nodes());
+        let scene = Scene { cluster: &exposed, target: plan.target.as_ref() };
         stage.notes.extend(plan.schedule.probe(plan.config.seed, &scene).await?);
         stage.notes.extend(open.start_recording(plan.pcap).await?);
         begin(&plan, &cluster, run, stop.clone(), &mut open.display, &mut open.keys_file).await
@@ -319,7 +320,7 @@ impl Stage {
         let points = schedule.records_points().then(|| Points {
             triggers: triggers.clone(),
             target: target.clone(),
-            cluster: cluster.clone(),
+            cluster: cluster.without_last(target.spared_nodes()),
         });
         let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(config.seed);
         if let Some(points) = &points {

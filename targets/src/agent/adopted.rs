@@ -210,18 +210,7 @@ pub(super) fn probe(fault: &str) -> Result<()> {
     let unavailable = |what: String, remedy: &str| Err(Unavailable::new(what, remedy).into());
     let pids = adopted.ask();
     match fault {
-        "cut" => return Ok(()),
-        "packets" | "regions" => {
-            return match pids.iter().find(|&&pid| Network::of(pid).is_some()) {
-                Some(pid) => unavailable(
-                    format!(
-                        "pid {pid} has a network of its own, in which packets can be dropped but not delayed"
-                    ),
-                    "reach the node inside, such as by --via 'docker exec -i {node}', or leave it out",
-                ),
-                None => Ok(()),
-            };
-        }
+        "cut" | "packets" | "regions" => return Ok(()),
         "disk" | "files" | "memory" | "machine-clock" => {
             return unavailable(
                 format!("the fault {fault} acts only on systems that squall has started"),

@@ -126,6 +126,13 @@ impl Node {
     /// not to.
     fn kill_all(&mut self) -> Result<Vec<i32>> {
         adopted::goes_down()?;
+        if let Some(container) = &self.managed {
+            let pids = process_table::target_pids();
+            match container.kill() {
+                Ok(()) => return self.kill_live().map(|_| pids),
+                Err(error) => eprintln!("killing the container: {error:#}"),
+            }
+        }
         let mut killed = self.kill_live()?;
         if adopted::stop(KILL_TIMEOUT)? {
             killed.extend(self.kill_live()?);

@@ -127,6 +127,7 @@ impl Guard {
     fn clean(&self, faults: &mut [Box<dyn NodeFault>], service: Option<&Adopted>) {
         sweep(faults);
         if let Some(service) = service {
+            let _ = service.network().map(|network| network.within(|| sweep(faults)));
             service.clone().restore();
         }
         if self.keep {

@@ -15,6 +15,7 @@ mod guard;
 mod helper;
 mod lines;
 pub(crate) mod logs;
+mod managed;
 mod network;
 mod node;
 #[doc(hidden)]

@@ -19,6 +19,7 @@ use super::container::Root;
 use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
+use super::managed::ManagedContainer;
 use super::points::{POINTS, Points};
 use super::prepare::{Manner, check, prepare};
 use super::process_table;
@@ -48,6 +49,8 @@ pub(super) struct Node {
     observed_calls: Calls,
     /// `None` unless the run records crash points.
     points: Option<Arc<Points>>,
+    /// `None` unless the adopted system is a container.
+    pub(super) managed: Option<ManagedContainer>,
 }
 
 impl Node {
@@ -106,6 +109,7 @@ impl Node {
             calls,
             observed_calls,
             points,
+            managed: None,
         })
     }
 
@@ -123,6 +127,10 @@ impl Node {
             Message::Prepare(wanted) => {
                 let manner = prepare(&wanted, &self.data, &self.logs)?;
                 self.manners.insert(wanted.name, manner);
+                return Ok(Reply::Done);
+            }
+            Message::Manage { container } => {
+                self.managed = Some(ManagedContainer::new(container, log(&self.logs, "container")?)?);
                 return Ok(Reply::Done);
             }
             Message::Container(mut container) => {
@@ -165,9 +173,7 @@ impl Node {
         };
         if adopted::is_there() {
             match &request {
-                Request::Spawn(_) => {
-                    return Ok(Reply::Pid { pid: adopted::start(log(&self.logs, "service")?)? });
-                }
+                Request::Spawn(_) => return Ok(Reply::Pid { pid: self.start_adopted()? }),
                 Request::Pids => return Ok(Reply::Pids { pids: adopted::pids() }),
                 Request::Probe { fault, .. } => adopted::probe(fault)?,
                 _ => {}
@@ -218,6 +224,7 @@ impl Node {
             eprintln!("ending the target: {error:#}");
         }
         self.faults.clear();
+        self.managed = None;
         self.stamps = None;
     }
 
@@ -234,6 +241,15 @@ impl Node {
         }
         process_table::spare_none();
         self.kill().map(drop)
+    }
+
+    fn start_adopted(&mut self) -> Result<i32> {
+        let since_ns = unix_ns();
+        // The engine prints only the container's name, which is no output of the system.
+        let output = log(&self.logs, if self.managed.is_some() { "agent" } else { "service" })?;
+        let started = adopted::start(output);
+        self.managed.as_mut().map(|container| container.follow(since_ns)).transpose()?;
+        started
     }
 
     fn spawn(&mut self, spawn: &Spawn) -> Result<i32> {

@@ -173,6 +173,12 @@ pub enum Message {
         /// The system on which faults act.
         service: Service,
     },
+    /// The adopted system is this container: have its engine kill it, and record its output. Reply: `Done`.
+    #[doc(hidden)]
+    Manage {
+        /// The container's name.
+        container: String,
+    },
     /// Make what a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
     /// From now on, start a process in this image. Reply: `Observed`, with a file outside of its volumes, or null.

@@ -76,6 +76,13 @@ impl Cluster {
         self.nodes.iter().find(|handle| handle.node.name == name)
     }
 
+    /// The cluster as faults see it: without the last `spared` nodes.
+    #[doc(hidden)]
+    pub fn without_last(&self, spared: usize) -> Cluster {
+        let nodes = self.nodes[..self.nodes.len().saturating_sub(spared)].to_vec();
+        Cluster { nodes, switch: self.switch.clone() }
+    }
+
     /// Ends all agents, and so everything on the nodes.
     pub async fn close(&self) {
         let mut closing = JoinSet::new();
@@ -119,6 +126,11 @@ impl NodeHandle {
     /// Makes a process run in an image from now on. Returns a file that it has written outside of its volumes.
     pub(crate) async fn prepare_container(&self, container: Container) -> Result<Option<String>> {
         self.observed("container", Message::Container(container)).await
+    }
+
+    /// Tells the agent that the system which it has adopted is this container.
+    pub(crate) async fn manage(&self, container: String) -> Result<()> {
+        self.accepted(self.agent.send_message(Message::Manage { container }).await?).map(drop)
     }
 
     /// Runs a health check in the image of a process. Returns why it failed, if it did.

@@ -1,15 +1,16 @@
-//! Reads the files of a Docker archive or an OCI layout, as a tar file or as a folder.
+//! Reads the files of a Docker archive or an OCI layout, as a tar file, as a folder or from a registry.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
+use ring::digest::{Context, SHA256};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::{ARCHITECTURE, paths};
+use super::{ARCHITECTURE, hex, paths};
 
 const GZIP: &[u8] = &[0x1f, 0x8b];
 const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
@@ -21,7 +22,13 @@ pub(super) enum Archive {
     Folder(PathBuf),
     /// The offset and the size of each member.
     Tar(PathBuf, BTreeMap<PathBuf, (u64, u64)>),
+    /// Its files are downloaded into the folder.
+    Registry(Download, PathBuf),
 }
+
+/// Writes a part of an image to a file. It takes `manifests` or `blobs`, and a digest; without one, the image's tag.
+/// It returns the digest by which the part was asked for, if any.
+pub(crate) type Download = Box<dyn Fn(&str, Option<&str>, &mut File) -> Result<Option<String>> + Send>;
 
 /// The names of an image's files in its archive.
 #[derive(Deserialize)]
@@ -53,8 +60,8 @@ struct Platform {
 }
 
 impl Descriptor {
-    fn file(&self) -> String {
-        format!("blobs/{}", self.digest.replace(':', "/"))
+    fn file(&self, folder: &str) -> String {
+        format!("{folder}/{}", self.digest.replace(':', "/"))
     }
 }
 
@@ -90,6 +97,7 @@ impl Archive {
                 file.seek(SeekFrom::Start(offset))?;
                 decompressed(file.take(size))?
             }
+            Archive::Registry(download, folder) => decompressed(downloaded(download, name, folder)?)?,
         })
     }
 
@@ -104,25 +112,45 @@ impl Archive {
     }
 
     pub(super) fn manifest(&self) -> Result<Manifest> {
-        if self.reader("manifest.json").is_ok() {
-            return only(self.json("manifest.json")?);
-        }
-        if self.reader("index.json").is_err() {
-            bail!("it has neither manifest.json nor index.json: it is cut off, or not from `docker save`");
-        }
-        let mut document: OciDocument = self.json("index.json")?;
+        let (top, manifests) = match self {
+            Archive::Registry(..) => ("manifests", "manifests"),
+            _ if self.reader("manifest.json").is_ok() => return only(self.json("manifest.json")?),
+            _ if self.reader("index.json").is_ok() => ("index.json", "blobs"),
+            _ => {
+                bail!("it has neither manifest.json nor index.json: it is cut off, or not from `docker save`")
+            }
+        };
+        let mut document: OciDocument = self.json(top)?;
         for _ in 0..NESTING_MAX {
             if let Some(config) = document.config {
-                let layers = document.layers.iter().map(Descriptor::file).collect();
-                return Ok(Manifest { config: config.file(), layers });
+                let layers = document.layers.iter().map(|layer| layer.file("blobs")).collect();
+                return Ok(Manifest { config: config.file("blobs"), layers });
             }
             document
                 .manifests
                 .retain(|it| it.platform.as_ref().is_none_or(|it| it.architecture == ARCHITECTURE));
-            document = self.json(&only(document.manifests)?.file())?;
+            document = self.json(&only(document.manifests)?.file(manifests))?;
         }
         bail!("its index leads to no image")
     }
+}
+
+/// Downloads a file with a name such as `blobs/sha256/…`, and checks its digest.
+fn downloaded(download: &Download, name: &str, folder: &Path) -> Result<File> {
+    let (kind, digest) =
+        name.split_once('/').map_or((name, None), |(kind, it)| (kind, Some(it.replace('/', ":"))));
+    let path = folder.join("download");
+    paths::remove(&path)?;
+    if let Some(wanted) = download(kind, digest.as_deref(), &mut File::create(&path)?)? {
+        let (mut file, mut hash) = (BufReader::new(File::open(&path)?), Context::new(&SHA256));
+        while let bytes @ [_, ..] = file.fill_buf()? {
+            hash.update(bytes);
+            let length = bytes.len();
+            file.consume(length);
+        }
+        ensure!(wanted == format!("sha256:{}", hex(hash.finish())), "{wanted} arrived damaged");
+    }
+    Ok(File::open(path)?)
 }
 
 fn only<T>(mut images: Vec<T>) -> Result<T> {

@@ -9,13 +9,15 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use nix::unistd::geteuid;
+use ring::digest::{Digest, SHA256, digest};
 use serde::Deserialize;
 
 use self::archive::Archive;
+pub(crate) use self::archive::Download;
+use crate::engine::Engine;
 use crate::unavailable::Unavailable;
 
 /// An unpacked image.
@@ -57,13 +59,17 @@ struct ConfigFile {
 const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
 impl Image {
-    /// The image with this reference: an archive or an OCI layout (relative to `folder`), or a name in Docker's store.
-    /// It is unpacked once per digest.
-    pub(crate) fn load(reference: &str, folder: &Path) -> Result<Image> {
+    /// The image with this reference: an archive or an OCI layout (relative to `folder`), a name in the store of Docker or
+    /// Podman, or else a name in `registry`. It is unpacked once per digest.
+    pub(crate) fn load(reference: &str, folder: &Path, registry: Option<Download>) -> Result<Image> {
         let is_path = reference.starts_with(['.', '/'])
             || [".tar", ".tar.gz", ".tgz", ".tar.zst"].iter().any(|ending| reference.ends_with(ending));
         let cache = Cache::open()?;
-        let loaded = if is_path { cache.unpack(&folder.join(reference)) } else { cache.save(reference) };
+        let loaded = if is_path {
+            cache.unpack_file(&folder.join(reference))
+        } else {
+            cache.find(reference, registry)
+        };
         loaded.and_then(|place| Image::open(&place)).with_context(|| format!("image {reference}"))
     }
 
@@ -116,14 +122,16 @@ impl Cache {
         Ok(path)
     }
 
-    /// Returns the folder of the unpacked image.
-    fn unpack(&self, path: &Path) -> Result<PathBuf> {
+    fn unpack_file(&self, path: &Path) -> Result<PathBuf> {
         let scratch = self.scratch("unpacking")?;
-        let archive = Archive::open(path, &scratch)?;
+        self.unpack(&Archive::open(path, &scratch)?, &scratch)
+    }
+
+    /// Returns the folder of the unpacked image.
+    fn unpack(&self, archive: &Archive, scratch: &Path) -> Result<PathBuf> {
         let manifest = archive.manifest()?;
         let config = archive.read(&manifest.config)?;
-        let digest = ring::digest::digest(&ring::digest::SHA256, &config);
-        let place = self.folder.join(String::from_iter(digest.as_ref().iter().map(|it| format!("{it:02x}"))));
+        let place = self.folder.join(hex(digest(&SHA256, &config)));
         if !place.exists() {
             let root = scratch.join("image/root");
             fs::create_dir_all(&root)?;
@@ -133,22 +141,42 @@ impl Cache {
             fs::write(scratch.join("image/config.json"), config)?;
             fs::rename(scratch.join("image"), &place)?;
         }
-        paths::remove(&scratch)?;
+        paths::remove(scratch)?;
         Ok(place)
     }
 
-    /// Unpacks an image of Docker's store.
-    fn save(&self, name: &str) -> Result<PathBuf> {
-        let id = docker(name, &["image", "inspect", "--format", "{{.Id}}", "--", name])?;
-        let id = id.trim().trim_start_matches("sha256:");
+    /// Unpacks the image with this name. A registry is asked only for a name that was not pulled before.
+    fn find(&self, name: &str, registry: Option<Download>) -> Result<PathBuf> {
+        let missing = match Engine::answering(&["image", "inspect", "--format", "{{.Id}}", "--", name]) {
+            Ok((engine, id)) => return self.save(engine, id.trim().trim_start_matches("sha256:")),
+            Err(error) => error,
+        };
+        let remedy =
+            format!("run `docker pull {name}`, or name an archive of `docker save` or `podman save`");
+        let unavailable = |error: anyhow::Error| Unavailable::new(format!("{error:#}"), &remedy);
+        let registry = registry.ok_or_else(|| unavailable(missing))?;
+        let link = self.folder.join(format!("pulled-{}", hex(digest(&SHA256, name.as_bytes()))));
+        if !link.exists() {
+            eprintln!("pulling  {name}");
+            let scratch = self.scratch("pulling")?;
+            let place =
+                self.unpack(&Archive::Registry(registry, scratch.clone()), &scratch).map_err(unavailable)?;
+            paths::remove(&link)?;
+            std::os::unix::fs::symlink(place, &link)?;
+        }
+        Ok(link.canonicalize()?)
+    }
+
+    /// Unpacks an image of an engine's store.
+    fn save(&self, engine: Engine, id: &str) -> Result<PathBuf> {
         let place = self.folder.join(id);
         if place.exists() {
             return Ok(place);
         }
         let scratch = self.scratch("saving")?;
         let archive = scratch.join("image.tar");
-        docker(name, &["save", "--output", &archive.to_string_lossy(), id])?;
-        let unpacked = self.unpack(&archive)?;
+        engine.run(&["save", "--output", &archive.to_string_lossy(), id])?;
+        let unpacked = self.unpack_file(&archive)?;
         // With containerd's store, an image's id is not the digest of its configuration.
         if unpacked != place {
             paths::remove(&place)?;
@@ -168,12 +196,6 @@ fn outer_uid() -> String {
     }
 }
 
-fn docker(image: &str, arguments: &[&str]) -> Result<String> {
-    let said = match Command::new("docker").args(arguments).stdin(Stdio::null()).output() {
-        Ok(output) if output.status.success() => return Ok(String::from_utf8_lossy(&output.stdout).into()),
-        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-        Err(error) => format!("docker cannot be started: {error}"),
-    };
-    let remedy = format!("run `docker pull {image}`, or name an archive of `docker save` or `podman save`");
-    Err(Unavailable::new(said, remedy).into())
+fn hex(digest: Digest) -> String {
+    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }

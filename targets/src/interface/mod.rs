@@ -85,6 +85,21 @@ pub trait Target: Send + Sync {
         true
     }
 
+    /// How many of the last nodes no fault acts on. No partition or packet fault touches their traffic either.
+    fn spared_nodes(&self) -> usize {
+        0
+    }
+
+    /// Gets what local nodes need from outside, such as images. Called while the process has one thread and is still in
+    /// the machine's network.
+    ///
+    /// # Errors
+    /// Something cannot be had.
+    #[doc(hidden)]
+    fn fetch(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
     /// Whether clients only ask at these addresses where the server is, as with Redis Sentinel.
     fn redirects_clients(&self) -> bool {
         false

@@ -64,9 +64,9 @@ pub(crate) struct TestArgs {
     /// System to test: a name of `squall list targets`, or a file that describes it (`squall explain etcd` prints one).
     #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = TestSpec::default_of("target"))]
     pub(crate) target: String,
-    /// Test a cluster that runs already: its file, or where its nodes answer clients. Squall starts and stops nothing
-    /// there but what --allow lists: see `squall explain running`.
-    #[arg(long, env = "SQUALL_RUNNING", value_name = "FILE|HOST:PORT,..")]
+    /// Test a cluster that runs already: its file, its compose file or project, or where its nodes answer clients.
+    /// Squall starts and stops nothing there but what --allow lists: see `squall explain running`.
+    #[arg(long, env = "SQUALL_RUNNING", value_name = "FILE|PROJECT|HOST:PORT,..")]
     pub(crate) running: Option<String>,
     /// Faults that may be injected into a cluster that runs already; none without it.
     #[arg(long, help_heading = FAULTS, env = "SQUALL_ALLOW", value_name = "NAME,..", value_delimiter = ',')]

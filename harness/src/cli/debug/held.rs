@@ -12,7 +12,7 @@ use squall_targets::cluster::local::{self, Place};
 
 use crate::Squall;
 use crate::cli::args::{ClusterArg, FaultArgs, UpArgs};
-use crate::cli::{Ended, create_results_dir, runtime};
+use crate::cli::{Ended, create_results_dir, enter_cell, runtime};
 use crate::controller::environment::Environment;
 use crate::controller::hold::socket::{self, Reply, Request};
 use crate::controller::{self, plan};
@@ -33,7 +33,7 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
         std::process::id()
     ));
     if let Environment::Local(_) = system.environment
-        && let Place::Outside { code } = local::enter()?
+        && let Place::Outside { code } = enter_cell(system.target.as_ref())?
     {
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }

@@ -107,7 +107,7 @@ impl Environment {
     /// # Errors
     /// [`BadArgument`], if the flags do not fit each other.
     pub(crate) fn of(spec: &TestSpec) -> Result<Environment> {
-        match Running::new(spec.running.as_deref(), &spec.target, &spec.allow, &spec.environment)? {
+        match Running::of(spec)? {
             Some(running) => {
                 refuse_switch(&spec.environment).map(|()| Environment::Running(Box::new(running)))
             }

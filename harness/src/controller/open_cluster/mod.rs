@@ -151,7 +151,8 @@ impl OpenCluster {
 
     /// Removes what clients have written to a cluster that outlives the run. A sentence if something remains.
     async fn remove_keys(&self, file: KeysFile) -> Option<String> {
-        let nodes = self.cluster.nodes.iter().map(|handle| &handle.node);
+        let serving = self.cluster.nodes.iter().enumerate().filter(|(at, _)| self.target.serves_clients(*at));
+        let nodes = Vec::from_iter(serving.map(|(_, handle)| &handle.node)).into_iter();
         let removed = match self.client() {
             Ok(client) => key_cleanup::remove(client.as_ref(), nodes).await,
             Err(error) => Err(error),

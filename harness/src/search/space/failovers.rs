@@ -29,15 +29,20 @@ pub(super) struct LostLeader {
     pub(super) loss: Loss,
 }
 
-/// The faults of a run that took the leader away.
-pub(super) fn lost_leaders(run: &RunData, leaders: &[Leadership], end_ns: u64) -> Vec<LostLeader> {
+/// The faults of a run that took the leader away. `nodes` is the number of nodes on which faults act.
+pub(super) fn lost_leaders(
+    run: &RunData,
+    nodes: usize,
+    leaders: &[Leadership],
+    end_ns: u64,
+) -> Vec<LostLeader> {
     let all = faults(&run.faults, end_ns);
     let isolates = |fault: &Fault, leader: &str| {
         let intent = run.faults.iter().find(|event| event.id == fault.id && event.phase == Phase::Intent);
         let grudge = intent.and_then(|intent| Grudge::deserialize(&intent.args["grudge"]).ok());
         grudge.is_some_and(|grudge| {
             grudge.pairs().all(|(from, to)| from == leader || to == leader)
-                && grudge.pairs().count() == 2 * run.config.nodes.len().saturating_sub(1)
+                && grudge.pairs().count() == 2 * nodes.saturating_sub(1)
         })
     };
     let lost = |fault: &Fault| {
@@ -103,11 +108,10 @@ mod tests {
         let faults =
             [cut(1, "n2", 1, 2), cut(2, "n1", 3, 9), cut(3, "n1", 10, 11), cut(4, "n3", 12, 14)].concat();
         let mut run = RunData { faults, ..RunData::default() };
-        run.config.nodes = ["n1", "n2", "n3"].map(String::from).into();
         let leaders =
             [(0, "n1"), (7, "n3")].map(|(at, node)| Leadership { time_ns: at * SECOND, node: node.into() });
         let losses: Vec<Loss> =
-            lost_leaders(&run, &leaders, 15 * SECOND).iter().map(|lost| lost.loss).collect();
+            lost_leaders(&run, 3, &leaders, 15 * SECOND).iter().map(|lost| lost.loss).collect();
         assert_eq!(
             losses,
             [Loss::Replaced(Duration::from_secs(4)), Loss::NotReplaced(Duration::from_secs(2))]

@@ -120,7 +120,7 @@ impl Space<'_> {
         let mut losses = Vec::new();
         let leaders = run.leaders();
         if self.target.primaries().is_some() && drawn.nodes > 1 && drawn.kind != Kind::FullLoad {
-            let lost = lost_leaders(&data, &leaders, end_ns);
+            let lost = lost_leaders(&data, drawn.nodes, &leaders, end_ns);
             let has_changed = leaders.len() > 1;
             self.coverage.add(Coverage::LEADER, Coverage::ALL_RUNS, has_changed);
             if lost.iter().any(|lost| lost.is_isolated) {

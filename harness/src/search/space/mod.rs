@@ -160,6 +160,8 @@ impl<'a> Space<'a> {
         };
         let first = tried(&base)?;
         let (target, name, nodes) = (first.target, first.config.target, first.config.nodes.len());
+        // From here on, `nodes` counts only those on which faults act.
+        let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
         let hints = target.hunt_hints();
         if !is_running {
@@ -310,7 +312,7 @@ impl<'a> Space<'a> {
     }
 
     fn setting(&self, nodes: usize, interval: Duration) -> Setting {
-        Setting::of(Some(self.target.as_ref()), nodes, interval)
+        Setting::of(Some(self.target.as_ref()), nodes + self.target.spared_nodes(), interval)
     }
 
     /// Whether a fault may be injected into a cluster of this size.

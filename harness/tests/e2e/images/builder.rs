@@ -1,6 +1,7 @@
 //! Builds images of this machine's programs, and runs squall with a cache of images of its own.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -12,6 +13,14 @@ pub(super) struct Images {
     pub(super) folder: Folder,
     /// Not below `/tmp`, which nodes do not see.
     cache: TempDir,
+}
+
+pub(super) fn has_docker() -> bool {
+    let answers = Command::new("docker").arg("info").output().is_ok_and(|output| output.status.success());
+    if !answers {
+        squall_testkit::skip("no Docker engine");
+    }
+    answers
 }
 
 impl Images {
@@ -63,6 +72,11 @@ impl Images {
         self.shell(&format!("tar -cf {name}.tar -C {name}.image ."));
     }
 
+    /// A folder outside of `/tmp` and of `/var/tmp/squall-*`, which other tests expect to stay as they are.
+    pub(super) fn scratch(&self) -> &Path {
+        self.cache.path()
+    }
+
     pub(super) fn clear_cache(&self) {
         let _ = fs::remove_dir_all(self.cache.path().join("squall"));
     }
@@ -75,7 +89,7 @@ impl Images {
         self.run(self.folder.unprivileged(self.folder.own_squall()), args)
     }
 
-    fn run(&self, mut squall: Command, args: &str) -> Said {
+    pub(super) fn run(&self, mut squall: Command, args: &str) -> Said {
         ended(squall.args(args.split(' ')).env("XDG_CACHE_HOME", self.cache.path()))
     }
 }

@@ -1,12 +1,13 @@
 //! Images as nodes, and compose files. The images are made of this machine's programs.
 
 mod builder;
+mod sources;
+mod stacks;
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::json;
-use squall_testkit::{has, has_fuse, skip};
+use squall_testkit::{has, has_fuse, has_root, runs_long_tests, skip};
 
 use self::builder::Images;
 use crate::documented::example;
@@ -44,7 +45,7 @@ fn crash_points_name_the_files_in_a_volume() {
 /// Like that of the official image: it changes the user, and sets up the data at the first start.
 const POSTGRES_ENTRY_POINT: &str = r#"#!/bin/sh
 set -e
-if [ "$(id -u)" = 0 ]; then exec gosu postgres "$0" "$@"; fi
+if [ "$(id -u)" = 0 ]; then chown postgres /var/lib/postgresql/data /tmp; exec gosu postgres "$0" "$@"; fi
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
     if [ "$PRIMARY" ]; then pg_basebackup -h "$PRIMARY" -D "$PGDATA" -R -c fast; else
         initdb -A trust --locale C
@@ -57,15 +58,17 @@ exec "$@"
 const POSTGRES: &str = "
 services:
   replica:
-    image: ./pg.tar
+    image: ${IMAGE:-./pg.tar}
     environment: [PRIMARY=db]
+    restart: always
     depends_on: {primary: {condition: service_healthy}}
   primary:
-    image: ./pg.tar
-    container_name: db
+    image: ${IMAGE:-./pg.tar}
+    networks: {default: {aliases: [db]}}
     restart: always
+    ports: ['127.0.0.1::5432']
     command: postgres -h * -k /tmp -c synchronous_standby_names=* -c fsync=${FSYNC:-on}
-    healthcheck: {test: pg_isready -h db}
+    healthcheck: {test: pg_isready -h db -U postgres, interval: 1s, retries: 100}
 x-squall: {driver: postgres, clients: [primary]}
 ";
 
@@ -77,10 +80,16 @@ fn postgres_or_skip() -> Option<Images> {
     };
     let (home, images) = (home.to_str().unwrap(), Images::new());
     images.add("pg", "etc/passwd", "postgres:x:999:999::/var/lib/postgresql:/bin/sh\n");
+    images.add(
+        "pg",
+        "usr/bin/gosu",
+        "#!/bin/sh\nshift; exec setpriv --reuid 999 --regid 999 --clear-groups \"$@\"",
+    );
     images.add("pg", "usr/bin/entry", POSTGRES_ENTRY_POINT);
     let programs = ["postgres", "initdb", "pg_basebackup", "pg_isready"].map(|it| format!("{home}/bin/{it}"));
     let modules = ["plpgsql", "dict_snowball", "libpqwalreceiver"].map(|it| format!("{home}/lib/{it}.so"));
-    let programs = programs.iter().chain(&modules).map(String::as_str).chain(["/bin/sh", "id"]);
+    let programs =
+        programs.iter().chain(&modules).map(String::as_str).chain(["/bin/sh", "id", "chown", "setpriv"]);
     let config = json!({
         "Entrypoint": ["entry"],
         "Cmd": ["postgres", "-k", "/tmp"],
@@ -103,6 +112,32 @@ fn a_primary_and_its_replica_start_in_order_as_their_user_without_root() {
     assert!(!run.holds("nodes/n1/replica.log", "read-only transaction"));
     let spans = images.squall("export latest --to perfetto").code(0).stdout;
     assert!(spans.contains(" on n2") && !spans.contains(" on n1"));
+}
+
+/// Gives `nobody` a /dev/fuse of mode 666, as distributions do.
+const WITH_OPEN_FUSE: &str = "mount -t tmpfs none /dev/shm; mknod -m 666 /dev/shm/fuse c 10 229; \
+    mount --bind /dev/shm/fuse /dev/fuse; exec setpriv --reuid 65534 --regid 65534 --clear-groups \"$@\"";
+
+#[test]
+fn both_stacks_survive_partitions_kills_clock_faults_and_power_failures_without_root() {
+    if !runs_long_tests() || !has_root() || !has_fuse() || !has(&["unshare", "setpriv"]) {
+        return;
+    }
+    let kinds = ["partition", "kill", "clock", "power"];
+    for (images, client) in [(etcd_or_skip(), "--driver etcd"), (postgres_or_skip(), "-w append")] {
+        let Some(images) = images else { return };
+        let steps = kinds.iter().zip((2..).step_by(4));
+        let steps =
+            steps.map(|(fault, at)| format!("[[step]]\nat = '{at}s'\nfor = '1s'\nfault = '{fault}:n2'\n"));
+        images.folder.write("faults.toml", String::from_iter(steps));
+        images.shell("chown 65534 .");
+        let mut squall = images.folder.command("unshare");
+        squall.args(["--mount", "sh", "-ec", WITH_OPEN_FUSE, "sh"]).arg(images.folder.own_squall());
+        images
+            .run(squall, &format!("test -t compose.yaml {client} --schedule faults.toml --time-limit 25s"))
+            .code(0);
+        assert!(images.folder.latest().confirms(&kinds));
+    }
 }
 
 /// Reports what it finds, and at its first start writes a saved and an unsaved file to its volume.
@@ -155,40 +190,6 @@ fn a_power_failure_takes_what_was_not_saved_from_a_volume() {
     assert!(!images.folder.path().join("conf/new").exists());
 }
 
-#[test]
-fn an_image_comes_from_an_oci_layout_or_a_compressed_archive() {
-    let images = reporter();
-    images.shell("gzip sh.tar; rm sh.image/manifest.json");
-    for reference in ["./sh.image", "sh.tar.gz"] {
-        images.clear_cache();
-        let _ = fs::remove_dir_all(images.folder.results());
-        images.folder.write("db.toml", REPORTER.replace("./sh.tar", reference));
-        images.squall("test -t db.toml -w echo --nodes 1 --time-limit 1s").code(0);
-        assert!(images.folder.latest().holds("nodes/n1/db.log", FIRST_REPORT));
-    }
-    images.folder.write("sh.tar.gz", "no archive");
-    let said = images.squall("test -t db.toml -w echo --nodes 1");
-    assert!(said.stderr.contains("image sh.tar.gz: it is not a complete tar archive"), "{said:#?}");
-}
-
-#[test]
-fn an_image_comes_from_the_store_of_docker() {
-    if !Command::new("docker").arg("info").output().is_ok_and(|output| output.status.success()) {
-        return skip("no Docker engine");
-    }
-    let images = reporter();
-    let name = format!("squall-test-{}", std::process::id());
-    images.folder.write("db.toml", REPORTER.replace("./sh.tar", &name));
-    let test = || images.squall("test -t db.toml -w echo --nodes 1 --time-limit 1s");
-    assert!(test().code(3).stderr.contains(&format!("docker pull {name}")));
-    fs::remove_dir_all(images.folder.results()).unwrap();
-    images.shell(&format!("docker tag \"$(docker load -q -i sh.tar | sed 's/.*: //')\" {name}"));
-    let said = test();
-    images.shell(&format!("docker rmi {name}"));
-    said.code(0);
-    assert!(images.folder.latest().holds("nodes/n1/db.log", FIRST_REPORT));
-}
-
 /// The services are called like the other's node.
 const CROSSED: &str = r#"
 services:
@@ -221,5 +222,50 @@ fn services_keep_their_names_and_what_a_run_cannot_cover_is_named() {
         images.folder.write("compose.yaml", CROSSED.replace("/x/y,", &format!("'{volume}',")));
         let said = images.squall("test -t compose.yaml -w echo");
         assert!(said.code != 0 && said.stderr.contains(error), "{said:#?}");
+    }
+}
+
+/// `init` fails unless it can resolve `store`, and `proxy` starts after it.
+const WITH_ROLES: &str = r#"
+x-idle: &idle {image: ./sh.tar, command: [exec sleep 600], healthcheck: {disable: true}}
+services:
+  proxy:
+    <<: *idle
+    depends_on: {init: {condition: service_completed_successfully}}
+  init:
+    image: ./sh.tar
+    depends_on: [store]
+    command: ['while read -r ip name; do [ "$$name" != store ] || exit 0; done < /etc/hosts; echo no store; exit 7']
+  store: {<<: *idle, scale: 2}
+x-squall:
+  spared: [proxy]
+  clients: [proxy]
+  client: {op-sets: [echo], argv: [sed, -u, 's/"f":"echo"/"type":"ok"/']}
+"#;
+
+#[test]
+fn no_fault_touches_a_spared_service_and_a_one_shot_service_runs_first() {
+    let images = reporter();
+    images.folder.write("compose.yaml", WITH_ROLES);
+    images
+        .folder
+        .write("all.toml", "[[step]]\nat = '0s'\nfor = '100ms'\nfaults = ['kill:all', 'partition']\n");
+    images.squall("test -t compose.yaml -w echo --schedule all.toml --time-limit 2s").code(0);
+    let run = images.folder.latest();
+    let faults = run.faults();
+    assert!(
+        faults.len() >= 4 && faults.iter().all(|fault| !fault.nodes.contains(&"n3".into())),
+        "{faults:#?}"
+    );
+    assert!(
+        run.confirms(&["kill"]) && run.path("nodes/n3/proxy.log").exists() && !run.path("nodes/n4").exists()
+    );
+    images.squall("test -t compose.yaml -w echo -n kill:n3").code(254);
+    for (wrong, error) in [
+        (("!= store", "!= other"), "the one-shot service init failed (exit status: 7): no store"),
+        (("[store]", "{store: {condition: service_healthy}}"), "but store has no health check"),
+    ] {
+        images.folder.write("compose.yaml", WITH_ROLES.replace(wrong.0, wrong.1));
+        assert!(images.squall("test -t compose.yaml -w echo").code(4).stderr.contains(error));
     }
 }

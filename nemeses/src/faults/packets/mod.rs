@@ -104,7 +104,7 @@ impl NodeFault for Packets {
     }
 
     fn probe(&mut self, args: &Value) -> Result<()> {
-        self.wire().probe(args == CORRUPT)
+        self.wire().at_target(|wire| wire.probe(args == CORRUPT))
     }
 
     fn inject(&mut self, args: &Value, _pids: &[i32]) -> Result<Receipt> {
@@ -112,11 +112,9 @@ impl NodeFault for Packets {
             PacketArgs::deserialize(args).context("the arguments of a packet fault")?;
         ensure!(!flows.is_empty(), "no flow is named");
         let sources: Vec<IpAddr> = flows.iter().map(|flow| flow.from).collect();
-        let (before, by, there) = {
-            let mut wire = self.wire();
-            let before = wire.set(self.kind, flows, seed)?;
-            (before, wire.name(), wire.read()?)
-        };
+        let kind = self.kind;
+        let (before, by, there) =
+            self.wire().at_target(|wire| Ok((wire.set(kind, flows, seed)?, wire.name(), wire.read()?)))?;
         self.before = before;
         let asked = sources.len();
         let there = there.keys().filter(|from| sources.contains(from)).count();
@@ -131,8 +129,8 @@ impl NodeFault for Packets {
     fn heal(&mut self, _pids: &[i32]) -> Result<Receipt> {
         let before = std::mem::take(&mut self.before);
         let mut wire = self.wire();
-        let by = wire.name();
-        let Some((flows, after)) = wire.remove(self.kind)? else {
+        let (by, kind) = (wire.name(), self.kind);
+        let Some((flows, after)) = wire.at_target(|wire| wire.remove(kind))? else {
             return Ok(Receipt::unconfirmed("no packet was touched"));
         };
         let of = |counts: &BySender, flow: &Flow| counts.get(&flow.from).cloned().unwrap_or_default();

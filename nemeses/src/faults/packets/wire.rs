@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use squall_targets::Unavailable;
+use squall_targets::agent::Network;
 
 use super::Flow;
 use super::counts::BySender;
@@ -22,19 +23,45 @@ pub(super) struct Wire {
     earlier: BySender,
     /// Opens the only mechanism to use, if the kernel's are not to be tried.
     only: Option<Opener>,
+    /// The network of the container in which it acts; `None` for the agent's own.
+    network: Option<Network>,
 }
 
 type Opener = Box<dyn Fn() -> Box<dyn Mechanism> + Send>;
 
 impl Wire {
     pub(super) fn by(open: Opener) -> Wire {
-        Wire { only: Some(open), ..Wire::default() }
+        let mut wire = Wire::default();
+        wire.only = Some(open);
+        wire
     }
 
     /// A wire that need not choose.
     #[cfg(test)]
     pub(super) fn of(mechanism: Box<dyn Mechanism>) -> Wire {
-        Wire { acting: Some(mechanism), ..Wire::default() }
+        let mut wire = Wire::default();
+        wire.acting = Some(mechanism);
+        wire
+    }
+
+    /// Runs `act` in the network of the target. A container has a new one after each start; the mechanism in the old
+    /// one is then closed. While the container is down, the old one is used, never that of the machine.
+    pub(super) fn at_target<T: Send>(
+        &mut self,
+        act: impl FnOnce(&mut Wire) -> Result<T> + Send,
+    ) -> Result<T> {
+        if let Some(present) = Network::of_target().filter(|it| self.network.as_ref() != Some(it))
+            && let Some(old) = self.network.replace(present)
+            && let Some(mechanism) = self.acting.take()
+            // The counts of netem are lost with the container's device.
+            && let Ok(counts) = old.within(|| mechanism.close())?
+        {
+            self.earlier = self.in_all(counts);
+        }
+        match self.network.clone() {
+            Some(network) => network.within(|| act(self))?,
+            None => act(self),
+        }
     }
 
     /// Tries whether there is anything that can carry out a fault here, or flip bits.
@@ -114,7 +141,11 @@ impl Wire {
     /// Removes the flows of one fault: returns them, and what was done to each flow, or nothing if there were none.
     pub(super) fn remove(&mut self, layer: &'static str) -> Result<Option<(Vec<Flow>, BySender)>> {
         let Some(flows) = self.layers.remove(layer) else { return Ok(None) };
-        let Some(mut mechanism) = self.acting.take() else { return Ok(None) };
+        let Some(mut mechanism) = self.acting.take() else {
+            let counts =
+                if self.layers.is_empty() { std::mem::take(&mut self.earlier) } else { self.earlier.clone() };
+            return Ok((!counts.is_empty()).then_some((flows, counts)));
+        };
         if self.layers.is_empty() {
             let counts = self.in_all(mechanism.close()?);
             self.earlier.clear();
@@ -136,5 +167,16 @@ impl Wire {
             }
         }
         merged
+    }
+}
+
+impl Drop for Wire {
+    /// A mechanism removes its rules from the network of the thread that drops it.
+    fn drop(&mut self) {
+        if let Some((network, mechanism)) =
+            self.network.as_ref().and_then(|it| Some((it, self.acting.take()?)))
+        {
+            let _ = network.within(|| drop(mechanism));
+        }
     }
 }

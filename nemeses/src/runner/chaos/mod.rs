@@ -117,7 +117,7 @@ impl Chaos {
             drivers,
             rng: stream(seed, TOGETHER),
             journal,
-            cluster,
+            cluster: cluster.without_last(target.spared_nodes()),
             target,
             hit: None,
             delayed: Vec::new(),

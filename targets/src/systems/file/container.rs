@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use tokio::runtime::Handle;
 use tokio::time::sleep;
 
+use super::places::Places;
 use super::spec::{Process, Service};
-use super::{FileTarget, StartTimeout, TRY_EVERY};
+use super::{FileTarget, StartTimeout, TRY_EVERY, registry};
 use crate::agent::{Container, Spawn, Volume};
 use crate::cluster::{Cluster, NodeHandle};
 use crate::images::Image;
@@ -25,7 +27,9 @@ const CHECK_MAX: Duration = Duration::from_secs(20);
 /// The loaded images, pending health checks and warnings of a target's containers.
 #[derive(Default)]
 pub(super) struct Containers {
-    images: tokio::sync::Mutex<BTreeMap<String, Arc<Image>>>,
+    images: Mutex<BTreeMap<String, Arc<Image>>>,
+    /// The one-shot services that have run, each with the reason if it has failed.
+    completed: tokio::sync::Mutex<BTreeMap<String, Option<String>>>,
     /// The health check of each node that has not passed it yet.
     unchecked: Mutex<BTreeMap<String, Check>>,
     /// For each process, why disk faults may miss its data.
@@ -40,12 +44,13 @@ struct Check {
 }
 
 impl Containers {
-    async fn image(&self, reference: &str, folder: &Path) -> Result<Arc<Image>> {
-        let mut images = self.images.lock().await;
+    /// Loads the image unless that was done before. Blocks meanwhile.
+    fn image(&self, reference: &str, folder: &Path) -> Result<Arc<Image>> {
+        let mut images = self.images.lock().unwrap_or_else(PoisonError::into_inner);
         if !images.contains_key(reference) {
-            let (name, folder) = (reference.to_owned(), folder.to_owned());
-            let image = tokio::task::spawn_blocking(move || Image::load(&name, &folder)).await??;
-            images.insert(reference.to_owned(), Arc::new(image));
+            // A download has a runtime of its own, which cannot run within another.
+            let registry = registry::download_of(reference).filter(|_| Handle::try_current().is_err());
+            images.insert(reference.to_owned(), Arc::new(Image::load(reference, folder, registry)?));
         }
         Ok(images[reference].clone())
     }
@@ -77,17 +82,48 @@ impl FileTarget {
     pub(super) async fn prepare_container(
         &self,
         process: &Process,
-        reference: &str,
-        cluster: &Cluster,
         node: &NodeHandle,
     ) -> Result<Vec<String>> {
+        let (container, argv) = self.container(process, node)?;
+        let has_data =
+            container.volumes.iter().any(|it| it.is_data) || argv.iter().any(|word| word.contains("{data}"));
+        let stray = node.prepare_container(container).await?;
+        let why = stray.map(|file| format!("wrote {file} outside of its volumes"));
+        let why = why.or((!has_data).then(|| "has no volume".to_owned()));
+        let is_exposed = !process.on.iter().any(|id| self.spec.spared_nodes.contains(id));
+        let why = why.filter(|_| is_exposed).map(|why| (process.name.clone(), why));
+        self.containers.unprotected.lock().unwrap_or_else(PoisonError::into_inner).extend(why);
+
+        if let Some(argv) = self.health_check(process, node)?.filter(|_| !node.was_started()) {
+            let limit = process.service.as_ref().and_then(|service| service.health_timeout);
+            let limit = limit.filter(|it| !it.is_zero()).map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
+            let mut unchecked = self.containers.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+            unchecked.insert(node.name().to_owned(), Check { process: process.name.clone(), argv, limit });
+        }
+        Ok(argv)
+    }
+
+    fn image_of(&self, process: &Process, places: &Places) -> Result<Arc<Image>> {
+        let reference = process.image.as_deref().unwrap_or_default();
+        self.containers.image(&filled(reference, process, places), &self.folder)
+    }
+
+    fn health_check(&self, process: &Process, node: &NodeHandle) -> Result<Option<Vec<String>>> {
+        let image = self.image_of(process, &self.places(&node.node))?;
+        let own = process.service.as_ref().and_then(|service| service.health_test.as_ref());
+        Ok(own
+            .or(image.config.healthcheck.as_ref().map(|check| &check.test))
+            .and_then(|test| check_command(test)))
+    }
+
+    /// The container of a process on a node, and its command.
+    fn container(&self, process: &Process, node: &NodeHandle) -> Result<(Container, Vec<String>)> {
         let places = self.places(&node.node);
         let usual = Service::default();
         let service = process.service.as_ref().unwrap_or(&usual);
-        // A compose file has no placeholders.
-        let fill = |text: &str| if process.service.is_some() { text.to_owned() } else { places.fill(text) };
+        let fill = |text: &str| filled(text, process, &places);
         let words = |words: &[String]| (!words.is_empty()).then(|| self.command(words, &node.node));
-        let image = self.containers.image(&fill(reference), &self.folder).await?;
+        let image = self.image_of(process, &places)?;
         let config = &image.config;
 
         let command = service.command.clone().or_else(|| words(&process.command));
@@ -115,7 +151,6 @@ impl FileTarget {
 
         let of_image = config.volumes.iter().flat_map(BTreeMap::keys);
         let volumes = self.volumes(of_image.cloned().chain(process.volumes.iter().map(|it| fill(it))))?;
-        let has_data = volumes.iter().any(|it| it.is_data) || argv.iter().any(|word| word.contains("{data}"));
         let workdir = service.working_dir.as_ref().or(config.working_dir.as_ref());
         let container = Container {
             name: process.name.clone(),
@@ -124,26 +159,11 @@ impl FileTarget {
             gid: account.gid,
             workdir: Path::new("/").join(workdir.map_or("", |it| it)),
             hostname: service.hostname.clone(),
-            hosts: self.hosts(cluster),
+            hosts: self.hosts(),
             env,
             volumes,
         };
-        let stray = node.prepare_container(container).await?;
-        let why = stray.map(|file| format!("wrote {file} outside of its volumes"));
-        let why = why.or((!has_data).then(|| "has no volume".to_owned()));
-        let why = why.map(|why| (process.name.clone(), why));
-        self.containers.unprotected.lock().unwrap_or_else(PoisonError::into_inner).extend(why);
-
-        let test = service.health_test.as_ref().or(config.healthcheck.as_ref().map(|check| &check.test));
-        if let Some(argv) = test.filter(|_| !node.was_started()).and_then(|test| check_command(test)) {
-            let limit = service
-                .health_timeout
-                .filter(|it| !it.is_zero())
-                .map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
-            let mut unchecked = self.containers.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
-            unchecked.insert(node.name().to_owned(), Check { process: process.name.clone(), argv, limit });
-        }
-        Ok(argv)
+        Ok((container, argv))
     }
 
     /// Reads volumes in the form `[SOURCE:]TARGET[:ro]`. A later one replaces an earlier one with its target.
@@ -173,11 +193,11 @@ impl FileTarget {
     }
 
     /// The lines of `/etc/hosts` with the names of all services.
-    fn hosts(&self, cluster: &Cluster) -> String {
-        let mut text = String::new();
+    fn hosts(&self) -> String {
+        let (mut text, nodes) = (String::new(), self.nodes.lock().unwrap_or_else(PoisonError::into_inner));
         for (process, service) in self.spec.process.iter().filter_map(|it| Some((it, it.service.as_ref()?))) {
-            for node in process.on.iter().filter_map(|id| cluster.nodes.get(id - 1)) {
-                text.push_str(&format!("{} {}\n", node.node.ip, service.names.join(" ")));
+            for node in process.on.iter().filter_map(|id| nodes.get(id - 1)) {
+                text.push_str(&format!("{} {}\n", node.ip, service.names.join(" ")));
             }
         }
         text
@@ -186,9 +206,17 @@ impl FileTarget {
     /// Waits for the services that this one depends on.
     pub(super) async fn await_dependencies(&self, process: &Process, cluster: &Cluster) -> Result<()> {
         for (name, needs_health) in process.service.iter().flat_map(|service| &service.depends_on) {
-            let ids =
-                self.spec.process.iter().filter(|other| other.name == *name).flat_map(|other| &other.on);
-            for node in ids.filter_map(|id| cluster.nodes.get(id - 1)) {
+            if let Some(task) = self.spec.one_shots.iter().find(|task| task.name == *name) {
+                Box::pin(self.run_once(task, cluster)).await?;
+            }
+            let Some(other) = self.spec.process.iter().find(|other| other.name == *name) else { continue };
+            for node in other.on.iter().filter_map(|id| cluster.nodes.get(id - 1)) {
+                if *needs_health && self.health_check(other, node)?.is_none() {
+                    bail!(StartTimeout(format!(
+                        "{} waits until {name} is healthy, but {name} has no health check",
+                        process.name
+                    )));
+                }
                 let deadline = Instant::now() + self.ready_within();
                 loop {
                     let state = match node.was_started() {
@@ -212,14 +240,36 @@ impl FileTarget {
         Ok(())
     }
 
-    /// Loads all images, so that no node waits for another whose image is missing.
-    pub(super) async fn load_images(&self) -> Result<()> {
-        let services = self.spec.process.iter().filter(|process| process.service.is_some());
-        for reference in services.filter_map(|process| process.image.as_ref()) {
-            self.containers.image(reference, &self.folder).await?;
+    /// Runs a one-shot service on the first node, after those that it depends on. Later calls give the same result.
+    pub(super) async fn run_once(&self, task: &Process, cluster: &Cluster) -> Result<()> {
+        self.await_dependencies(task, cluster).await?;
+        let mut completed = self.containers.completed.lock().await;
+        if !completed.contains_key(&task.name) {
+            let node = &cluster.nodes[0];
+            let (container, argv) = self.container(task, node)?;
+            node.prepare_container(Container { hostname: None, ..container }).await?;
+            completed.insert(task.name.clone(), node.check(Spawn::new(&task.name, argv), CHECK_MAX).await?);
         }
-        Ok(())
+        match &completed[&task.name] {
+            Some(failure) => bail!(StartTimeout(format!("the one-shot service {} {failure}", task.name))),
+            None => Ok(()),
+        }
     }
+
+    /// Loads the images whose names are the same on all nodes.
+    pub(super) fn load_images(&self) -> Result<()> {
+        let places = Places::plain(&self.chosen).with("folder", self.folder.display().to_string());
+        let is_known = |process: &&Process| {
+            process.image.as_ref().is_some_and(|image| !filled(image, process, &places).contains('{'))
+        };
+        let all = self.spec.process.iter().chain(&self.spec.one_shots);
+        all.filter(is_known).try_for_each(|process| self.image_of(process, &places).map(drop))
+    }
+}
+
+/// A compose file has no placeholders.
+fn filled(text: &str, process: &Process, places: &Places) -> String {
+    if process.service.is_some() { text.to_owned() } else { places.fill(text) }
 }
 
 /// The command of a health check in Docker's form; `None` for `["NONE"]`.

@@ -11,11 +11,13 @@ mod places;
 mod program;
 mod promise;
 mod question;
+mod registry;
 mod settled;
 mod setup;
 mod shared;
 mod shipped;
 mod spec;
+mod stack;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -30,6 +32,9 @@ use squall_workloads::{Client, Node};
 use tokio::time::sleep;
 
 use self::adapter::Adapter;
+use self::compose::ComposeFile;
+#[doc(hidden)]
+pub use self::compose::{IN_PLACE, is_compose};
 use self::container::Containers;
 use self::maintenance::Outcomes;
 use self::places::Places;
@@ -37,6 +42,8 @@ use self::question::{Asker, Question};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
 use self::spec::{Choice, Process, Spec, includes};
+#[doc(hidden)]
+pub use self::stack::Stack;
 use super::drivers::{self, Purpose};
 use super::endpoints::Endpoints;
 use super::login::{self, Login};
@@ -88,6 +95,15 @@ pub struct FileTarget {
     file_warnings: Vec<String>,
 }
 
+/// The text of a target file, and the folder against which its paths are resolved.
+fn text_and_folder(path: &Path) -> Result<(String, PathBuf)> {
+    let text =
+        fs::read_to_string(path).with_context(|| format!("reading the target file {}", path.display()))?;
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let folder = fs::canonicalize(folder.unwrap_or(Path::new(".")));
+    Ok((text, folder.with_context(|| format!("the folder of {}", path.display()))?))
+}
+
 /// The `path` of each process, with its placeholders replaced.
 fn program_folders(spec: &Spec, chosen: &[(String, String)], folder: &Path) -> Vec<String> {
     let places = Places::plain(chosen).with("folder", folder.display().to_string());
@@ -100,28 +116,25 @@ impl FileTarget {
     /// # Errors
     /// A file that cannot be read, or says something that makes no sense: with line and column.
     pub fn read(path: &Path) -> Result<FileTarget> {
-        FileTarget::read_with_driver(path, None)
+        FileTarget::read_with(path, &TargetOptions::default())
     }
 
-    /// Reads the file and applies the options. A compose file also takes the option `driver`.
+    /// Reads the file and applies the options. A compose file also takes the options `driver` and [`IN_PLACE`].
     #[doc(hidden)]
     pub fn open(path: &Path, options: &TargetOptions) -> Result<FileTarget> {
-        let (driver, options) = options.split(|key| key == "driver" && compose::is_compose(path));
-        FileTarget::read_with_driver(path, driver.last("driver"))?.with_options(&options)
+        let (own, options) = options.split(|key| ["driver", IN_PLACE].contains(&key) && is_compose(path));
+        FileTarget::read_with(path, &own)?.with_options(&options)
     }
 
-    fn read_with_driver(path: &Path, driver: Option<&str>) -> Result<FileTarget> {
-        let text = fs::read_to_string(path)
-            .with_context(|| format!("reading the target file {}", path.display()))?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let folder = fs::canonicalize(folder.unwrap_or(Path::new(".")))
-            .with_context(|| format!("the folder of {}", path.display()))?;
-        if compose::is_compose(path) {
-            let (spec, mut file_warnings) = compose::parse(&text, &folder, driver)
-                .with_context(|| format!("compose file {}", path.display()))?;
-            file_warnings.extend(compose::override_warning(path));
+    fn read_with(path: &Path, of_compose: &TargetOptions) -> Result<FileTarget> {
+        if is_compose(path) {
+            let file = ComposeFile::read(path, of_compose.last("driver"))?;
+            let folder = file.folder.clone();
+            let read = if of_compose.last(IN_PLACE).is_some() { file.client_only() } else { file.target() };
+            let (spec, file_warnings) = read.with_context(|| format!("compose file {}", path.display()))?;
             return Ok(FileTarget { file_warnings, ..FileTarget::new(spec, folder)? });
         }
+        let (text, folder) = text_and_folder(path)?;
         FileTarget::parse(&text, folder).with_context(|| format!("target file {}", path.display()))
     }
 
@@ -361,10 +374,12 @@ impl Target for FileTarget {
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         let all: Vec<Node> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
         let is_first = all.first().is_some_and(|first| first.name == node.name());
-        *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = all;
-        let places = self.places(&node.node);
         let is_new = !node.was_started();
-        self.load_images().await?;
+        // A fault that starts a node again does not know the spared ones.
+        if is_new || self.spec.spared_nodes.is_empty() {
+            *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = all;
+        }
+        let places = self.places(&node.node);
         for process in self.processes(&node.node) {
             if is_new {
                 self.await_dependencies(process, cluster).await?;
@@ -382,7 +397,7 @@ impl Target for FileTarget {
             let more = more.chain(process.others.iter().filter(|_| !is_first));
             let more = self.command(&Vec::from_iter(more.cloned()), &node.node);
             if let Some(image) = &process.image {
-                let argv = self.prepare_container(process, image, cluster, node).await?;
+                let argv = self.prepare_container(process, node).await?;
                 let spawned = node.spawn(Spawn::new(&process.name, [argv, more].concat())).await;
                 spawned.with_context(|| format!("{} in the image {image}", process.name))?;
                 continue;
@@ -395,7 +410,18 @@ impl Target for FileTarget {
         Ok(())
     }
 
+    fn fetch(&self) -> Result<()> {
+        self.load_images()
+    }
+
+    fn spared_nodes(&self) -> usize {
+        self.spec.spared_nodes.len()
+    }
+
     async fn unite(&self, cluster: &Cluster) -> Result<()> {
+        for task in &self.spec.one_shots {
+            self.run_once(task, cluster).await?;
+        }
         let Some(first) = cluster.nodes.first().filter(|_| !self.spec.cluster.create.is_empty()) else {
             return Ok(());
         };
@@ -411,12 +437,10 @@ impl Target for FileTarget {
     }
 
     async fn set_up(&self, cluster: &Cluster) -> Result<()> {
+        let first =
+            (0..cluster.nodes.len()).find(|&at| self.serves_clients(at)).context("no node serves clients")?;
         for step in &self.spec.setup {
-            let mut nodes = cluster.nodes.iter().map(|handle| &handle.node);
-            let first = nodes
-                .find(|node| self.serves_clients(self.id(node) - 1))
-                .context("no node serves clients")?;
-            self.run_setup_step(step, first).await?;
+            self.run_setup_step(step, &cluster.nodes[first].node).await?;
         }
         Ok(())
     }
@@ -434,7 +458,8 @@ impl Target for FileTarget {
         if !self.serves_clients(self.id(&node.node) - 1) {
             return Ok(());
         }
-        let has_image = self.spec.process.iter().any(|process| process.image.is_some());
+        let is_stack = self.spec.process.is_empty() && self.spec.running.is_none();
+        let has_image = is_stack || self.spec.process.iter().any(|process| process.image.is_some());
         let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some();
         // Questions over HTTP know neither passwords nor certificates.
         if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {

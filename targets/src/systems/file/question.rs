@@ -28,7 +28,7 @@ const COMMAND_PATIENCE: Duration = Duration::from_secs(5);
 const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// As it stands in a target file.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Question {
     /// Where to ask; `{ip}` is the node's address.
@@ -51,7 +51,7 @@ pub(super) struct Question {
     within: Option<String>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(untagged)]
 enum Parts {
     One(String),
@@ -77,6 +77,11 @@ impl Question {
         ensure!(self.tcp.is_some() || self.say.is_none(), "only tcp has something to say");
         ensure!(self.run.as_ref().is_none_or(|run| !run.is_empty()), "run has no program");
         self.within.as_deref().map_or(Ok(()), |within| duration(within).map(drop))
+    }
+
+    /// Whether it has a valid `within` and nothing else.
+    pub(super) fn is_bare_time_limit(&self) -> bool {
+        self.within().is_some() && *self == Question { within: self.within.clone(), ..Question::default() }
     }
 
     /// Whether it sends a request, rather than only connecting to a port.

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
 
-use super::FileTarget;
 use super::places::Places;
 use super::spec::Spec;
+use super::{FileTarget, is_compose};
 use crate::interface::{Target, TargetOptions};
 use crate::programs;
 
@@ -39,7 +39,7 @@ pub fn shipped(name: &str) -> Option<&'static str> {
 pub fn file_of(name: &str) -> Option<PathBuf> {
     let own = shipped(name).map(|_| PathBuf::from(format!("{name}.toml"))).filter(|own| own.is_file());
     let file = own.unwrap_or_else(|| PathBuf::from(name));
-    let is_file = file.extension().is_some_and(|it| ["toml", "yaml", "yml"].iter().any(|known| it == *known));
+    let is_file = file.extension().is_some_and(|it| it == "toml") || is_compose(&file);
     is_file.then_some(file)
 }
 

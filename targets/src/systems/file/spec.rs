@@ -39,6 +39,12 @@ pub(super) struct Spec {
     /// What runs on each node; started in this order.
     #[serde(default)]
     pub(super) process: Vec<Process>,
+    /// The services of a compose file that run once, at the start.
+    #[serde(skip)]
+    pub(super) one_shots: Vec<Process>,
+    /// The numbers of the nodes on which no fault acts. They are the highest.
+    #[serde(default)]
+    pub(super) spared_nodes: Vec<usize>,
     /// The cluster, if it runs already: then there are no processes to start.
     #[serde(default)]
     pub(super) running: Option<running::Spec>,
@@ -48,7 +54,7 @@ pub(super) struct Spec {
     /// Whether a node answers clients. Without it, it does as soon as its processes run.
     #[serde(default)]
     pub(super) ready: Option<Question>,
-    /// How long nodes may take to become ready, where a compose file has no question for that.
+    /// How long nodes may take to become ready, where `[ready]` says nothing else.
     #[serde(skip)]
     pub(super) ready_within: Option<Duration>,
     /// Steps that run once on the first node, after all nodes are ready.
@@ -162,6 +168,8 @@ pub(super) struct Service {
     pub(super) names: Vec<String>,
     /// The services that start before it, and whether each must be healthy.
     pub(super) depends_on: Vec<(String, bool)>,
+    /// The dependencies that may be missing.
+    pub(super) optional: Vec<String>,
     /// Replaces the image's health check.
     pub(super) health_test: Option<Vec<String>>,
     pub(super) health_timeout: Option<Duration>,
@@ -285,7 +293,8 @@ impl ClientSpec {
 
 impl Spec {
     pub(super) fn parse(text: &str) -> Result<Spec> {
-        let spec: Spec = toml::from_str(text).map_err(|error| with_nearest(&error))?;
+        let mut spec: Spec = toml::from_str(text).map_err(|error| with_nearest(&error))?;
+        spec.take_bare_time_limit();
         spec.check()?;
         let options: Vec<&str> = spec.options.keys().map(String::as_str).collect();
         let has_driver =
@@ -294,8 +303,24 @@ impl Spec {
         Ok(spec)
     }
 
-    /// Checks the node numbers of `on`.
+    /// `[ready]` with only `within` is no question.
+    pub(super) fn take_bare_time_limit(&mut self) {
+        self.ready_within = self.ready.take_if(|ready| ready.is_bare_time_limit()).and_then(|it| it.within());
+    }
+
+    /// Checks the node numbers of `on` and `spared-nodes`.
     fn check_roles(&self) -> Result<()> {
+        if !self.spared_nodes.is_empty() {
+            let nodes =
+                self.nodes.context("spared-nodes needs a fixed number of nodes, such as nodes = 4")?;
+            let exposed = nodes.saturating_sub(self.spared_nodes.len());
+            ensure!(exposed > 0, "all nodes are spared: faults have none to act on");
+            let last = Vec::from_iter(exposed + 1..=nodes);
+            ensure!(
+                self.spared_nodes == last,
+                "spared nodes have the highest numbers: spared-nodes = {last:?}"
+            );
+        }
         let of_client = self.client.iter().flat_map(|client| &client.on);
         for id in self.process.iter().flat_map(|process| &process.on).chain(of_client) {
             let nodes = self.nodes.context("`on` needs a fixed number of nodes, such as nodes = 3")?;
@@ -317,6 +342,11 @@ impl Spec {
                 running.checked()?;
             }
         }
+        self.check_tables()
+    }
+
+    /// Checks everything except that there is a system to test.
+    pub(super) fn check_tables(&self) -> Result<()> {
         for process in &self.process {
             process.check().with_context(|| format!("process {}", process.name))?;
         }

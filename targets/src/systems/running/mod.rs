@@ -1,11 +1,13 @@
 //! A system that runs already: squall starts it only where a fault has ended it.
 
+mod containers;
+mod following;
 mod spec;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -15,6 +17,9 @@ use squall_workloads::{Client, Node};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+#[doc(hidden)]
+pub use self::containers::Containers;
+use self::following::Following;
 pub use self::spec::Spec;
 use crate::agent::Spawn;
 use crate::cluster::{Cluster, NodeHandle};
@@ -35,6 +40,20 @@ pub struct Running {
     found: Mutex<BTreeSet<String>>,
     /// The addresses that accepted connections while their node was down.
     survivors: Mutex<BTreeSet<SocketAddr>>,
+    roles: Roles,
+    containers: Containers,
+    /// All nodes, once it was found on one.
+    nodes: OnceLock<Vec<Node>>,
+}
+
+/// How the nodes of a stack differ.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Roles {
+    /// The positions of the nodes to which no client connects.
+    pub(crate) without_clients: Vec<usize>,
+    /// How many of the last nodes no fault acts on.
+    pub spared: usize,
 }
 
 /// Waits until one of these addresses accepts connections.
@@ -73,13 +92,45 @@ impl Running {
 
     /// The same target, where it runs already.
     pub fn new(target: Box<dyn Target>, addresses: Vec<SocketAddr>) -> Running {
-        Running { target, addresses, found: Mutex::default(), survivors: Mutex::default() }
+        let (found, survivors, roles, containers, nodes) = Default::default();
+        Running { target, addresses, found, survivors, roles, containers, nodes }
     }
 
-    fn address_of(&self, node: &NodeHandle) -> Option<SocketAddr> {
-        let number: usize = node.name().trim_start_matches('n').parse().ok()?;
-        self.addresses.get(number.checked_sub(1)?).copied()
+    /// The same for nodes that are containers.
+    #[doc(hidden)]
+    pub fn in_containers(self, containers: Containers, roles: Roles) -> Running {
+        Running { containers, roles, ..self }
     }
+
+    fn address_of(&self, node: &Node) -> Option<SocketAddr> {
+        present_address(node, &self.addresses, &self.containers)
+    }
+
+    /// Tells the target where its nodes answer now.
+    fn publish_addresses(&self) -> Result<()> {
+        let nodes = self.nodes.get().into_iter().flatten();
+        self.target.runs_at(&Vec::from_iter(nodes.filter_map(|it| Some((it.clone(), self.address_of(it)?)))))
+    }
+
+    fn following(&self, client: Box<dyn Client>) -> Box<dyn Client> {
+        let (addresses, containers) = (self.addresses.clone(), self.containers.clone());
+        Following::wrap(
+            client,
+            Arc::new(move |node| Some(present_address(node, &addresses, &containers)?.ip())),
+        )
+    }
+}
+
+/// The position of a node, from 0.
+fn position(node: &Node) -> Option<usize> {
+    node.name.trim_start_matches('n').parse::<usize>().ok()?.checked_sub(1)
+}
+
+fn present_address(node: &Node, first: &[SocketAddr], containers: &Containers) -> Option<SocketAddr> {
+    let at = position(node)?;
+    let mut address = *first.get(at)?;
+    address.set_ip(containers.address(at, address.ip()));
+    Some(address)
 }
 
 #[async_trait]
@@ -104,21 +155,29 @@ impl Target for Running {
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         if self.found.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned()) {
             ensure!(cluster.nodes.len() == self.addresses.len(), "each node has one address for clients");
-            let nodes = cluster.nodes.iter().map(|handle| handle.node.clone());
-            let nodes: Vec<(Node, SocketAddr)> = nodes.zip(self.addresses.iter().copied()).collect();
-            return self.target.runs_at(&nodes);
+            self.nodes.get_or_init(|| cluster.nodes.iter().map(|handle| handle.node.clone()).collect());
+            return self.publish_addresses();
         }
-        if let Some(address) = self.address_of(node).filter(|_| !self.redirects_clients())
+        if let Some(address) = self.address_of(&node.node).filter(|_| !self.redirects_clients())
             && let Ok(Ok(())) = timeout(TRY_EVERY, accepts(address)).await
         {
             self.survivors.lock().unwrap_or_else(PoisonError::into_inner).insert(address);
         }
+        let at = position(&node.node).context("nodes are called n1, n2 and so on")?;
+        self.containers.will_start(at);
+        self.publish_addresses()?;
         // The agent knows the command.
-        node.spawn(Spawn::new("service", ["start"])).await.map(drop)
+        node.spawn(Spawn::new("service", ["start"])).await?;
+        self.containers.has_started(at).await?;
+        self.publish_addresses()
     }
 
     fn serves_clients(&self, position: usize) -> bool {
-        self.target.serves_clients(position)
+        !self.roles.without_clients.contains(&position) && self.target.serves_clients(position)
+    }
+
+    fn spared_nodes(&self) -> usize {
+        self.roles.spared.max(self.target.spared_nodes())
     }
 
     fn redirects_clients(&self) -> bool {
@@ -141,27 +200,30 @@ impl Target for Running {
     }
 
     async fn ready(&self, node: &NodeHandle) -> Result<()> {
-        if let Some(address) = self.address_of(node) {
+        if position(&node.node).is_some_and(|at| !self.serves_clients(at)) {
+            ensure!(!node.pids().await?.is_empty(), "{}: no process runs", node.name());
+            return Ok(());
+        }
+        if let Some(address) = self.address_of(&node.node) {
             accepts(address).await.with_context(|| format!("nothing accepts connections at {address}"))?;
         }
         self.target.ready(node).await
     }
 
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
-        self.target.client(op_set)
+        Ok(self.following(self.target.client(op_set)?))
     }
 
     fn client_with_logs(&self, op_set: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        self.target.client_with_logs(op_set, logs)
+        Ok(self.following(self.target.client_with_logs(op_set, logs)?))
     }
 
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        self.target.client_of_run(op_set, run, logs)
+        Ok(self.following(self.target.client_of_run(op_set, run, logs)?))
     }
 
     /// Options are not varied, because they configure servers that squall does not start here. Maintenance operations
     /// are not run, because they would affect data that is not the run's.
-    /// A cluster that runs already keeps its settings, and gets no maintenance operations.
     fn hunt_hints(&self) -> HuntHints {
         HuntHints { vary: Vec::new(), maintenance: Vec::new(), ..self.target.hunt_hints() }
     }

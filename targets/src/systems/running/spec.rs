@@ -41,6 +41,19 @@ impl Spec {
         Spec { clients, ..Spec::default() }
     }
 
+    /// These containers of this machine, which answer clients there.
+    pub(crate) fn of_containers(clients: Vec<String>, nodes: Vec<String>) -> Spec {
+        Spec { nodes, container: Some("{node}".to_owned()), ..Spec::at(clients) }
+    }
+
+    /// The container of the node with this number, which is reached under this name. `None` if the file has commands of
+    /// its own to start or stop it.
+    #[doc(hidden)]
+    pub fn managed_container(&self, id: usize, node: &str) -> Option<String> {
+        let name = self.container.as_ref().filter(|_| self.start.is_none() && self.stop.is_none())?;
+        Some(name.replace("{id}", &id.to_string()).replace("{node}", node))
+    }
+
     /// What a target file says of a cluster that runs already, if it is about one, and whether it says anything else.
     ///
     /// # Errors

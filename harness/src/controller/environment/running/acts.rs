@@ -124,15 +124,23 @@ impl Acts<'_> {
         format!("n{} ({name})", at + 1)
     }
 
+    /// The number of nodes that are not spared.
+    fn exposed(&self) -> usize {
+        self.running.addresses.len() - self.running.roles.spared
+    }
+
+    /// The nodes on which faults act, or without faults all.
     fn all(&self) -> Vec<String> {
-        (0..self.running.addresses.len()).map(|at| self.node(at)).collect()
+        let count = if self.running.acts.is_empty() { self.running.addresses.len() } else { self.exposed() };
+        (0..count).map(|at| self.node(at)).collect()
     }
 
     /// What is done on each node, with its commands.
     pub(crate) fn on_nodes(&self) -> Vec<OnNode> {
         let on_node = |at: usize| {
             let agent = self.running.access().map(|access| agent(access, at));
-            let faults = self.running.acts.iter().map(|act| self.fault(act, at));
+            let faults =
+                self.running.acts.iter().filter(|_| at < self.exposed()).map(|act| self.fault(act, at));
             OnNode { node: self.node(at), does: agent.into_iter().chain(faults).collect() }
         };
         (0..self.running.addresses.len()).map(on_node).collect()
@@ -147,10 +155,15 @@ impl Acts<'_> {
             let text = text.replace("{node}", name).replace("{id}", &(at + 1).to_string());
             text.trim_end_matches("; ").to_owned()
         };
+        let container = self.running.spec.managed_container(at + 1, name);
         let [done, undone] = match filled(act.done) {
             _ if self.running.is_by_mesh(act) => {
                 ["kubectl apply -f …", "kubectl delete -f …"].map(str::to_owned)
             }
+            _ if act.ends && act.done != "{stop}" && container.is_some() => [
+                format!("docker kill {0} (or podman kill {0})", container.unwrap_or_default()),
+                filled(act.undone),
+            ],
             // No manager ends it.
             done if done.is_empty() => [filled("kill -TERM $({pids})"), filled(act.undone)],
             done => [done, filled(act.undone)],

@@ -11,13 +11,15 @@ use squall_checkers::Unknown;
 use squall_targets::Cluster;
 use squall_targets::agent::Service;
 use squall_targets::cluster::ssh::{Access, Via};
-use squall_targets::systems::running::Spec;
+use squall_targets::systems::file::{Stack, is_compose};
+use squall_targets::systems::running::{self, Containers, Roles, Spec};
+use squall_targets::target::{Target, TargetOptions};
 use squall_workloads::Node;
 
 use self::acts::{Act, Acts};
 use self::chaos_mesh::ChaosMesh;
 use crate::exit::BadArgument;
-use crate::spec::EnvironmentSpec;
+use crate::spec::{EnvironmentSpec, TestSpec};
 
 /// Reaches containers and processes on this machine: a command that does nothing but run another.
 const HERE: &str = "env NODE={node}";
@@ -46,26 +48,54 @@ pub(crate) struct Running {
     needs_target: bool,
     /// The acts of the run there.
     acts: Vec<&'static Act>,
+    roles: Roles,
+    containers: Containers,
 }
 
 impl Running {
+    /// The running cluster of a test, if it has one. `--running` may also name a compose file or a compose project.
+    ///
+    /// # Errors
+    /// [`BadArgument`], if it makes no sense.
+    pub(crate) fn of(test: &TestSpec) -> Result<Option<Running>> {
+        let is_project = |name: &str| {
+            name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) && !Path::new(name).is_file()
+        };
+        let (project, file) = match test.running.as_deref() {
+            Some(name) if is_compose(Path::new(name)) => (None, Some(name)),
+            Some(name) if is_project(name) => (Some(name), None),
+            given => return Running::new(given, &test.target, &test.allow, &test.environment),
+        };
+        let options = TargetOptions::parse(&test.options).map_err(|error| BadArgument(error.to_string()))?;
+        let stack = Stack::find(project, file.unwrap_or(&test.target), &options).map_err(|error| {
+            let hint = if project.is_some() { "; if this is a host, the port is missing" } else { "" };
+            BadArgument(format!("--running {}: {error:#}{hint}", project.or(file).unwrap_or_default()))
+        })?;
+        let mut running = Running::described(
+            stack.spec,
+            file.map(str::to_owned),
+            file.is_none(),
+            &test.allow,
+            &test.environment,
+        )?;
+        let nodes = running.access.iter_mut().flat_map(|access| &mut access.ssh.nodes);
+        nodes.zip(stack.ips).for_each(|(node, ips)| node.ips = ips);
+        Ok(Some(Running { roles: stack.roles, ..running }))
+    }
+
     /// That of `--running`, or of the target file; nothing if there is none.
     ///
     /// # Errors
     /// [`BadArgument`], if it makes no sense.
-    pub(crate) fn new(
+    fn new(
         given: Option<&str>,
         target: &str,
         allow: &[String],
         args: &EnvironmentSpec,
     ) -> Result<Option<Running>> {
         let is_file = |text: &str| text.ends_with(".toml") || Path::new(text).is_file();
-        let is_compose = |text: &str| text.ends_with(".yaml") || text.ends_with(".yml");
         let (spec, file, needs_target) = match given {
-            Some(name) if is_compose(name) => bail!(BadArgument(format!(
-                "--running takes addresses or a target file; to let squall start the services, use -t {name}"
-            ))),
-            None if is_compose(target) => return Ok(None),
+            None if is_compose(Path::new(target)) => return Ok(None),
             Some(name) if is_file(name) => {
                 let Some((spec, says_more)) = read(name)? else {
                     bail!(BadArgument(format!(
@@ -89,6 +119,16 @@ impl Running {
             },
             None => return Ok(None),
         };
+        Running::described(spec, file, needs_target, allow, args).map(Some)
+    }
+
+    fn described(
+        spec: Spec,
+        file: Option<String>,
+        needs_target: bool,
+        allow: &[String],
+        args: &EnvironmentSpec,
+    ) -> Result<Running> {
         let addresses: Vec<SocketAddr> =
             spec.clients.iter().map(|client| resolved(client)).collect::<Result<_>>()?;
         let shares_network = are_processes_here(&spec, &addresses, args);
@@ -98,8 +138,25 @@ impl Running {
             access(&spec, &addresses, args)?
         };
         let allow = allowed(&spec, allow, file.as_deref())?;
-        let acts = Vec::new();
-        Ok(Some(Running { spec, addresses, access, shares_network, allow, file, needs_target, acts }))
+        let (acts, roles, containers) = Default::default();
+        Ok(Running {
+            spec,
+            addresses,
+            access,
+            shares_network,
+            allow,
+            file,
+            needs_target,
+            acts,
+            roles,
+            containers,
+        })
+    }
+
+    /// The target as it runs there.
+    pub(crate) fn wrap(&self, target: Box<dyn Target>) -> running::Running {
+        let target = running::Running::new(target, self.addresses.clone()).named(&self.hosts());
+        target.in_containers(self.containers.clone(), self.roles.clone())
     }
 
     /// Where its nodes answer clients.
@@ -250,15 +307,24 @@ impl Running {
         let service = Service { folder, shares_network: self.shares_network, ..self.spec.service() };
         let access = Access { service: Some(service), ..access.clone() };
         let cluster = access.start(run, logs, &[]).await?;
-        if self.acts.iter().any(|act| act.ends) {
-            for node in &cluster.nodes {
-                if let Err(error) = node.probe("kill", serde_json::Value::Null).await {
-                    cluster.close().await;
-                    return Err(error);
-                }
-            }
+        let adopted = self.adopt(&cluster, &access).await;
+        if adopted.is_err() {
+            cluster.close().await;
         }
-        Ok(cluster)
+        adopted
+    }
+
+    /// Checks that killed nodes can be started again, and tells the agents their containers.
+    async fn adopt(&self, cluster: &Cluster, access: &Access) -> Result<Cluster> {
+        for node in cluster.nodes.iter().filter(|_| self.acts.iter().any(|act| act.ends)) {
+            node.probe("kill", serde_json::Value::Null).await?;
+        }
+        let names = access
+            .nodes
+            .iter()
+            .zip(1..)
+            .map_while(|(it, id)| self.spec.managed_container(id, &it.destination));
+        self.containers.adopt(cluster, &Vec::from_iter(names), access.via.as_ref().is_some_and(is_here)).await
     }
 }
 

@@ -4,7 +4,7 @@ mod service;
 mod yaml;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value, json};
@@ -12,9 +12,8 @@ use squall_history::{Unknown, text};
 
 use self::service::{entries, items, translate};
 use self::yaml::Variables;
-use super::question::duration;
-use super::shipped;
 use super::spec::{Process, Spec};
+use super::{shipped, text_and_folder};
 use crate::cluster::local::NODES_MAX;
 use crate::systems::drivers;
 
@@ -22,91 +21,182 @@ use crate::systems::drivers;
 const TABLES: [&str; 9] =
     ["client", "crashes", "hunt", "maintenance", "options", "primaries", "ready", "settled", "setup"];
 
+/// The keys of `x-squall` that a target file does not have.
+const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
+
 /// Variables that every shell has.
 const USUAL: [&str; 3] = ["HOME", "PWD", "USER"];
 
-pub(super) fn is_compose(path: &Path) -> bool {
+/// The option of a compose file whose stack is up already. Only `x-squall` is read then.
+pub const IN_PLACE: &str = "in-place";
+
+/// Whether a path is taken for a compose file.
+pub fn is_compose(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
 }
 
-/// The target, and warnings about the file. `driver` replaces the one that the file names.
-pub(super) fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(Spec, Vec<String>)> {
-    let mut variables = Variables::of(folder)?;
-    let (mut file, names) = yaml::parse(text, &mut variables)?;
-    let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
-    let mut list = |key: &str| {
-        Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
-    };
-    let (clients, ignored, of_file) = (list("clients"), list("ignore"), list("driver"));
+/// A compose file whose services are not translated yet.
+pub(super) struct ComposeFile {
+    pub(super) folder: PathBuf,
+    /// The names of the services in the order of their nodes: that of the file, with the spared ones last.
+    pub(super) services: Vec<String>,
+    /// The lists of `x-squall`.
+    pub(super) clients: Vec<String>,
+    pub(super) spared: Vec<String>,
+    once: Vec<String>,
+    ignored: Vec<String>,
+    /// The rest of `x-squall`.
+    own: Map<String, Value>,
+    driver: Option<String>,
+    file: Map<String, Value>,
+    variables: Variables,
+    warnings: Vec<String>,
+}
 
-    let known = ["services", "volumes", "networks", "version", "name"];
-    let unknown = file.keys().filter(|key| !key.starts_with("x-") && !known.contains(&key.as_str()));
-    let mut unsupported = Vec::from_iter(unknown.cloned());
-    for (_, volume) in entries(file.remove("volumes").unwrap_or_default()) {
-        let keys = entries(volume).into_iter().map(|(key, _)| key);
-        unsupported.extend(
-            keys.filter(|key| key == "external" || key == "driver_opts").map(|key| format!("volumes.{key}")),
-        );
+impl ComposeFile {
+    /// `driver` replaces the one that the file names.
+    pub(super) fn read(path: &Path, driver: Option<&str>) -> Result<ComposeFile> {
+        let (text, folder) = text_and_folder(path)?;
+        let file = ComposeFile::parse(&text, folder, driver);
+        let mut file = file.with_context(|| format!("compose file {}", path.display()))?;
+        file.warnings.extend(override_warning(path));
+        Ok(file)
     }
-    let (mut processes, mut nodes, mut volume_users) = (Vec::new(), 0, BTreeMap::new());
-    for name in &names {
-        let mut keys = Map::from_iter(entries(file["services"][name].take()));
-        // As with `docker compose up`, a service that needs a profile is not started.
-        if !items(keys.remove("profiles").unwrap_or_default()).is_empty() {
-            continue;
+
+    fn parse(text: &str, folder: PathBuf, driver: Option<&str>) -> Result<ComposeFile> {
+        let mut variables = Variables::of(&folder)?;
+        let (mut file, mut services) = yaml::parse(text, &mut variables)?;
+        let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
+        let [clients, spared, mut once, ignored, of_file] = LISTS.map(|key| {
+            Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
+        });
+        if let Some(name) = [&clients, &spared, &once].into_iter().flatten().find(|it| !services.contains(it))
+        {
+            let unknown = Unknown::new("service", name, services.iter().map(String::as_str));
+            return Err(anyhow::Error::from(unknown).context("x-squall"));
         }
-        let service = translate(name, keys, folder, &variables).with_context(|| format!("service {name}"))?;
-        ensure!(service.replicas <= NODES_MAX - nodes, "a local cluster has at most {NODES_MAX} nodes");
-        for volume in service.volumes {
-            let is_shared = volume_users.insert(volume.clone(), name).is_some_and(|other| other != name);
-            ensure!(
-                !is_shared && service.replicas < 2,
-                "volume {volume} is shared, but each node has its own disk"
+        for (name, how) in services.iter().flat_map(|it| entries(file["services"][it]["depends_on"].clone()))
+        {
+            once.extend((how["condition"] == service::COMPLETED).then_some(name));
+        }
+        services.sort_by_key(|name| spared.contains(name));
+        let unset = variables
+            .unset
+            .iter()
+            .map(|name| format!("the variable {name} is not set, and was read as empty"));
+        let of_shell = variables
+            .used
+            .iter()
+            .filter(|name| std::env::var_os(name).is_some() && !USUAL.contains(&name.as_str()));
+        let of_shell = of_shell.map(|name| {
+            format!("the run does not store the variable {name}: set it again to repeat the run")
+        });
+        let warnings = unset.chain(of_shell).collect();
+        let driver = driver.map(str::to_owned).or(of_file.into_iter().next());
+        Ok(ComposeFile {
+            folder,
+            services,
+            clients,
+            spared,
+            once,
+            ignored,
+            own,
+            driver,
+            file,
+            variables,
+            warnings,
+        })
+    }
+
+    /// The name that `docker compose up` gives the project.
+    pub(super) fn project(&self) -> String {
+        let named =
+            self.variables.values.get("COMPOSE_PROJECT_NAME").filter(|name| !name.is_empty()).cloned();
+        let of_folder = || self.folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = named.or_else(|| service::text(self.file.get("name")?)).unwrap_or_else(of_folder);
+        let name = name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c), "");
+        name.trim_start_matches(['-', '_']).to_owned()
+    }
+
+    /// The target for a stack that is up already. Warnings about services do not apply to it.
+    pub(super) fn client_only(self) -> Result<(Spec, Vec<String>)> {
+        let spec = client_spec(self.own, self.driver.as_deref())?;
+        spec.check_tables()?;
+        Ok((spec, Vec::new()))
+    }
+
+    /// The target that starts the services, and warnings about the file.
+    pub(super) fn target(mut self) -> Result<(Spec, Vec<String>)> {
+        let (mut processes, nodes) = self.processes()?;
+        let names = Vec::from_iter(processes.iter().map(|process| process.name.clone()));
+        for service in processes.iter_mut().filter_map(|process| process.service.as_mut()) {
+            service.depends_on.retain(|(name, _)| names.contains(name) || !service.optional.contains(name));
+        }
+        check_dependencies(&processes)?;
+        let mut spec = client_spec(self.own, self.driver.as_deref())?;
+        (spec.one_shots, spec.process) = processes.into_iter().partition(|it| self.once.contains(&it.name));
+        for name in &self.clients {
+            let on = &find(&spec.process, name).context("x-squall.clients")?.on;
+            spec.client.iter_mut().for_each(|client| client.on.extend(on));
+        }
+        let spared = spec.process.iter().filter(|process| self.spared.contains(&process.name));
+        spec.spared_nodes = spared.flat_map(|process| process.on.clone()).collect();
+        spec.nodes = Some(nodes);
+        spec.check()?;
+        Ok((spec, self.warnings))
+    }
+
+    /// A process for each service that is started, and the number of nodes.
+    fn processes(&mut self) -> Result<(Vec<Process>, usize)> {
+        let known = ["services", "volumes", "networks", "version", "name"];
+        let unknown = self.file.keys().filter(|key| !key.starts_with("x-") && !known.contains(&key.as_str()));
+        let mut unsupported = Vec::from_iter(unknown.cloned());
+        for (_, volume) in entries(self.file.remove("volumes").unwrap_or_default()) {
+            let keys = entries(volume).into_iter().map(|(key, _)| key);
+            unsupported.extend(
+                keys.filter(|key| key == "external" || key == "driver_opts")
+                    .map(|key| format!("volumes.{key}")),
             );
         }
-        unsupported.extend(service.unsupported);
-        let on = Vec::from_iter(nodes + 1..=nodes + service.replicas);
-        nodes += service.replicas;
-        processes.extend((service.replicas > 0).then_some(Process { on, ..service.process }));
+        let (mut processes, mut nodes, mut volume_users) = (Vec::new(), 0, BTreeMap::new());
+        for name in &self.services {
+            let mut keys = Map::from_iter(entries(self.file["services"][name].take()));
+            // As with `docker compose up`, a service that needs a profile is not started.
+            if !items(keys.remove("profiles").unwrap_or_default()).is_empty() {
+                continue;
+            }
+            let service = translate(name, keys, &self.folder, &self.variables)
+                .with_context(|| format!("service {name}"))?;
+            ensure!(service.replicas <= NODES_MAX - nodes, "a local cluster has at most {NODES_MAX} nodes");
+            for volume in service.volumes {
+                let is_shared = volume_users.insert(volume.clone(), name).is_some_and(|other| other != name);
+                ensure!(
+                    !is_shared && service.replicas < 2,
+                    "volume {volume} is shared, but each node has its own disk"
+                );
+            }
+            unsupported.extend(service.unsupported);
+            let own_nodes = if self.once.contains(name) { 0 } else { service.replicas };
+            let on = Vec::from_iter(nodes + 1..=nodes + own_nodes);
+            nodes += own_nodes;
+            processes.extend((service.replicas > 0).then_some(Process { on, ..service.process }));
+        }
+        ensure!(nodes > 0, "it has no `services`");
+        unsupported.retain(|key| !self.ignored.contains(key));
+        unsupported.sort();
+        unsupported.dedup();
+        ensure!(
+            unsupported.is_empty(),
+            "squall cannot honour {}: if the test does not depend on that, add `x-squall: {{ignore: [{}]}}`",
+            text::list(unsupported.iter().cloned()),
+            unsupported.join(", ")
+        );
+        Ok((processes, nodes))
     }
-    ensure!(nodes > 0, "it has no `services`");
-    unsupported.retain(|key| !ignored.contains(key));
-    unsupported.sort();
-    unsupported.dedup();
-    ensure!(
-        unsupported.is_empty(),
-        "squall cannot honour {}: if the test does not depend on that, add `x-squall: {{ignore: [{}]}}`",
-        text::list(unsupported.iter().cloned()),
-        unsupported.join(", ")
-    );
-    check_dependencies(&processes)?;
-
-    // A time limit alone keeps the driver's own check.
-    let ready = own.get("ready").and_then(Value::as_object).filter(|ready| ready.len() == 1);
-    let within = ready.and_then(|ready| ready.get("within")?.as_str()).map(duration).transpose()?;
-    own.retain(|key, _| key != "ready" || within.is_none());
-    let mut spec = client_spec(own, driver.or(of_file.first().map(String::as_str)))?;
-    let client = spec.client.as_mut().context(
-        "squall needs a client for it: name a built-in one, such as -o driver=etcd, or describe one in x-squall",
-    )?;
-    for name in &clients {
-        client.on.extend(&find(&processes, name).context("x-squall.clients")?.on);
-    }
-    (spec.nodes, spec.process, spec.ready_within) = (Some(nodes), processes, within);
-    spec.check()?;
-    let unset =
-        variables.unset.iter().map(|name| format!("the variable {name} is not set, and was read as empty"));
-    let of_shell = variables
-        .used
-        .iter()
-        .filter(|name| std::env::var_os(name).is_some() && !USUAL.contains(&name.as_str()));
-    let of_shell = of_shell
-        .map(|name| format!("the run does not store the variable {name}: set it again to repeat the run"));
-    Ok((spec, unset.chain(of_shell).collect()))
 }
 
 /// A warning if `docker compose up` would merge another file into this one.
-pub(super) fn override_warning(path: &Path) -> Option<String> {
+fn override_warning(path: &Path) -> Option<String> {
     let other = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
     let other = other.into_iter().find(|other| other.is_file())?;
     Some(format!(
@@ -147,11 +237,7 @@ fn check_dependencies(processes: &[Process]) -> Result<()> {
 /// The tables of `x-squall`, on top of what the built-in target of the driver says about clients and leaders.
 fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec> {
     if let Some(key) = own.keys().find(|key| !TABLES.contains(&key.as_str())) {
-        bail!(Unknown::new(
-            "key of x-squall",
-            key,
-            TABLES.into_iter().chain(["clients", "driver", "ignore"])
-        ));
+        bail!(Unknown::new("key of x-squall", key, TABLES.into_iter().chain(LISTS)));
     }
     let driver = driver.or_else(|| own.get("client")?["driver"].as_str()).map(str::to_owned);
     if let Some(driver) = driver {
@@ -170,12 +256,49 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
             client.insert("driver".to_owned(), driver.into());
         }
     }
-    serde_json::from_value(own.into()).context("x-squall")
+    let mut spec: Spec = serde_json::from_value(own.into()).context("x-squall")?;
+    ensure!(
+        spec.client.is_some(),
+        "squall needs a client for it: name a built-in one, such as -o driver=etcd, or describe one in x-squall",
+    );
+    spec.take_bare_time_limit();
+    Ok(spec)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(Spec, Vec<String>)> {
+        ComposeFile::parse(text, folder.to_owned(), driver)?.target()
+    }
+
+    #[test]
+    fn spared_services_are_the_last_nodes_and_one_shot_services_are_none() {
+        let text = "
+            services:
+              proxy: {image: p, depends_on: {init: {condition: service_completed_successfully}, x: {required: false}}}
+              init: {image: i}
+              seed: {image: s}
+              store: {image: s, scale: 2}
+            x-squall: {spared: proxy, once: seed}";
+        let spec = read(text).unwrap();
+        let nodes = |all: &[Process]| Vec::from_iter(all.iter().map(|it| format!("{} {:?}", it.name, it.on)));
+        assert_eq!(nodes(&spec.process), ["store [1, 2]", "proxy [3]"]);
+        assert_eq!(nodes(&spec.one_shots), ["init []", "seed []"]);
+        assert_eq!(spec.spared_nodes, [3]);
+        let error = |text: String| format!("{:#}", read(&text).unwrap_err());
+        assert!(error(text.replace("spared: proxy", "spared: proxi")).contains("did you mean `proxy`?"));
+        assert!(
+            error(text.replace("spared: proxy", "spared: [proxy, store]")).contains("all nodes are spared")
+        );
+    }
+
+    #[test]
+    fn a_project_is_named_by_the_file_or_its_folder() {
+        let project = |text| ComposeFile::parse(text, "/no/_My Shop.2".into(), None).unwrap().project();
+        assert_eq!(["services: {}", "name: own"].map(project), ["myshop2", "own"]);
+    }
 
     fn read(text: &str) -> Result<Spec> {
         parse(text, Path::new("/no/such/folder"), Some("etcd")).map(|(spec, _)| spec)

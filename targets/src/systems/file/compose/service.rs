@@ -26,6 +26,9 @@ const WITHOUT_EFFECT: [&str; 13] = [
     "tty",
 ];
 
+/// The condition of `depends_on` that makes the other service a one-shot service.
+pub(super) const COMPLETED: &str = "service_completed_successfully";
+
 pub(super) struct Translated {
     pub(super) process: Process,
     pub(super) replicas: usize,
@@ -77,14 +80,13 @@ pub(super) fn translate(
         }
     }
 
-    let mut depends_on = Vec::new();
+    let (mut depends_on, mut optional) = (Vec::new(), Vec::new());
     for (other, how) in entries(take("depends_on")) {
+        optional.extend((how["required"] == false).then(|| other.clone()));
         match how["condition"].as_str().unwrap_or("service_started") {
-            "service_started" => depends_on.push((other, false)),
+            "service_started" | COMPLETED => depends_on.push((other, false)),
             "service_healthy" => depends_on.push((other, true)),
-            condition => {
-                bail!("depends_on: squall cannot wait for {condition}; use `setup` in x-squall instead")
-            }
+            condition => bail!("depends_on: there is no condition {condition}"),
         }
     }
 
@@ -120,6 +122,7 @@ pub(super) fn translate(
         hostname: hostname.or_else(|| (replicas == 1).then(|| name.to_owned())),
         names,
         depends_on,
+        optional,
         health_test,
         health_timeout: health_timeout.context("healthcheck.timeout")?,
     };

@@ -1,0 +1,56 @@
+//! An adopted system that is a container: its engine kills it and provides its log.
+
+use std::fs::File;
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context as _, Result};
+
+use super::logs::stamps::unix_ns;
+use crate::engine::Engine;
+
+/// Runs a command until its own input closes, so that the command ends with the agent however that ends.
+const WHILE_INPUT_IS_OPEN: &str = r#""$@" & read -r _; kill $! 2> /dev/null; wait"#;
+
+pub(super) struct ManagedContainer {
+    engine: Engine,
+    name: String,
+    log: File,
+    /// Copies the container's output to `log`, until the container ends.
+    follower: Option<Child>,
+}
+
+impl ManagedContainer {
+    pub(super) fn new(name: String, log: File) -> Result<ManagedContainer> {
+        let mut container = ManagedContainer { engine: Engine::of(&name)?, name, log, follower: None };
+        container.follow(unix_ns())?;
+        Ok(container)
+    }
+
+    /// Copies the output since this time, in nanoseconds since 1970. Needed again after each start.
+    pub(super) fn follow(&mut self, since_ns: i64) -> Result<()> {
+        self.stop_following();
+        let since = format!("{}.{:09}", since_ns / 1_000_000_000, since_ns % 1_000_000_000);
+        let mut command = Command::new("sh");
+        command.args(["-c", WHILE_INPUT_IS_OPEN, "sh", self.engine.0]);
+        command.args(["logs", "--follow", "--since", &since, "--", &self.name]);
+        command.stdin(Stdio::piped()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?);
+        self.follower = Some(command.spawn().context("starting sh")?);
+        Ok(())
+    }
+
+    /// The engine does not apply the restart policy to a container that it has killed itself.
+    pub(super) fn kill(&self) -> Result<()> {
+        self.engine.run(&["kill", "--", &self.name]).map(drop)
+    }
+
+    fn stop_following(&mut self) {
+        // Waiting closes its input first.
+        let _ = self.follower.take().map(|mut follower| follower.wait());
+    }
+}
+
+impl Drop for ManagedContainer {
+    fn drop(&mut self) {
+        self.stop_following();
+    }
+}

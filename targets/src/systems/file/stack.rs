@@ -1,0 +1,96 @@
+//! Finds the containers of a compose project that is up already.
+
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use squall_history::text;
+
+use super::{ComposeFile, FileTarget, IN_PLACE, file_of, is_compose, shipped};
+use crate::engine::{Engine, Replica};
+use crate::interface::TargetOptions;
+use crate::systems::running::{Roles, Spec};
+
+/// How long a container on this machine may take to accept a connection.
+const ACCEPTS: Duration = Duration::from_secs(1);
+
+/// The containers of a project, as a cluster that runs already.
+#[non_exhaustive]
+pub struct Stack {
+    /// The same as a table `[running]`.
+    pub spec: Spec,
+    /// The addresses of each container.
+    pub ips: Vec<Vec<IpAddr>>,
+    /// The use of each container.
+    pub roles: Roles,
+}
+
+impl Stack {
+    /// The stack of `project`, or without one that of the compose file `target`.
+    ///
+    /// With a compose file, each running container of its services is a node. With another target, each container of the
+    /// project that accepts connections at the clients' port is.
+    ///
+    /// # Errors
+    /// No such containers run, or the target does not say at which port they answer.
+    pub fn find(project: Option<&str>, target: &str, options: &TargetOptions) -> Result<Stack> {
+        let file =
+            is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), None)).transpose()?;
+        let project =
+            project.map(str::to_owned).or(file.as_ref().map(ComposeFile::project)).unwrap_or_default();
+        let mut replicas = Engine::project(&project)
+            .with_context(|| format!("no container of the compose project {project} is running"))?;
+        let port = client_port(target, options)?;
+        replicas.sort_by(|one, other| (&one.service, one.number).cmp(&(&other.service, other.number)));
+        let mut roles = Roles::default();
+        if let Some(file) = &file {
+            let position = |replica: &Replica| file.services.iter().position(|name| *name == replica.service);
+            replicas.retain(|replica| position(replica).is_some());
+            replicas.sort_by_key(position);
+            if let Some(name) =
+                file.clients.iter().find(|name| replicas.iter().all(|it| it.service != **name))
+            {
+                bail!("no container of the service {name} is running");
+            }
+            let serves =
+                |replica: &Replica| file.clients.is_empty() || file.clients.contains(&replica.service);
+            roles.without_clients = (0..replicas.len()).filter(|&at| !serves(&replicas[at])).collect();
+            roles.spared = replicas.iter().filter(|replica| file.spared.contains(&replica.service)).count();
+            ensure!(
+                roles.spared < replicas.len(),
+                "project {project} runs no service of {target} that is not spared"
+            );
+        } else {
+            let all = text::list(replicas.iter().map(|replica| &replica.name));
+            let accepts =
+                |ip: &IpAddr| TcpStream::connect_timeout(&SocketAddr::new(*ip, port), ACCEPTS).is_ok();
+            replicas.retain(|replica| replica.ips.first().is_some_and(accepts));
+            ensure!(
+                !replicas.is_empty(),
+                "none of {all} accepts connections at port {port} of its own address"
+            );
+        }
+        let client = |replica: &Replica| {
+            let why =
+                || format!("{} has no address of its own: give a file with [running] instead", replica.name);
+            Ok(SocketAddr::new(*replica.ips.first().with_context(why)?, port).to_string())
+        };
+        let clients = replicas.iter().map(client).collect::<Result<_>>()?;
+        let (names, ips) = replicas.into_iter().map(|replica| (replica.name, replica.ips)).unzip();
+        Ok(Stack { spec: Spec::of_containers(clients, names), ips, roles })
+    }
+}
+
+/// The port at which the target's clients reach a node.
+fn client_port(target: &str, options: &TargetOptions) -> Result<u16> {
+    ensure!(!target.is_empty(), "say which system runs there: -t etcd, or -t compose.yaml");
+    let (mut options, _) = options.split(|key| key == "driver");
+    options.push(IN_PLACE, "true");
+    let target = match file_of(target) {
+        Some(file) => Some(FileTarget::read_with(&file, &options)?),
+        None => shipped(target).map(|text| FileTarget::parse(text, ".".into())).transpose()?,
+    };
+    let port = target.and_then(|target| target.usual_port());
+    port.context("the target does not say at which port nodes answer: give `port` in its table `client`")
+}

@@ -1,0 +1,235 @@
+//! Follows containers across restarts. A container then has a new network without the faults of the old one, and the
+//! engine may have given it the address of another.
+//!
+//! The rest of squall keeps using the addresses that the nodes had at first. They are translated here.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context as _, Result};
+use async_trait::async_trait;
+use serde_json::Value;
+use squall_history::Receipt;
+
+use crate::agent::{Message, Reply, Request};
+use crate::cluster::{AgentLink, Cluster};
+use crate::engine::Engine;
+
+/// The faults that act in a container's network and name addresses.
+const ON_NETWORK: [&str; 3] = ["cut", "packets", "regions"];
+
+/// The address of a container that is down, once another may have taken its own. Connections to it fail at once.
+const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
+
+/// The containers of a run. Clones share their state.
+#[derive(Clone, Default)]
+pub struct Containers(Arc<Shared>);
+
+impl std::fmt::Debug for Containers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Containers").finish_non_exhaustive()
+    }
+}
+
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    /// The network faults in force by node and kind. Locked while one is sent, so that none returns after its healing.
+    faults: tokio::sync::Mutex<BTreeMap<(usize, String), Value>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The followed containers by position.
+    nodes: BTreeMap<usize, Followed>,
+    /// The present address for each first one.
+    addresses: BTreeMap<IpAddr, IpAddr>,
+}
+
+struct Followed {
+    engine: Engine,
+    name: String,
+    first: Vec<IpAddr>,
+    agent: Arc<dyn AgentLink>,
+    is_down: bool,
+    has_lost_address: bool,
+}
+
+impl State {
+    /// Records that the first address now is `present`. A container that had `present` is down, and gets the address that
+    /// has become free, so that a rule for it hits no other. Returns whether anything changed.
+    fn moved(&mut self, first: IpAddr, present: IpAddr) -> bool {
+        let free = self.addresses[&first];
+        self.addresses.values_mut().filter(|it| **it == present).for_each(|it| *it = free);
+        self.addresses.insert(first, present);
+        free != present
+    }
+
+    fn translated(&self, args: &Value) -> Value {
+        match args {
+            Value::String(text) => {
+                let present = text.parse().ok().and_then(|ip: IpAddr| self.addresses.get(&ip));
+                present.map_or(text.clone(), IpAddr::to_string).into()
+            }
+            Value::Array(items) => items.iter().map(|item| self.translated(item)).collect(),
+            Value::Object(entries) => {
+                entries.iter().map(|(key, it)| (key.clone(), self.translated(it))).collect()
+            }
+            other => other.clone(),
+        }
+    }
+}
+
+impl Containers {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Tells each agent the name of its container. Containers on this machine are followed from now on.
+    ///
+    /// # Errors
+    /// No engine has one of the containers.
+    pub async fn adopt(&self, cluster: &Cluster, names: &[String], are_here: bool) -> Result<Cluster> {
+        let mut adopted = cluster.clone();
+        for (at, (node, name)) in adopted.nodes.iter_mut().zip(names).enumerate() {
+            node.manage(name.clone()).await.with_context(|| format!("container {name}"))?;
+            if !are_here {
+                continue;
+            }
+            let engine = Engine::of(name)?;
+            let first = engine.addresses(name)?;
+            *node = node.behind(|agent| {
+                let mut state = self.state();
+                state.addresses.extend(first.iter().map(|ip| (*ip, *ip)));
+                let (name, inner) = (name.clone(), agent.clone());
+                state.nodes.insert(
+                    at,
+                    Followed { engine, name, first, agent, is_down: false, has_lost_address: false },
+                );
+                Arc::new(Link { containers: self.clone(), at, inner })
+            });
+        }
+        Ok(adopted)
+    }
+
+    /// The address at which clients now reach the node that had `first`. A published port does not move.
+    pub(super) fn address(&self, at: usize, first: IpAddr) -> IpAddr {
+        let state = self.state();
+        match state.nodes.get(&at).filter(|node| node.first.contains(&first)) {
+            Some(node) if node.has_lost_address => NOWHERE,
+            Some(_) => state.addresses[&first],
+            None => first,
+        }
+    }
+
+    /// Called before a container starts, since it may get the address of any other that is down.
+    pub(super) fn will_start(&self, at: usize) {
+        let mut state = self.state();
+        let others = state.nodes.iter_mut().filter(|(other, node)| **other != at && node.is_down);
+        others.for_each(|(_, node)| node.has_lost_address = true);
+    }
+
+    /// Learns the addresses of a container that was started, and renews the network faults that this affects.
+    pub(super) async fn has_started(&self, at: usize) -> Result<()> {
+        let Some((engine, name)) = self.state().nodes.get(&at).map(|it| (it.engine, it.name.clone())) else {
+            return Ok(());
+        };
+        let present = tokio::task::spawn_blocking(move || engine.addresses(&name)).await??;
+        let faults = self.0.faults.lock().await;
+        let mut renewed = Vec::new();
+        {
+            let mut state = self.state();
+            let node = state.nodes.get_mut(&at).expect("it was found above");
+            (node.is_down, node.has_lost_address) = (false, false);
+            let mut has_moved = false;
+            for (first, present) in node.first.clone().into_iter().zip(present) {
+                has_moved |= state.moved(first, present);
+            }
+            for ((other, fault), args) in faults.iter() {
+                let node = &state.nodes[other];
+                if *other == at || (has_moved && !node.is_down) {
+                    let request = Request::Inject { fault: fault.clone(), args: state.translated(args) };
+                    renewed.push((node.agent.clone(), node.name.clone(), request));
+                }
+            }
+        }
+        for (agent, name, request) in renewed {
+            if let Reply::Error { message } = agent.call(request).await? {
+                eprintln!("warning  a network fault of {name} has ended early: {message}");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The line to the agent of a followed container.
+struct Link {
+    containers: Containers,
+    at: usize,
+    inner: Arc<dyn AgentLink>,
+}
+
+#[async_trait]
+impl AgentLink for Link {
+    async fn call(&self, request: Request) -> Result<Reply> {
+        match request {
+            Request::Inject { fault, args } if ON_NETWORK.contains(&fault.as_str()) => {
+                let mut faults = self.containers.0.faults.lock().await;
+                let request =
+                    Request::Inject { fault: fault.clone(), args: self.containers.state().translated(&args) };
+                faults.insert((self.at, fault), args);
+                Ok(match self.inner.call(request).await? {
+                    Reply::Error { .. } if self.containers.state().nodes[&self.at].is_down => {
+                        Reply::Receipt(Receipt::pending("the container is down"))
+                    }
+                    reply => reply,
+                })
+            }
+            Request::Heal { ref fault } if ON_NETWORK.contains(&fault.as_str()) => {
+                let mut faults = self.containers.0.faults.lock().await;
+                faults.remove(&(self.at, fault.clone()));
+                self.inner.call(request).await
+            }
+            Request::Kill | Request::Terminate { .. } => {
+                self.containers.state().nodes.entry(self.at).and_modify(|node| node.is_down = true);
+                self.inner.call(request).await
+            }
+            request => self.inner.call(request).await,
+        }
+    }
+
+    async fn send_message(&self, message: Message) -> Result<Reply> {
+        match message {
+            Message::Request(request) => self.call(request).await,
+            message => self.inner.send_message(message).await,
+        }
+    }
+
+    async fn fetch_logs(&self) -> Result<()> {
+        self.inner.fetch_logs().await
+    }
+
+    async fn close(&self) {
+        self.inner.close().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn no_two_nodes_ever_have_the_same_address() {
+        let ip = |last: u8| IpAddr::from([10, 0, 0, last]);
+        let mut state = State { addresses: [1, 2, 3].map(|it| (ip(it), ip(it))).into(), ..State::default() };
+        let cut = json!({"at": "node", "pairs": [["10.0.0.1", "10.0.0.2"], ["10.0.0.3", "10.0.0.9"]]});
+        assert!(!state.moved(ip(3), ip(3)) && state.translated(&cut) == cut);
+        assert!(state.moved(ip(2), ip(1)));
+        assert_eq!(state.translated(&cut)["pairs"][0], json!(["10.0.0.2", "10.0.0.1"]));
+        assert!(state.moved(ip(1), ip(4)));
+        assert_eq!(Vec::from_iter(state.addresses.into_values()), [4, 1, 3].map(ip));
+    }
+}

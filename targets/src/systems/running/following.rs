@@ -1,0 +1,73 @@
+//! A client that ends its process when the container of its node has moved to another address.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use anyhow::Result;
+use async_trait::async_trait;
+use squall_history::Op;
+use squall_workloads::{Client, Completion, Node};
+
+/// Gives the address at which a node is reached now.
+pub(super) type Locate = Arc<dyn Fn(&Node) -> Option<IpAddr> + Send + Sync>;
+
+/// Without it, a client would reconnect to its old address, and the operations of another node would be recorded for
+/// this one.
+pub(super) struct Following {
+    inner: Box<dyn Client>,
+    locate: Locate,
+    /// Its node, and the address that this had when the client was opened.
+    opened: Option<(Node, Option<IpAddr>)>,
+}
+
+impl Following {
+    pub(super) fn wrap(inner: Box<dyn Client>, locate: Locate) -> Box<dyn Client> {
+        Box::new(Following { inner, locate, opened: None })
+    }
+
+    fn has_moved(&self) -> bool {
+        self.opened.as_ref().is_some_and(|(node, address)| (self.locate)(node) != *address)
+    }
+}
+
+#[async_trait]
+impl Client for Following {
+    async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
+        let opened = Some((node.clone(), (self.locate)(node)));
+        Ok(Box::new(Following { inner: self.inner.open(node).await?, locate: self.locate.clone(), opened }))
+    }
+
+    async fn setup(&mut self) -> Result<()> {
+        self.inner.setup().await
+    }
+
+    async fn ready(&mut self) -> Result<()> {
+        self.inner.ready().await
+    }
+
+    async fn invoke(&mut self, op: &Op) -> Result<Completion> {
+        const MOVED: &str = "the container has another address";
+        if self.has_moved() {
+            return Ok(Completion::fail(MOVED));
+        }
+        let completion = self.inner.invoke(op).await;
+        if self.has_moved() { Ok(Completion::info(MOVED)) } else { completion }
+    }
+
+    async fn move_to(&mut self, node: &Node) -> Result<()> {
+        self.opened = Some((node.clone(), (self.locate)(node)));
+        self.inner.move_to(node).await
+    }
+
+    fn lost_node(&self) -> bool {
+        self.has_moved() || self.inner.lost_node()
+    }
+
+    async fn clean_up(&mut self) -> Result<bool> {
+        self.inner.clean_up().await
+    }
+
+    async fn close(&mut self) {
+        self.inner.close().await;
+    }
+}
