@@ -16,6 +16,7 @@ use super::scram;
 use super::sql::{self, Answer, Failure, Session};
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
+use crate::systems::tls::rsa;
 
 pub(super) const PORT: u16 = 3306;
 /// The user and the database, unless others are given.
@@ -26,6 +27,8 @@ const NATIVE: &str = "mysql_native_password";
 const CAPABILITIES: u32 = 0x0200 | 0x2000 | 0x8000 | 0x0008 | 0x0008_0000;
 /// And encrypted from then on.
 const ENCRYPTED: u32 = 0x0800;
+/// The packet by which a client of `caching_sha2_password` asks for the server's RSA key.
+const REQUEST_PUBLIC_KEY: u8 = 2;
 
 /// Errors after which a statement had no effect, by the "Server Error Message Reference" of MySQL and "MariaDB Error
 /// Codes". After any other error the outcome is unknown.
@@ -176,9 +179,15 @@ impl Connection {
                 // The server has seen the password lately.
                 1 if reply.0.get(1) == Some(&3) => continue,
                 1 if login.tls.is_some() => format!("{password}\0").into_bytes(),
-                _ => {
-                    bail!("the server wants the password itself, which only goes encrypted: add -o tls=true")
+                // Full authentication without TLS: the password is encrypted with the server's public key.
+                1 if reply.0.get(1) == Some(&4) => vec![REQUEST_PUBLIC_KEY],
+                1 => {
+                    let plain = password.bytes().chain([0]).zip(salt.iter().cycle());
+                    let masked = Vec::from_iter(plain.map(|(byte, mask)| byte ^ mask));
+                    rsa::encrypt(&reply.0.make_contiguous()[1..], &masked)
+                        .context("encrypting the password")?
                 }
+                other => bail!("unexpected packet {other:#04x} during authentication"),
             };
             connection.send(number + 1, &answer).await?;
         }
@@ -191,7 +200,9 @@ fn proof(way: &str, password: &str, salt: &[u8]) -> Result<Vec<u8>> {
         _ if password.is_empty() => Vec::new(),
         NATIVE => scram::by_sha1(password, salt),
         "caching_sha2_password" => scram::by_sha256(password, salt),
-        _ => bail!("the user's password is proven by {way}, which squall does not know: {NATIVE} is fine"),
+        _ => bail!(
+            "the user's password is proven by {way}, which squall does not support: use caching_sha2_password"
+        ),
     })
 }
 

@@ -119,10 +119,10 @@ fn elements(mut der: &[u8]) -> Vec<&[u8]> {
     std::iter::from_fn(|| der.split_off(..sizes(der)?.1)).collect()
 }
 
-fn content(element: &[u8]) -> &[u8] {
+pub(super) fn content(element: &[u8]) -> &[u8] {
     sizes(element).map_or(&[], |(header, end)| &element[header..end])
 }
 
-fn children(element: &[u8]) -> Vec<&[u8]> {
+pub(super) fn children(element: &[u8]) -> Vec<&[u8]> {
     elements(content(element))
 }

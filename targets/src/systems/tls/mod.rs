@@ -1,6 +1,7 @@
 //! TLS for the built-in clients, by rustls.
 
 mod certificate;
+pub(super) mod rsa;
 #[cfg(test)]
 mod tests;
 mod verifier;
