@@ -18,6 +18,9 @@ pub struct TestOutcome {
     pub seed: Option<String>,
     /// The shell command that repeats the run. `None` for a history that squall did not record.
     pub again: Option<String>,
+    /// The version of the system under test, if its target could tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_version: Option<String>,
     /// The path of the HTML report, if one was written.
     pub report: Option<String>,
     /// The numbers of operations and faults, in one line.
@@ -69,6 +72,7 @@ impl TestOutcome {
             id: data.id.clone(),
             seed: is_ours.then(|| seed_hex(data.config.seed)),
             again: is_ours.then(|| data.config.again()),
+            server_version: data.config.server_version().map(str::to_owned),
             report,
             coverage: outline.coverage,
             seconds: data.history.end_ns() as f64 / 1e9,

@@ -4,8 +4,8 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A path that begins with this prefers the user's own folders in `PATH`, such as that of a conda environment.
-const PATH_FIRST: &str = "$PATH:";
+/// In a search path, this entry means the user's own folders in `PATH`, such as that of a conda environment.
+const OWN_FOLDERS: &str = "$PATH";
 
 /// The folders of `PATH` other than the system's, where a distribution may keep wrappers of a server's programs.
 fn own_folders() -> Vec<PathBuf> {
@@ -16,10 +16,16 @@ fn own_folders() -> Vec<PathBuf> {
     env::split_paths(&path).filter(|folder| folder.is_absolute()).filter(is_own).collect()
 }
 
+/// The folders of a search path, in order. Colons separate its entries, and empty ones are ignored.
+pub(crate) fn folders(path: &str) -> Vec<PathBuf> {
+    path.split(':')
+        .flat_map(|entry| if entry == OWN_FOLDERS { own_folders() } else { expand(entry) })
+        .collect()
+}
+
 /// The folders that a path means in which `*` stands for the name of any folder: that with the highest number first, as
 /// for `/usr/lib/postgresql/*/bin`.
-pub(crate) fn folders(path: &str) -> Vec<PathBuf> {
-    let path = path.strip_prefix(PATH_FIRST).unwrap_or(path);
+fn expand(path: &str) -> Vec<PathBuf> {
     let Some((above, below)) = path.split_once('*') else {
         return if path.is_empty() { Vec::new() } else { vec![PathBuf::from(path)] };
     };
@@ -36,9 +42,8 @@ pub(crate) fn folders(path: &str) -> Vec<PathBuf> {
 
 /// The program in the first of these folders that has it.
 pub(crate) fn find_in(path: &str, program: &str) -> Option<PathBuf> {
-    let own = if path.starts_with(PATH_FIRST) { own_folders() } else { Vec::new() };
-    let named = own.into_iter().chain(folders(path)).map(|folder| folder.join(program));
-    if program.contains('/') { None } else { named.into_iter().find(|path| path.is_file()) }
+    let mut named = folders(path).into_iter().map(|folder| folder.join(program));
+    if program.contains('/') { None } else { named.find(|path| path.is_file()) }
 }
 
 /// Whether this machine has a program, by its name or its path.
@@ -68,6 +73,8 @@ mod tests {
         assert_eq!(find_in(&folder, "db"), Some(root.path().join("15/bin/db")));
         assert_eq!(find_in(&folder, "other"), None);
         assert_eq!(find_in("", "sh"), None);
+        let old = root.path().join("9/bin");
+        assert_eq!(find_in(&format!(":{}:$PATH:{folder}", old.display()), "db"), Some(old.join("db")));
         assert!(is_here("", "sh") && is_here("", "/bin/sh") && !is_here("", "no-such-program"));
     }
 }

@@ -39,6 +39,7 @@ pub static ALL: &[Entry] = &[
         "etcd, a cluster of any size",
         &[
             ("batch-limit", "operations after which the backend commits"),
+            PROGRAMS,
             ("reads", "linearizable or serializable"),
             ("snapshot-count", "Raft entries between two snapshots")
         ]
@@ -50,6 +51,7 @@ pub static ALL: &[Entry] = &[
             ("appliers", "threads that apply the writes of other nodes"),
             ("gcache", "size of the cache for incremental state transfers"),
             ("isolation", ISOLATION),
+            PROGRAMS,
             ("provider", "absolute path of Galera's library, libgalera_smm.so"),
             ("sync-wait", "0, 1 or 7: reads wait for what other nodes did before"),
         ]
@@ -63,15 +65,27 @@ pub static ALL: &[Entry] = &[
     shipped!(
         "mariadb",
         "MariaDB, a single server",
-        &[("isolation", ISOLATION), ("log-size", "size of the redo log")]
+        &[("isolation", ISOLATION), ("log-size", "size of the redo log"), PROGRAMS]
     ),
-    shipped!("memcached", "memcached, a single server", &[]),
-    shipped!("mosquitto", "Mosquitto, a single broker of MQTT", &[]),
+    shipped!("memcached", "memcached, a single server", &[PROGRAMS]),
+    shipped!(
+        "mongodb",
+        "MongoDB, a replica set of three servers",
+        &[
+            PROGRAMS,
+            ("read-concern", "linearizable, majority or local"),
+            ("reads-from", "primary, or any: the client's own node"),
+            ("write-concern", "majority or 1"),
+        ]
+    ),
+    shipped!("mosquitto", "Mosquitto, a single broker of MQTT", &[PROGRAMS]),
+    shipped!("mysql", "MySQL, a single server", &[("isolation", ISOLATION), PROGRAMS]),
     shipped!(
         "nats",
         "NATS with JetStream, three servers",
         &[
             ("jetstream", "more settings of that name"),
+            PROGRAMS,
             ("replicas", "of each stream: 3, or 1 to 5, at most one a server"),
         ]
     ),
@@ -80,6 +94,7 @@ pub static ALL: &[Entry] = &[
         "PostgreSQL with two replicas and Patroni",
         &[
             ("isolation", "serializable, repeatable-read or read-committed"),
+            PROGRAMS,
             ("synchronous", "true: commits wait for a replica"),
         ]
     ),
@@ -90,16 +105,17 @@ pub static ALL: &[Entry] = &[
         "RabbitMQ, three servers",
         &[
             ("partitions", "what a server does that sees no majority: pause_minority, autoheal or ignore"),
+            PROGRAMS,
             ("queue", "quorum or mirrored"),
             ("segment-entries", "Raft entries in one segment file"),
             ("wal-bytes", "size at which the Raft log rolls over"),
         ]
     ),
-    shipped!("redis", "Redis, a single server", &[("fsync", FSYNC), RDB_PREAMBLE, REWRITE_SIZE]),
+    shipped!("redis", "Redis, a single server", &[("fsync", FSYNC), PROGRAMS, RDB_PREAMBLE, REWRITE_SIZE]),
     shipped!(
         "redis-cluster",
         "Redis Cluster, three primaries with a replica each",
-        &[BACKLOG, ("fsync", FSYNC), RDB_PREAMBLE, REWRITE_SIZE]
+        &[BACKLOG, ("fsync", FSYNC), PROGRAMS, RDB_PREAMBLE, REWRITE_SIZE]
     ),
     shipped!(
         "redis-sentinel",
@@ -109,11 +125,12 @@ pub static ALL: &[Entry] = &[
             ("fsync", FSYNC),
             ("master", "Sentinel's name for the primary, if it monitors several"),
             ("min-replicas", "replicas without which the primary refuses writes"),
+            PROGRAMS,
             RDB_PREAMBLE,
             REWRITE_SIZE,
         ]
     ),
-    shipped!("valkey", "Valkey, a single server", &[("fsync", FSYNC), RDB_PREAMBLE, REWRITE_SIZE]),
+    shipped!("valkey", "Valkey, a single server", &[("fsync", FSYNC), PROGRAMS, RDB_PREAMBLE, REWRITE_SIZE]),
     shipped!(
         "zookeeper",
         "ZooKeeper, a cluster of any size",
@@ -121,6 +138,7 @@ pub static ALL: &[Entry] = &[
             ("jar", "absolute path of ZooKeeper's jar"),
             ("libs", "the rest of its class path"),
             ("prealloc-kb", "step in which the transaction log grows"),
+            PROGRAMS,
             ("reads", "local or sync"),
             ("snap-count", "transactions between two snapshots")
         ]
@@ -133,8 +151,10 @@ const POSTGRES: &[(&str, &str)] = &[
     ("autovacuum-naptime", "time between two runs of autovacuum"),
     ("fsync", "on or off"),
     ("isolation", "serializable, repeatable-read or read-committed"),
+    PROGRAMS,
     ("shared-buffers", "size of the buffer cache"),
 ];
+const PROGRAMS: (&str, &str) = ("programs", "folder of the server's programs");
 const BACKLOG: (&str, &str) = ("backlog", "size of the replication backlog");
 const RDB_PREAMBLE: (&str, &str) = ("rdb-preamble", "yes or no: a rewritten log begins with a snapshot");
 const REWRITE_SIZE: (&str, &str) = ("rewrite-size", "size from which the log is rewritten automatically");

@@ -14,10 +14,11 @@ use squall_checkers::history::Silence;
 use squall_checkers::history::{Expected, FinalRecovery, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
 use squall_nemeses::{Chaos, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery};
-use squall_results::target_logs;
+use squall_results::{RunConfig, target_logs};
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::watch;
+use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
 use super::secrets::hidden;
@@ -36,6 +37,9 @@ const STAYS_UP: Duration = Duration::from_secs(1);
 
 /// How long an interrupted start waits to learn why nodes are not ready.
 const LAST_PROBE_MAX: Duration = Duration::from_secs(2);
+
+/// How long a start that has timed out waits for the reason. A built-in client tries to log in for 4 s.
+const REASON_MAX: Duration = Duration::from_secs(6);
 
 /// How often healing is tried at least.
 const HEAL_TRIES: usize = 4;
@@ -67,6 +71,19 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
     target.set_up(cluster).await
 }
 
+/// Records the server's version in the run's configuration. Returns a warning if the target could not tell it.
+pub(super) async fn record_version(
+    target: &dyn Target,
+    cluster: &Cluster,
+    config: &mut RunConfig,
+) -> Option<String> {
+    match target.version(cluster).await {
+        Ok(version) => config.set_server_version(version.map(hidden)),
+        Err(error) => return Some(hidden(format!("The server's version is unknown: {error:#}."))),
+    }
+    None
+}
+
 /// Waits until each node answers.
 async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Result<()> {
     for node in &cluster.nodes {
@@ -74,7 +91,13 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
             ready = await_ready(target, node, target.ready_within()) => ready,
             () = ended(node) => Err(anyhow::anyhow!("it has ended")),
         };
-        if let Err(error) = answered {
+        if let Err(mut error) = answered {
+            // The deadline cuts the last probe short, before it can report a reason such as a refused login.
+            if error.is::<Elapsed>()
+                && let Ok(Err(reason)) = timeout(REASON_MAX, target.ready(node)).await
+            {
+                error = reason;
+            }
             let output = output(node, logs).await;
             let error = hidden(format!("{error:#}"));
             bail!(NothingRan(format!("the target on {} does not answer: {error}; {output}", node.name())));

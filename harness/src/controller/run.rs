@@ -26,7 +26,9 @@ use super::live_check::LiveCheck;
 use super::open_cluster::{OpenCluster, not_healed};
 use super::points::Points;
 use super::preopened::PreopenedClients;
-use super::readiness::{NemesisClient, RecoveryWait, start_target, still_runs, why_not_started};
+use super::readiness::{
+    NemesisClient, RecoveryWait, record_version, start_target, still_runs, why_not_started,
+};
 use super::recorder::Recorder;
 use super::run_log::RunLog;
 use super::watcher::Watcher;
@@ -160,6 +162,7 @@ pub(crate) async fn run(
             return Err(with_missing_file(error, &plan));
         }
     };
+    stage.notes.extend(record_version(plan.target.as_ref(), &cluster, &mut plan.config).await);
     let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
     let log = open.log.insert(RunLog::create(&run.log_path())?);
     let mut ending = Ending::new(stop, network::switch_failure(cluster.clone()));

@@ -79,6 +79,9 @@ impl TestOutcome {
         for warning in &self.warnings {
             let _ = writeln!(text, "warning  {warning}");
         }
+        if let Some(version) = &self.server_version {
+            let _ = writeln!(text, "server   version {}", printable(version));
+        }
         if let Some(report) = &self.report {
             let anchor = if anomalies.is_empty() { "" } else { "#anomaly-1" };
             let _ = writeln!(text, "report   {report}{anchor}");

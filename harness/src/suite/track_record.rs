@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_results::{TestRecord, shell_quoted};
-use squall_targets::systems::file::missing;
+use squall_targets::systems::file::{missing, version_number};
 
 use super::case::Case;
 use super::{Options, Suite};
@@ -170,9 +170,7 @@ pub(super) fn version(command: &[String]) -> Option<String> {
     let [program, arguments @ ..] = command else { return None };
     let output = Command::new(program).args(arguments).output().ok()?;
     let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8_lossy(&text).into_owned();
-    let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').map(|word| word.trim_matches('.'));
-    numbers.filter(|word| word.contains('.')).map(str::to_owned).next()
+    version_number(&String::from_utf8_lossy(&text)).map(str::to_owned)
 }
 
 fn number(version: &str) -> Vec<u32> {

@@ -192,6 +192,7 @@ fn facts(config: &RunConfig) -> Markup {
     let zero = config.zero_unix_ns().map(|ns| Timestamp::from_unix_ms(ns / 1_000_000).to_string());
     let facts = [
         ("Target", config.target.clone()),
+        ("Server version", config.server_version().unwrap_or_default().to_owned()),
         ("Workload", config.workload.clone()),
         ("Nemeses", config.nemeses.join(", ")),
         ("Nodes", node_names::brief(&config.nodes, ", ")),

@@ -104,6 +104,9 @@ fn write_versions(text: &mut String, data: &RunData, context: &Context<'_>) -> s
         .iter()
         .map(|(name, value)| format!(", {name}={}", value.as_str().unwrap_or_default()));
     writeln!(text, "- System: {}", markdown(&(config.target.clone() + &String::from_iter(options))))?;
+    if let Some(version) = config.server_version() {
+        writeln!(text, "- Version of the system: {}", markdown(version))?;
+    }
     let nodes = node_names::brief(&config.nodes, ", ");
     writeln!(text, "- Nodes: {}, with {}", markdown(&nodes), count(config.concurrency, "client"))?;
     let machine = Some(&context.evidence.machine).filter(|machine| !machine.is_empty());
@@ -115,6 +118,7 @@ fn write_versions(text: &mut String, data: &RunData, context: &Context<'_>) -> s
     let at_start = context.logs.lines.iter().filter(|line| line.time_ns < 0 && line.node == 0);
     let versions = at_start.filter(|line| mentions_version(&line.text)).take(VERSION_LINES);
     match &Vec::from_iter(versions.map(|line| shortened(&line.text, CHARS)))[..] {
+        [] if config.server_version().is_some() => Ok(()),
         [] => writeln!(text, "- Version of the system: not in its log; add it here"),
         lines => writeln!(text, "\nAt start-up the system logged:\n\n{}", fenced("text", lines)),
     }

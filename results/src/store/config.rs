@@ -88,8 +88,21 @@ const CUT_OFF: &str = "cut_off";
 pub(crate) const ZERO: &str = "zero_unix_ns";
 /// Among [`RunConfig::extra`]: whether the cluster was held after a violation.
 const HELD: &str = "held";
+/// Among [`RunConfig::extra`]: see [`RunConfig::server_version`].
+const SERVER_VERSION: &str = "server_version";
 
 impl RunConfig {
+    /// The version of the system under test, if its target could tell. Runs of earlier versions of squall lack it.
+    pub fn server_version(&self) -> Option<&str> {
+        self.extra.get(SERVER_VERSION)?.as_str()
+    }
+
+    /// Records the version of the system under test.
+    #[doc(hidden)]
+    pub fn set_server_version(&mut self, version: Option<String>) {
+        self.extra.extend(version.map(|version| (SERVER_VERSION.to_owned(), version.into())));
+    }
+
     /// The wall time of the history's second 0, in nanoseconds since 1970. Runs of earlier versions lack it.
     pub fn zero_unix_ns(&self) -> Option<u64> {
         self.extra.get(ZERO)?.as_integer()?.try_into().ok()

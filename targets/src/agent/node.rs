@@ -20,7 +20,7 @@ use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
 use super::points::{POINTS, Points};
-use super::prepare::{Manner, check, prepare};
+use super::prepare::{Manner, check, output, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
@@ -138,6 +138,11 @@ impl Node {
                 let manner = self.manners.get(&command.name).context("the process was not prepared")?;
                 let failure = check(manner, &command.argv, Duration::from_millis(limit_ms))?;
                 return Ok(Reply::Observed { what: failure.into() });
+            }
+            Message::Output { command, limit_ms } => {
+                let (plain, limit) = (Manner::default(), Duration::from_millis(limit_ms));
+                let manner = self.manners.get(&command.name).unwrap_or(&plain);
+                return Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() });
             }
             Message::WatchLogs { patterns, ignore, exit_messages } => {
                 self.crashes.exit_messages = exit_messages;

@@ -1,8 +1,10 @@
 //! What a process needs before it starts: files, data that a command sets up, a user, a folder of programs.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::net::UnixStream;
 use std::path::{Component, Path};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
@@ -11,10 +13,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::unistd::User;
 
-use super::Prepare;
 use super::container::Root;
 use super::logs::log;
 use super::protocol::DATA_DIR;
+use super::{Prepare, Spawn};
 use crate::{programs, sys};
 
 /// Time limit of a command that sets up data, below the 30 s for which the controller waits.
@@ -23,10 +25,13 @@ const INIT_MAX: Duration = Duration::from_secs(28);
 /// The output of the last health check, in the node's own `/run`.
 const CHECK_OUTPUT: &str = "/run/health-check";
 
+/// The most bytes that [`output`] reads from each stream.
+const OUTPUT_MAX: u64 = 4096;
+
 /// Permissions of files: some hold secrets, and programs refuse those that others can read.
 const OWN: u32 = 0o600;
 
-/// How a process is started, besides what its [`Spawn`](super::Spawn) says.
+/// How a process is started, besides what its [`Spawn`] says.
 #[derive(Default)]
 pub(super) struct Manner {
     user: Option<User>,
@@ -51,11 +56,11 @@ impl Manner {
         };
         // It may start others from there.
         let folder = found.and_then(|path| Some(path.parent()?.to_owned()));
-        if let Some(folder) =
-            folder.or_else(|| programs::folders(&self.path).into_iter().find(|folder| folder.is_dir()))
-        {
-            let path = std::env::var("PATH").unwrap_or_default();
-            command.env("PATH", format!("{}:{path}", folder.display()));
+        let folders =
+            folder.into_iter().chain(programs::folders(&self.path)).filter(|folder| folder.is_dir());
+        let first: String = folders.map(|folder| format!("{}:", folder.display())).collect();
+        if !first.is_empty() {
+            command.env("PATH", first + &std::env::var("PATH").unwrap_or_default());
         }
         command
     }
@@ -137,6 +142,34 @@ pub(super) fn check(manner: &Manner, argv: &[String], limit: Duration) -> Result
         }
         None => Some(format!("took more than {} s", limit.as_secs_f64())),
     })
+}
+
+/// Runs a short command as its process would be run. Returns its standard output, followed by its standard error.
+pub(super) fn output(manner: &Manner, spawn: &Spawn, data: &Path, limit: Duration) -> Result<String> {
+    let fill = |word: &String| word.replace(DATA_DIR, &data.to_string_lossy());
+    let [program, arguments @ ..] = &spawn.argv[..] else { bail!("the command has no program") };
+    let ((stdout, to_stdout), (stderr, to_stderr)) = (UnixStream::pair()?, UnixStream::pair()?);
+    let mut command = manner.command(&fill(program));
+    command
+        .args(arguments.iter().map(fill))
+        .envs(spawn.env.iter().map(|(name, value)| (name, fill(value))))
+        .current_dir(data)
+        .stdin(Stdio::null())
+        .stdout(OwnedFd::from(to_stdout))
+        .stderr(OwnedFd::from(to_stderr));
+    manner.apply(&mut command);
+    let status = wait_within(command.spawn().with_context(|| format!("starting {program}"))?, limit)?;
+    let status = status.with_context(|| format!("{program} took more than {} s", limit.as_secs()))?;
+    let mut printed = Vec::new();
+    for stream in [stdout, stderr] {
+        // A child of the command may keep the other end open, so reading ends with `WouldBlock`.
+        stream.set_nonblocking(true)?;
+        let _ = stream.take(OUTPUT_MAX).read_to_end(&mut printed);
+    }
+    let printed = String::from_utf8_lossy(&printed).into_owned();
+    let last = printed.trim().lines().last().unwrap_or("it printed nothing");
+    ensure!(status.success(), "{program} failed ({status}): {last}");
+    Ok(printed)
 }
 
 /// Kills the process if it does not end in time, and then returns `None`.

@@ -186,6 +186,15 @@ pub enum Message {
         /// Its time limit in milliseconds.
         limit_ms: u64,
     },
+    /// Run a short command with the folders, user and image of the process with its name. Reply: `Observed`, with its
+    /// output.
+    #[doc(hidden)]
+    Output {
+        /// The command.
+        command: Spawn,
+        /// Its time limit in milliseconds.
+        limit_ms: u64,
+    },
     /// From now on, search the logs for crashes. Reply: `Done`.
     WatchLogs {
         /// Texts that make a line a crash.

@@ -126,6 +126,11 @@ impl NodeHandle {
         self.observed("check", Message::Check { command, limit_ms: limit.as_millis() as u64 }).await
     }
 
+    /// Runs a short command as the process of its name is run, and returns its output if it succeeds.
+    pub(crate) async fn output(&self, command: Spawn, limit: Duration) -> Result<String> {
+        self.observed("output", Message::Output { command, limit_ms: limit.as_millis() as u64 }).await
+    }
+
     /// Starts a process on the node; its output goes to the node's `<name>.log`. Returns its pid there.
     pub async fn spawn(&self, spawn: Spawn) -> Result<i32> {
         let name = spawn.name.clone();

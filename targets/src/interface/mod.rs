@@ -95,6 +95,12 @@ pub trait Target: Send + Sync {
         Vec::new()
     }
 
+    /// The version of the server, which is recorded in the run. Asked once, after [`set_up`](Target::set_up). An error
+    /// becomes a warning.
+    async fn version(&self, _cluster: &Cluster) -> anyhow::Result<Option<String>> {
+        Ok(None)
+    }
+
     /// The files that it needs and this machine lacks, and how to get each. Asked when it has failed to start.
     #[doc(hidden)]
     fn missing_files(&self) -> Vec<(String, String)> {

@@ -19,7 +19,7 @@ pub(crate) const OPTIONS: &[(&str, &str)] = &[
     ("user", "name to log in with"),
     ("password-env", "environment variable that holds the password"),
     ("password-file", "file that holds the password"),
-    ("database", "database in which clients write (PostgreSQL, MariaDB)"),
+    ("database", "database in which clients write (PostgreSQL, MySQL, MongoDB)"),
     ("tls", "true to encrypt"),
     ("ca", "file with the certificate that vouches for those of the servers"),
     ("cert", "file with a certificate for clients"),

@@ -5,6 +5,7 @@ pub(super) mod connecting;
 pub(super) mod declared;
 mod etcd;
 mod memcached;
+pub(super) mod mongodb;
 mod mqtt;
 mod mysql;
 mod nats;
@@ -124,6 +125,7 @@ static ALL: &[Driver] = &[
         client: postgres::patroni,
     },
     Driver { name: "rabbitmq", port: amqp::PORT, op_sets: amqp::OP_SETS, client: amqp::client },
+    Driver { name: "mongodb", port: mongodb::PORT, op_sets: mongodb::OP_SETS, client: mongodb::client },
     Driver { name: "mqtt", port: mqtt::PORT, op_sets: mqtt::OP_SETS, client: mqtt::client },
     Driver { name: "mysql", port: mysql::PORT, op_sets: sql::OP_SETS, client: mysql::client },
     Driver {

@@ -1,4 +1,5 @@
-//! Password authentication: SCRAM-SHA-256 (RFC 7677) and MD5 for PostgreSQL, and both methods of MySQL.
+//! Password authentication: SCRAM-SHA-256 (RFC 7677) for PostgreSQL and MongoDB, MD5 for PostgreSQL, and both methods
+//! of MySQL.
 
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
@@ -9,7 +10,7 @@ use ring::{hmac, pbkdf2};
 
 /// A proof that is under way.
 pub(super) struct Scram {
-    user: &'static str,
+    user: String,
     password: String,
     nonce: String,
     /// What the server must sign in the end.
@@ -20,7 +21,12 @@ impl Scram {
     /// Begins with a text of random letters.
     pub(super) fn new(password: &str, nonce: String) -> Scram {
         // PostgreSQL has been told the user before.
-        Scram { user: "", password: password.to_owned(), nonce, signature: None }
+        Scram { user: String::new(), password: password.to_owned(), nonce, signature: None }
+    }
+
+    /// The same with the user's name in the first message.
+    pub(super) fn of_user(self, user: &str) -> Scram {
+        Scram { user: user.replace('=', "=3D").replace(',', "=2C"), ..self }
     }
 
     /// The first message, without the header that says that no channel is bound.
@@ -102,7 +108,7 @@ mod tests {
     #[test]
     fn the_proof_is_that_of_the_standard() {
         let nonce = "rOprNGfwEbeRWgbNEkqO".to_owned();
-        let mut scram = Scram { user: "user", ..Scram::new("pencil", nonce) };
+        let mut scram = Scram::new("pencil", nonce).of_user("user");
         assert_eq!(scram.first(), "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let challenge =
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";

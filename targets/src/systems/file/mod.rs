@@ -6,6 +6,7 @@ mod complaints;
 mod compose;
 mod container;
 mod hunt;
+mod installation;
 mod maintenance;
 mod places;
 mod program;
@@ -31,6 +32,7 @@ use tokio::time::sleep;
 
 use self::adapter::Adapter;
 use self::container::Containers;
+pub use self::installation::version_number;
 use self::maintenance::Outcomes;
 use self::places::Places;
 use self::question::{Asker, Question};
@@ -175,11 +177,11 @@ impl FileTarget {
         let (of_login, options) = login::split(options, &own)?;
         let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
         let target = self.choosing(&options)?;
-        Ok(FileTarget { asker: target.asker.clone().with_env(login.env()), login, ..target })
+        Ok(FileTarget { asker: target.asker.clone().with_login(&login, &target.endpoints), login, ..target })
     }
 
     fn choosing(self, options: &TargetOptions) -> Result<FileTarget> {
-        let chosen = self.spec.chosen(options)?;
+        let chosen = installation::with_absolute_folders(self.spec.chosen(options)?)?;
         let asker = Asker::new(program_folders(&self.spec, &chosen, &self.folder))?;
         Ok(FileTarget { chosen, asker, ..self })
     }
@@ -365,6 +367,7 @@ impl Target for FileTarget {
         let places = self.places(&node.node);
         let is_new = !node.was_started();
         self.load_images().await?;
+        self.check_program_folders(node).await?;
         for process in self.processes(&node.node) {
             if is_new {
                 self.await_dependencies(process, cluster).await?;
@@ -490,6 +493,10 @@ impl Target for FileTarget {
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
         *self.workload.lock().unwrap_or_else(PoisonError::into_inner) = (op_set.to_owned(), run.to_owned());
         self.make_client(op_set, run, Some(logs))
+    }
+
+    async fn version(&self, cluster: &Cluster) -> Result<Option<String>> {
+        self.server_version(cluster).await
     }
 
     fn missing_files(&self) -> Vec<(String, String)> {

@@ -104,7 +104,7 @@ fn is_filled(name: &str, key: &str) -> bool {
     let off_node = !is_each && name != "data";
     match Vec::from_iter(key.split('.')).as_slice() {
         ["options", ..] => !is_each && !is_option,
-        ["process", "argv" | "command" | "init" | "bootstrap" | "others"] => true,
+        ["process", "argv" | "command" | "init" | "bootstrap" | "others"] | ["version"] => true,
         ["process", "volumes"] => off_node,
         ["process", "env", ..] | ["files", ..] => !is_each,
         ["process", "path" | "user" | "image"] => is_option || name == "folder",
@@ -113,7 +113,7 @@ fn is_filled(name: &str, key: &str) -> bool {
         [
             "ready" | "primaries" | "settled" | "process" | "maintenance" | "setup",
             ..,
-            "url" | "body" | "say" | "run" | "contains" | "same",
+            "url" | "body" | "say" | "mongodb" | "run" | "contains" | "same",
         ] => off_node,
         ["running", ..] => ["node", "id"].contains(&name),
         // A hint is plain text.

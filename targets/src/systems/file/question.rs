@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
+use squall_workloads::Node;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -17,6 +18,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::places::Places;
 use crate::programs;
+use crate::systems::drivers::mongodb;
+use crate::systems::endpoints::Endpoints;
+use crate::systems::login::Login;
 
 /// Time limit of an answer.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -39,6 +43,8 @@ pub(super) struct Question {
     tcp: Option<u16>,
     /// A line to send there; what comes back is the answer.
     say: Option<String>,
+    /// Instead of a line, a MongoDB command in JSON, which must succeed; its reply in JSON is the answer.
+    mongodb: Option<String>,
     /// A command, run where clients run, that must succeed; its standard output is the answer.
     run: Option<Vec<String>>,
     /// What a good answer must contain: this, or one of these.
@@ -75,13 +81,17 @@ impl Question {
         );
         ensure!(self.url.is_some() || self.body.is_none(), "only a url has a body");
         ensure!(self.tcp.is_some() || self.say.is_none(), "only tcp has something to say");
+        ensure!(
+            self.mongodb.is_none() || self.tcp.is_some() && self.say.is_none(),
+            "mongodb needs tcp = PORT, and takes no say"
+        );
         ensure!(self.run.as_ref().is_none_or(|run| !run.is_empty()), "run has no program");
         self.within.as_deref().map_or(Ok(()), |within| duration(within).map(drop))
     }
 
     /// Whether it sends a request, rather than only connecting to a port.
     pub(super) fn has_answer(&self) -> bool {
-        self.url.is_some() || self.run.is_some() || self.say.is_some()
+        self.url.is_some() || self.run.is_some() || self.say.is_some() || self.mongodb.is_some()
     }
 
     /// How long it may take until the answer is yes, if the file says so.
@@ -129,7 +139,10 @@ impl fmt::Display for Question {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.url, self.tcp, &self.run) {
             (Some(url), ..) => f.write_str(url),
-            (_, Some(port), _) => write!(f, "port {port}"),
+            (_, Some(port), _) => match &self.mongodb {
+                Some(command) => write!(f, "{command} at port {port}"),
+                None => write!(f, "port {port}"),
+            },
             (.., Some(run)) => f.write_str(&run.join(" ")),
             _ => f.write_str("nothing"),
         }
@@ -149,19 +162,21 @@ pub(super) struct Asker {
     http: reqwest::Client,
     /// Where programs are looked for first.
     folders: Vec<String>,
-    /// Variables that they have besides.
-    env: Vec<(&'static str, String)>,
+    /// The credentials for commands, and the hosts for which the servers' certificates are.
+    login: Login,
+    endpoints: Endpoints,
 }
 
 impl Asker {
     pub(super) fn new(folders: Vec<String>) -> Result<Asker> {
         let http = reqwest::Client::builder().no_proxy().build();
-        Ok(Asker { http: http.context("making an HTTP client")?, folders, env: Vec::new() })
+        let (login, endpoints) = Default::default();
+        Ok(Asker { http: http.context("making an HTTP client")?, folders, login, endpoints })
     }
 
-    /// The same with these variables for commands.
-    pub(super) fn with_env(self, env: Vec<(&'static str, String)>) -> Asker {
-        Asker { env, ..self }
+    /// The same with credentials for commands.
+    pub(super) fn with_login(self, login: &Login, endpoints: &Endpoints) -> Asker {
+        Asker { login: login.clone(), endpoints: endpoints.clone(), ..self }
     }
 
     /// Whether the answer is yes. No answer is an error. `ip` is where the node is.
@@ -177,6 +192,19 @@ impl Asker {
         places: &Places,
         limit: Option<Duration>,
     ) -> Result<Answer> {
+        if let Some((port, command)) = question.tcp.zip(question.mongodb.as_ref()) {
+            let host = self.endpoints.host(&Node::new(places.fill("{node}"), ip));
+            let command = places.fill_question(command);
+            let reply = timeout(
+                limit.unwrap_or(PATIENCE),
+                mongodb::probe((ip, port).into(), &host, &self.login, &command),
+            );
+            let (is_ok, text) = reply
+                .await
+                .unwrap_or_else(|late| Err(late.into()))
+                .with_context(|| format!("port {port}"))?;
+            return Ok(Answer { is_yes: is_ok && question.holds(&text, places), text });
+        }
         if let Some(port) = question.tcp {
             let holds = |answer: &str| question.holds(answer, places);
             let line = question.say.as_ref().map(|line| places.fill_question(line));
@@ -211,7 +239,7 @@ impl Asker {
         let [program, arguments @ ..] = words else { return Ok(String::new()) };
         let found = self.folders.iter().find_map(|folder| programs::find_in(folder, program));
         let mut command = Command::new(found.unwrap_or_else(|| program.into()));
-        command.args(arguments).envs(self.env.iter().cloned()).stdin(Stdio::null()).kill_on_drop(true);
+        command.args(arguments).envs(self.login.env()).stdin(Stdio::null()).kill_on_drop(true);
         let output = timeout(within, command.output())
             .await
             .with_context(|| format!("{program} took more than {} s", within.as_secs()))?
@@ -282,8 +310,6 @@ fn port_in(word: &str) -> Option<u16> {
 
 #[cfg(test)]
 mod tests {
-    use squall_workloads::Node;
-
     use super::*;
 
     fn question(text: &str) -> Question {

@@ -16,7 +16,9 @@ const FILES: &[(&str, &str)] = &[
     ("galera", include_str!("../../../systems/galera.toml")),
     ("mariadb", include_str!("../../../systems/mariadb.toml")),
     ("memcached", include_str!("../../../systems/memcached.toml")),
+    ("mongodb", include_str!("../../../systems/mongodb.toml")),
     ("mosquitto", include_str!("../../../systems/mosquitto.toml")),
+    ("mysql", include_str!("../../../systems/mysql.toml")),
     ("nats", include_str!("../../../systems/nats.toml")),
     ("patroni", include_str!("../../../systems/patroni.toml")),
     ("postgres", include_str!("../../../systems/postgres.toml")),
@@ -46,7 +48,7 @@ pub fn file_of(name: &str) -> Option<PathBuf> {
 /// The tables of the driver's built-in target that hold however the servers are started: the client with its options,
 /// and the question for the leader unless it needs a program.
 pub(super) fn defaults_of_driver(driver: &str) -> Map<String, Value> {
-    // In reverse, so that mariadb comes before galera.
+    // In reverse, so that mysql comes before galera.
     let mut files = FILES.iter().rev().filter_map(|(_, text)| toml::from_str::<Map<_, _>>(text).ok());
     let mut file = files.find(|file| file["client"]["driver"] == driver).unwrap_or_default();
     let of_servers = json!([file.get("process"), file.get("files")]).to_string();
@@ -64,13 +66,10 @@ pub(super) fn defaults_of_driver(driver: &str) -> Map<String, Value> {
 /// The programs that a built-in target needs and this machine lacks, and how to get each.
 pub fn missing(name: &str) -> Vec<(String, String)> {
     let Some(Ok(spec)) = shipped(name).map(Spec::parse) else { return Vec::new() };
-    let folder_of = |program: &str| {
-        let process = spec.process.iter().find(|process| process.argv[0] == program);
-        process.map_or("", |process| process.path.as_str())
-    };
     let defaults = Places::plain(&spec.chosen(&TargetOptions::default()).unwrap_or_default());
+    let path = Vec::from_iter(spec.process.iter().map(|process| defaults.fill(&process.path))).join(":");
     let needs = spec.needs.iter().map(|(program, how)| (defaults.fill(program), how.clone()));
-    needs.filter(|(program, _)| !programs::is_here(folder_of(program), program)).collect()
+    needs.filter(|(program, _)| !programs::is_here(&path, program)).collect()
 }
 
 /// The target that it describes, with these options.
@@ -105,6 +104,8 @@ mod tests {
             let listed: Vec<&str> = entry.options.iter().map(|(key, _)| *key).collect();
             assert_eq!(listed, spec.options.keys().collect::<Vec<_>>(), "{name}");
             assert!(!spec.needs.is_empty(), "{name} says how to get what it runs");
+            assert!(!spec.version.is_empty(), "{name} has no version");
+            assert!(spec.process.iter().all(|process| process.path.starts_with("{programs}")), "{name}");
         }
     }
 

@@ -33,6 +33,9 @@ pub(super) struct Spec {
     /// Programs that a node needs, and how to get each.
     #[serde(default)]
     pub(super) needs: BTreeMap<String, String>,
+    /// A command that prints the server's version, run on a node.
+    #[serde(default)]
+    pub(super) version: Vec<String>,
     /// Files in `{data}`, made once.
     #[serde(default)]
     pub(super) files: BTreeMap<String, FileText>,

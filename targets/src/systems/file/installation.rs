@@ -1,0 +1,114 @@
+//! The installation of the server that is tested: the option `programs`, and the key `version`.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use squall_history::text::{list, printable};
+
+use super::FileTarget;
+use crate::agent::Spawn;
+use crate::cluster::{Cluster, NodeHandle, Unavailable};
+
+/// The option that names the folders of the server's programs, separated by colons.
+const PROGRAMS: &str = "programs";
+
+/// The time limit of a command, which may have to load a runtime.
+const COMMAND_MAX: Duration = Duration::from_secs(10);
+
+/// The most characters of a version.
+const VERSION_MAX: usize = 60;
+
+/// Makes the folders in the option `programs` absolute, because processes start in their data directory.
+pub(super) fn with_absolute_folders(mut chosen: Vec<(String, String)>) -> Result<Vec<(String, String)>> {
+    for (_, value) in chosen.iter_mut().filter(|(name, _)| name == PROGRAMS) {
+        let folders = value.split(':').filter(|folder| !folder.is_empty());
+        let folders = folders.map(|folder| Ok(std::path::absolute(folder)?.display().to_string()));
+        *value = folders.collect::<Result<Vec<_>>>().context("option programs")?.join(":");
+    }
+    Ok(chosen)
+}
+
+/// The first number with a dot in a text.
+#[doc(hidden)]
+pub fn version_number(text: &str) -> Option<&str> {
+    let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').map(|word| word.trim_matches('.'));
+    numbers.into_iter().find(|word| word.contains('.'))
+}
+
+/// The version number in the first line of a command's output, or else the line itself.
+fn version_in(output: &str) -> Option<String> {
+    let line = output.trim().lines().next()?;
+    // MySQL begins with the path of its program, which may contain another number.
+    let number = line.split_whitespace().filter(|word| !word.starts_with('/')).find_map(version_number);
+    Some(printable(number.unwrap_or(line)).chars().take(VERSION_MAX).collect())
+}
+
+impl FileTarget {
+    /// Runs `version` on the first node that has the server: the process with the same program, or else the first one
+    /// on which faults act.
+    pub(super) async fn server_version(&self, cluster: &Cluster) -> Result<Option<String>> {
+        let Some(program) = self.spec.version.first() else { return Ok(None) };
+        let all =
+            || cluster.nodes.iter().flat_map(|node| self.processes(&node.node).map(move |it| (node, it)));
+        let server = all().find(|(_, process)| process.argv.first() == Some(program));
+        let Some((node, process)) = server.or_else(|| all().find(|(_, process)| !process.spared)) else {
+            return Ok(None);
+        };
+        let places = self.places(&node.node);
+        let command = Spawn {
+            name: process.name.clone(),
+            argv: self.command(&self.spec.version, &node.node),
+            env: process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect(),
+        };
+        let output = node.output(command, COMMAND_MAX).await?;
+        version_in(&output).with_context(|| format!("{program} printed nothing")).map(Some)
+    }
+
+    /// Before a node's first start, checks that each folder of the option `programs` holds one of the target's
+    /// programs. Otherwise a mistyped folder would test the version on `PATH`.
+    pub(super) async fn check_program_folders(&self, node: &NodeHandle) -> Result<()> {
+        let given = self.chosen.iter().find(|(name, _)| name == PROGRAMS).filter(|_| !node.was_started());
+        let started = self.spec.process.iter().filter_map(|process| process.argv.first());
+        let mut names =
+            Vec::from_iter(self.spec.needs.keys().chain(started).filter(|it| !it.contains(['{', '/'])));
+        names.sort();
+        names.dedup();
+        let folders = given.iter().flat_map(|(_, value)| value.split(':'));
+        for folder in
+            folders.filter(|folder| !folder.is_empty() && !folder.contains('*') && !names.is_empty())
+        {
+            let script = r#"for file; do test -f "$file" && echo found; done; true"#;
+            let words = ["sh", "-c", script, "sh"].map(str::to_owned).into_iter();
+            let words = words.chain(names.iter().map(|name| format!("{folder}/{name}")));
+            if node.output(Spawn::new("", words), COMMAND_MAX).await?.is_empty() {
+                let what = format!(
+                    "{folder} on {} has none of the target's programs: {}",
+                    node.name(),
+                    list(&names)
+                );
+                let remedy =
+                    "give -o programs the folder that holds them, such as /opt/server/bin, outside of /tmp";
+                return Err(Unavailable::new(what, remedy).into());
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_is_the_number_in_the_first_line_or_else_that_line() {
+        for (output, version) in [
+            ("etcd Version: 3.4.23\nGo Version: go1.19.8\n", "3.4.23"),
+            ("/opt/db-1.0/bin/mysqld  Ver 9.6.0 for Linux on x86_64", "9.6.0"),
+            ("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0", "7.0.15"),
+            ("\nmydb 7f3a91c\nbuilt with 1.2", "mydb 7f3a91c"),
+        ] {
+            assert_eq!(version_in(output).as_deref(), Some(version));
+        }
+        assert_eq!(version_in(" \n"), None);
+    }
+}
