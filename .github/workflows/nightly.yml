@@ -107,6 +107,8 @@ jobs:
       - uses: actions/checkout@v6
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: ./setup.sh --all --heavy --qemu
+      - uses: mamba-org/setup-micromamba@v2
+      - run: harness/known-bugs/install --newest
       - run: |
           number=$(date +%Y%m%d)
           echo "SQUALL_LONG=$number SQUALL_FUZZ_SEED=${number}0000000" | tee -a "$GITHUB_STEP_SUMMARY"

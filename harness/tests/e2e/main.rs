@@ -28,3 +28,4 @@ mod squall;
 mod sshd;
 mod systems;
 mod verdicts;
+mod versions;
