@@ -252,7 +252,8 @@ fn a_target_file_is_found_or_its_mistake_is_told() {
     refused("test -t no-such.toml", "No such file");
     refused(&format!("test -t {SYSTEMS}/etcd.toml -w bank"), "it knows register, register-delete, set, txn");
     refused(&format!("test -t {SYSTEMS}/etcd.toml -o a=b"), "no target option `a`");
-    refused(&format!("test -t {SYSTEMS}/memcached.toml -o a=b"), "takes no -o");
+    folder.write("plain.toml", "process = [{ name = 'a', argv = ['a'] }]\nclient.driver = 'memcached'");
+    refused("test -t plain.toml -o a=b", "takes no -o");
     refused("test -t redis -o fsync=never", "option fsync is everysec or always or no");
     refused("test -t redis --nodes 3", "this target takes --nodes 1, not 3");
 }
