@@ -6,6 +6,7 @@ mod complaints;
 mod compose;
 mod container;
 mod hunt;
+mod installation;
 mod maintenance;
 mod places;
 mod program;
@@ -36,6 +37,7 @@ use self::compose::ComposeFile;
 #[doc(hidden)]
 pub use self::compose::{IN_PLACE, is_compose};
 use self::container::Containers;
+pub use self::installation::version_number;
 use self::maintenance::Outcomes;
 use self::places::Places;
 use self::question::{Asker, Question};
@@ -188,11 +190,11 @@ impl FileTarget {
         let (of_login, options) = login::split(options, &own)?;
         let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
         let target = self.choosing(&options)?;
-        Ok(FileTarget { asker: target.asker.clone().with_env(login.env()), login, ..target })
+        Ok(FileTarget { asker: target.asker.clone().with_login(&login, &target.endpoints), login, ..target })
     }
 
     fn choosing(self, options: &TargetOptions) -> Result<FileTarget> {
-        let chosen = self.spec.chosen(options)?;
+        let chosen = installation::with_absolute_folders(self.spec.chosen(options)?)?;
         let asker = Asker::new(program_folders(&self.spec, &chosen, &self.folder))?;
         Ok(FileTarget { chosen, asker, ..self })
     }
@@ -380,6 +382,7 @@ impl Target for FileTarget {
             *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = all;
         }
         let places = self.places(&node.node);
+        self.check_program_folders(node).await?;
         for process in self.processes(&node.node) {
             if is_new {
                 self.await_dependencies(process, cluster).await?;
@@ -515,6 +518,10 @@ impl Target for FileTarget {
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
         *self.workload.lock().unwrap_or_else(PoisonError::into_inner) = (op_set.to_owned(), run.to_owned());
         self.make_client(op_set, run, Some(logs))
+    }
+
+    async fn version(&self, cluster: &Cluster) -> Result<Option<String>> {
+        self.server_version(cluster).await
     }
 
     fn missing_files(&self) -> Vec<(String, String)> {
