@@ -186,7 +186,11 @@ impl Folder {
         // The results of suites and hunts lie beside the runs.
         let is_run = |path: &PathBuf| path.is_dir() && !path.ends_with("suites") && !path.ends_with("hunts");
         let mut dirs: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).filter(is_run).collect();
-        dirs.sort();
+        // The names of runs that began in the same second are in random order.
+        dirs.sort_by_cached_key(|dir| {
+            let second = String::from_iter(dir.file_name().unwrap().to_string_lossy().chars().take(15));
+            (second, fs::metadata(dir).and_then(|it| it.created()).ok(), dir.clone())
+        });
         dirs.into_iter().map(RunDir).collect()
     }
 

@@ -73,7 +73,11 @@ impl Host {
             .flatten()
             .map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mounts = fs::read_to_string("/proc/self/mountinfo")?;
-        Ok(Host { interfaces: names.collect(), mounts: mounts.lines().map(str::to_owned).collect() })
+        // Other tests run containers meanwhile.
+        let names = names.filter(|name| !name.starts_with("veth") && !name.starts_with("br-"));
+        let mounts =
+            mounts.lines().filter(|line| !line.contains("/docker/") && !line.contains("/containers/"));
+        Ok(Host { interfaces: names.collect(), mounts: mounts.map(str::to_owned).collect() })
     }
 
     /// The interfaces and mounts that the machine has now and did not have then.
@@ -154,15 +158,17 @@ impl Stage {
     /// Waits until no process of the test lives, then looks at what else could be left.
     fn nothing_is_left(&self) -> Result<()> {
         // Other tests make and remove interfaces and mounts of their own in the meantime.
+        let mut added = self.before.added()?;
         for _ in 0..6000 {
-            if self.processes()?.is_empty() && self.before.added()?.is_empty() {
+            let present = self.before.added()?;
+            added.retain(|item| present.contains(item));
+            if self.processes()?.is_empty() && added.is_empty() {
                 break;
             }
             sleep(Duration::from_millis(10));
         }
         let left = self.processes()?;
         ensure!(left.is_empty(), "processes are left: {left:?}");
-        let added = self.before.added()?;
         ensure!(added.is_empty(), "interfaces or mounts are left: {added:?}");
         ensure!(
             fs::read_dir(self.directory.path().join("tmp"))?.next().is_none(),
