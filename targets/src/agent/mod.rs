@@ -15,7 +15,6 @@ mod guard;
 mod helper;
 mod lines;
 pub(crate) mod logs;
-mod managed;
 mod network;
 mod node;
 #[doc(hidden)]

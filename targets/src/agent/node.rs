@@ -13,13 +13,12 @@ use nix::sys::prctl;
 use nix::unistd::{Pid, dup2_stderr, dup2_stdout, getpid, setsid};
 use squall_history::Unknown;
 
-use super::adopted::{self, Adopted};
+use super::adopted::{self, Adopted, ManagedContainer};
 use super::calls::{Calls, Observer};
 use super::container::Root;
 use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
-use super::managed::ManagedContainer;
 use super::points::{POINTS, Points};
 use super::prepare::{Manner, check, output, prepare};
 use super::process_table;

@@ -59,8 +59,8 @@ struct ConfigFile {
 const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
 impl Image {
-    /// The image with this reference: an archive or an OCI layout (relative to `folder`), a name in the store of Docker or
-    /// Podman, or else a name in `registry`. It is unpacked once per digest.
+    /// The image with this reference: an archive or an OCI layout (relative to `folder`), a name in the store of
+    /// Docker or Podman, or else a name in `registry`. It is unpacked once per digest.
     pub(crate) fn load(reference: &str, folder: &Path, registry: Option<Download>) -> Result<Image> {
         let is_path = reference.starts_with(['.', '/'])
             || [".tar", ".tar.gz", ".tgz", ".tar.zst"].iter().any(|ending| reference.ends_with(ending));

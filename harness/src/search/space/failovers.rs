@@ -107,7 +107,7 @@ mod tests {
     fn only_cuts_around_the_leader_of_their_time_count() {
         let faults =
             [cut(1, "n2", 1, 2), cut(2, "n1", 3, 9), cut(3, "n1", 10, 11), cut(4, "n3", 12, 14)].concat();
-        let mut run = RunData { faults, ..RunData::default() };
+        let run = RunData { faults, ..RunData::default() };
         let leaders =
             [(0, "n1"), (7, "n3")].map(|(at, node)| Leadership { time_ns: at * SECOND, node: node.into() });
         let losses: Vec<Loss> =

@@ -124,8 +124,8 @@ fn both_stacks_survive_partitions_kills_clock_faults_and_power_failures_without_
         return;
     }
     let kinds = ["partition", "kill", "clock", "power"];
-    for (images, client) in [(etcd_or_skip(), "--driver etcd"), (postgres_or_skip(), "-w append")] {
-        let Some(images) = images else { return };
+    let Some((etcd, postgres)) = etcd_or_skip().zip(postgres_or_skip()) else { return };
+    for (images, client) in [(etcd, "--driver etcd"), (postgres, "-w append")] {
         let steps = kinds.iter().zip((2..).step_by(4));
         let steps =
             steps.map(|(fault, at)| format!("[[step]]\nat = '{at}s'\nfor = '1s'\nfault = '{fault}:n2'\n"));

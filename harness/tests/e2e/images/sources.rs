@@ -120,7 +120,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path == "/token?scope=repository%3Ash%3Apull%2Cpush" and login == "Basic bWU6cHc=":
             body = b'{"token": "t"}'
         elif kind == "store" and not login or kind == "manifests" and login == "Bearer t":
-            body = open("sh.image/" + ("index.json" if name == "latest" else "blobs/" + name.replace(":", "/")), "rb").read()
+            file = "index.json" if name == "latest" else "blobs/" + name.replace(":", "/")
+            body = open("sh.image/" + file, "rb").read()
         elif kind == "blobs" and login == "Bearer t":
             status, headers = 307, {"Location": f"http://localhost:{sys.argv[1]}/store/{name}"}
         else:

@@ -89,7 +89,7 @@ impl Stack {
         (said(squall), run)
     }
 
-    /// Waits until every container runs with its policy, and has no rule of squall. The engine must have restarted none.
+    /// Waits until every container runs and has no rule of squall. Each must have its policy, which never applied.
     fn assert_restored(&self) {
         let is_restored = |pid: &String| {
             let rules = format!(

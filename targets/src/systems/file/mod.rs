@@ -35,7 +35,7 @@ use tokio::time::sleep;
 use self::adapter::Adapter;
 use self::compose::ComposeFile;
 #[doc(hidden)]
-pub use self::compose::{IN_PLACE, is_compose};
+pub use self::compose::IN_PLACE;
 use self::container::Containers;
 pub use self::installation::version_number;
 use self::maintenance::Outcomes;
@@ -95,6 +95,12 @@ pub struct FileTarget {
     containers: Containers,
     /// Warnings about the file itself.
     file_warnings: Vec<String>,
+}
+
+/// Whether a path is taken for a compose file.
+#[doc(hidden)]
+pub fn is_compose(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
 }
 
 /// The text of a target file, and the folder against which its paths are resolved.

@@ -29,8 +29,8 @@ pub struct Stack {
 impl Stack {
     /// The stack of `project`, or without one that of the compose file `target`.
     ///
-    /// With a compose file, each running container of its services is a node. With another target, each container of the
-    /// project that accepts connections at the clients' port is.
+    /// With a compose file, each running container of its services is a node. With another target, each container of
+    /// the project that accepts connections at the clients' port is.
     ///
     /// # Errors
     /// No such containers run, or the target does not say at which port they answer.

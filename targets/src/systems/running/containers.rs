@@ -57,8 +57,8 @@ struct Followed {
 }
 
 impl State {
-    /// Records that the first address now is `present`. A container that had `present` is down, and gets the address that
-    /// has become free, so that a rule for it hits no other. Returns whether anything changed.
+    /// Records that the first address now is `present`. A container that had `present` is down, and gets the address
+    /// that has become free, so that a rule for it hits no other. Returns whether anything changed.
     fn moved(&mut self, first: IpAddr, present: IpAddr) -> bool {
         let free = self.addresses[&first];
         self.addresses.values_mut().filter(|it| **it == present).for_each(|it| *it = free);

@@ -30,11 +30,6 @@ const USUAL: [&str; 3] = ["HOME", "PWD", "USER"];
 /// The option of a compose file whose stack is up already. Only `x-squall` is read then.
 pub const IN_PLACE: &str = "in-place";
 
-/// Whether a path is taken for a compose file.
-pub fn is_compose(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
-}
-
 /// A compose file whose services are not translated yet.
 pub(super) struct ComposeFile {
     pub(super) folder: PathBuf,

@@ -3,6 +3,8 @@
 //! Nothing of it is the agent's. What the agent stopped goes on and what it ended is started again when the agent ends,
 //! in whatever way: see [`Guard`](super::Guard).
 
+mod managed;
+
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
@@ -16,6 +18,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid};
 
+pub(super) use self::managed::ManagedContainer;
 use super::network::Network;
 use super::process_table::{self, Entry};
 use super::service::Service;

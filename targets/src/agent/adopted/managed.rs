@@ -5,13 +5,13 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result};
 
-use super::logs::stamps::unix_ns;
+use crate::agent::logs::stamps::unix_ns;
 use crate::engine::Engine;
 
 /// Runs a command until its own input closes, so that the command ends with the agent however that ends.
 const WHILE_INPUT_IS_OPEN: &str = r#""$@" & read -r _; kill $! 2> /dev/null; wait"#;
 
-pub(super) struct ManagedContainer {
+pub(in crate::agent) struct ManagedContainer {
     engine: Engine,
     name: String,
     log: File,
@@ -20,14 +20,14 @@ pub(super) struct ManagedContainer {
 }
 
 impl ManagedContainer {
-    pub(super) fn new(name: String, log: File) -> Result<ManagedContainer> {
+    pub(in crate::agent) fn new(name: String, log: File) -> Result<ManagedContainer> {
         let mut container = ManagedContainer { engine: Engine::of(&name)?, name, log, follower: None };
         container.follow(unix_ns())?;
         Ok(container)
     }
 
     /// Copies the output since this time, in nanoseconds since 1970. Needed again after each start.
-    pub(super) fn follow(&mut self, since_ns: i64) -> Result<()> {
+    pub(in crate::agent) fn follow(&mut self, since_ns: i64) -> Result<()> {
         self.stop_following();
         let since = format!("{}.{:09}", since_ns / 1_000_000_000, since_ns % 1_000_000_000);
         let mut command = Command::new("sh");
@@ -39,7 +39,7 @@ impl ManagedContainer {
     }
 
     /// The engine does not apply the restart policy to a container that it has killed itself.
-    pub(super) fn kill(&self) -> Result<()> {
+    pub(in crate::agent) fn kill(&self) -> Result<()> {
         self.engine.run(&["kill", "--", &self.name]).map(drop)
     }
 
