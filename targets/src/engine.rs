@@ -31,7 +31,7 @@ impl Engine {
         for engine in ENGINES {
             match engine.run(arguments) {
                 Ok(output) if !output.trim().is_empty() => return Ok((engine, output)),
-                Ok(_) => first_error = first_error.or(Some(anyhow!("{} lists none", engine.0))),
+                Ok(_) => first_error = first_error.or(Some(anyhow!("{} found nothing", engine.0))),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }

@@ -21,10 +21,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
         let given = matches.subcommand().expect("test").1;
         one_of(test, given)?;
         target_or_bin(test, given)?;
-        if test.running.is_some() && given.value_source("target") == Some(ValueSource::DefaultValue) {
-            // The default target does not apply here.
-            test.target.clear();
-        }
+        no_default_target_if_running(test, given);
         if let Some(wanted) = &test.replay {
             let (command, run) = defaults::of_run(&Store::open(&cli.results), wanted)?;
             matches = command.try_get_matches_from(args)?;
@@ -38,6 +35,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     if let Command::Hunt(hunt) = &mut cli.command {
         one_of(&mut hunt.test, matches.subcommand().expect("hunt").1)?;
         target_or_bin(&mut hunt.test, matches.subcommand().expect("hunt").1)?;
+        no_default_target_if_running(&mut hunt.test, matches.subcommand().expect("hunt").1);
         hunt.given = defaults::given(&matches);
     }
     match matches.subcommand().map(|(_, given)| EnvironmentArgs::ssh_only_flags(given)) {
@@ -102,4 +100,10 @@ fn target_or_bin(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), cl
         test.bin = None;
     }
     Ok(())
+}
+
+fn no_default_target_if_running(test: &mut args::TestArgs, given: &clap::ArgMatches) {
+    if test.running.is_some() && given.value_source("target") == Some(ValueSource::DefaultValue) {
+        test.target.clear();
+    }
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use squall_results::{Run, Store};
 use squall_targets::Target;
 use squall_targets::systems::file::file_of;
+use squall_targets::systems::running::Containers;
 use squall_workloads::{Client, Node};
 use tokio::time::timeout;
 
@@ -35,6 +36,9 @@ pub(crate) struct OwnKeys {
     pub(crate) clients: Vec<SocketAddr>,
     /// Their hosts, as the user named them.
     pub(crate) hosts: Vec<String>,
+    /// Their containers in a compose stack, whose addresses may have changed since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) containers: Vec<String>,
 }
 
 /// The file of a run, locked as long as this process lives.
@@ -60,6 +64,7 @@ impl OwnKeys {
             op_set: op_set.to_owned(),
             clients: running.0.to_vec(),
             hosts: running.1,
+            containers: Vec::new(),
         }
     }
 
@@ -122,7 +127,11 @@ impl OwnKeys {
     /// # Errors
     /// Why they are still there.
     pub(crate) async fn remove(&self, target: &dyn Target, run: &str, logs: &Path) -> Result<bool> {
-        let numbered = self.clients.iter().enumerate();
+        let mut clients = self.clients.clone();
+        for (address, container) in clients.iter_mut().zip(&self.containers) {
+            address.set_ip(Containers::first_address(container)?);
+        }
+        let numbered = clients.iter().enumerate();
         let nodes: Vec<(Node, SocketAddr)> = numbered
             .map(|(at, address)| (Node::new(format!("n{}", at + 1), address.ip()), *address))
             .collect();

@@ -183,6 +183,9 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
         }
         bug.args.iter().for_each(|arg| target_options.push("flag", *arg));
     }
+    if is_compose(spec.target.as_ref()) && target_options.last(IN_PLACE).is_some() {
+        return Err(bad(&"to test a stack in place, give --running instead of this option").into());
+    }
     if running.is_some() && is_compose(spec.target.as_ref()) {
         target_options.push(IN_PLACE, "true");
     }
@@ -294,7 +297,12 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
             let all = running.addresses().iter().copied().zip(running.hosts()).enumerate();
             let (addresses, hosts): (Vec<_>, _) =
                 all.filter(|(at, _)| target.serves_clients(*at)).map(|it| it.1).unzip();
-            Some(OwnKeys::new(&spec.target, &options, &workload.op_set, (&addresses, hosts)))
+            let stack = running.stack().iter().enumerate().filter(|(at, _)| target.serves_clients(*at));
+            let containers = stack.map(|(_, name)| name.clone()).collect();
+            Some(OwnKeys {
+                containers,
+                ..OwnKeys::new(&spec.target, &options, &workload.op_set, (&addresses, hosts))
+            })
         }
         Environment::Local(_) | Environment::Ssh(_) => None,
     };

@@ -129,7 +129,12 @@ impl Node {
                 return Ok(Reply::Done);
             }
             Message::Manage { container } => {
-                self.managed = Some(ManagedContainer::new(container, log(&self.logs, "container")?)?);
+                match &mut self.managed {
+                    Some(managed) => managed.follow_restart()?,
+                    None => {
+                        self.managed = Some(ManagedContainer::new(container, log(&self.logs, "container")?)?)
+                    }
+                }
                 return Ok(Reply::Done);
             }
             Message::Container(mut container) => {
@@ -248,11 +253,10 @@ impl Node {
     }
 
     fn start_adopted(&mut self) -> Result<i32> {
-        let since_ns = unix_ns();
         // The engine prints only the container's name, which is no output of the system.
         let output = log(&self.logs, if self.managed.is_some() { "agent" } else { "service" })?;
         let started = adopted::start(output);
-        self.managed.as_mut().map(|container| container.follow(since_ns)).transpose()?;
+        self.managed.as_mut().map(ManagedContainer::follow_restart).transpose()?;
         started
     }
 

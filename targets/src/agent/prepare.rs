@@ -129,7 +129,7 @@ pub(super) fn check(manner: &Manner, argv: &[String], limit: Duration) -> Result
     let mut command = manner.command(program);
     command.args(arguments).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
     manner.apply(&mut command);
-    let child = command.spawn().with_context(|| format!("starting the health check {program}"))?;
+    let child = command.spawn().with_context(|| format!("starting {program}"))?;
     Ok(match wait_within(child, limit)? {
         Some(status) if status.success() => None,
         Some(status) => {

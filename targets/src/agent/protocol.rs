@@ -173,7 +173,8 @@ pub enum Message {
         /// The system on which faults act.
         service: Service,
     },
-    /// The adopted system is this container: have its engine kill it, and record its output. Reply: `Done`.
+    /// The adopted system is this container: have its engine kill it, and record its output. Sent again after
+    /// the engine has restarted it. Reply: `Done`.
     #[doc(hidden)]
     Manage {
         /// The container's name.

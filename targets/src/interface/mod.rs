@@ -94,7 +94,7 @@ pub trait Target: Send + Sync {
     /// the machine's network.
     ///
     /// # Errors
-    /// Something cannot be had.
+    /// An image cannot be loaded.
     #[doc(hidden)]
     fn fetch(&self) -> anyhow::Result<()> {
         Ok(())

@@ -184,12 +184,11 @@ pub(super) async fn stamp_logs(
         Environment::Local(_) => {
             Ok(Some(LogStamps::start(nodes.map(|it| run.node_dir(it.name())).collect(), 0)?))
         }
-        Environment::Ssh(_) => {
+        Environment::Running(running) if !running.has_logs() => Ok(None),
+        Environment::Ssh(_) | Environment::Running(_) => {
             let stamped = join_all(nodes.map(|node| node.stamp_logs())).await;
             stamped.into_iter().collect::<Result<()>>().map(|()| None)
         }
-        // squall has no logs of it.
-        Environment::Running(_) => Ok(None),
     }
 }
 

@@ -101,7 +101,9 @@ fn an_image_is_pulled_from_a_registry_once() {
     images.shell(&format!(
         "tar -c -C sh.root . | docker import {IMPORTED} - {name}; docker push {name}; docker rmi {name}"
     ));
-    assert!(test(&images, &format!("{name}0")).code(3).stderr.contains("404 Not Found for 10"));
+    assert!(
+        test(&images, &format!("{name}0")).code(3).stderr.contains("404 Not Found for the tag or digest 10")
+    );
     assert_runs(&images, &name);
     drop(registry);
     assert_runs(&images, &name);

@@ -127,7 +127,7 @@ fn clients_and_faults_follow_containers_that_swap_their_addresses() {
     assert!(said.stdout.starts_with("VALID") && !said.stdout.contains("by itself"), "{said:#?}");
     assert!(run.confirms(&["kill", "partition", "packets"]), "{:#?}", run.faults());
     assert_eq!(addresses()[1], before[0], "n2 has taken the address of n1");
-    assert!(run.holds("nodes/n2/container.log", "restarting member"));
+    assert!(stack.images.squall("logs latest --node n2").code(0).stdout.contains("restarting member"));
 
     // The first client stays at n1, which can do nothing while it is down or cut off.
     let (events, history) = (run.faults(), run.history());
@@ -154,6 +154,27 @@ fn clients_and_faults_follow_containers_that_swap_their_addresses() {
 }
 
 #[test]
+fn a_restart_by_the_engine_is_followed_and_reported() {
+    let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
+    let squall = stack.test("--running compose.yaml --driver etcd", &[(2, 600, "partition:n1")]);
+    let is_injected = |run: &RunDir| run.faults().iter().any(|event| event.phase == Phase::Injected);
+    until("the partition", || stack.images.folder.runs().pop().filter(is_injected));
+    let pid = || stack.inspect("{{.State.Pid}}").remove(0);
+    let old = pid();
+    stack.images.shell(&format!("kill -KILL {old}"));
+    until("the partition in the new network", || {
+        let new = Some(pid()).filter(|new| ![&*old, "0"].contains(&new.as_str()))?;
+        stack
+            .images
+            .shell(&format!("nsenter -n -t {new} nft list ruleset || true"))
+            .contains("squall")
+            .then_some(())
+    });
+    let said = stack.end_after(squall, 1, Phase::Injected, Signal::SIGINT).0;
+    assert!(said.stdout.contains("(n1) ended by itself and was restarted, 1 time"), "{said:#?}");
+}
+
+#[test]
 fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
     let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
     until("etcd", || {
@@ -173,6 +194,14 @@ fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
     let squall = stack.test(&format!("--running {} -t etcd", stack.project), &steps);
     stack.end_after(squall, steps.len(), Phase::Injected, Signal::SIGKILL).0.code(137);
     stack.assert_restored();
+    // Two containers swap their addresses before the keys are removed.
+    stack.images.shell(&format!("c='{}'; $c stop -t 0 a c; $c start c; $c start a", stack.compose));
+    until("the removal of the keys", || (stack.images.squall("heal").code == 0).then_some(()));
+    let hunt = format!(
+        "hunt --running compose.yaml --driver etcd --for 1s --ssh-dir {}",
+        stack.images.scratch().display()
+    );
+    assert_ne!(stack.images.squall(&hunt).code, 254);
     let said = stack.images.squall(&format!("test --running {}x -t etcd", stack.project)).code(254);
     assert!(said.stderr.contains("no container of the compose project"), "{said:#?}");
 }

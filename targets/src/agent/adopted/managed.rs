@@ -22,17 +22,23 @@ pub(in crate::agent) struct ManagedContainer {
 impl ManagedContainer {
     pub(in crate::agent) fn new(name: String, log: File) -> Result<ManagedContainer> {
         let mut container = ManagedContainer { engine: Engine::of(&name)?, name, log, follower: None };
-        container.follow(unix_ns())?;
+        let now_ns = unix_ns();
+        container.follow(&format!("{}.{:09}", now_ns / 1_000_000_000, now_ns % 1_000_000_000))?;
         Ok(container)
     }
 
-    /// Copies the output since this time, in nanoseconds since 1970. Needed again after each start.
-    pub(in crate::agent) fn follow(&mut self, since_ns: i64) -> Result<()> {
+    /// Copies the output since the container's last start.
+    pub(in crate::agent) fn follow_restart(&mut self) -> Result<()> {
+        let format = "{{json .State.StartedAt}}";
+        let started = self.engine.run(&["container", "inspect", "--format", format, "--", &self.name])?;
+        self.follow(started.trim().trim_matches('"'))
+    }
+
+    fn follow(&mut self, since: &str) -> Result<()> {
         self.stop_following();
-        let since = format!("{}.{:09}", since_ns / 1_000_000_000, since_ns % 1_000_000_000);
         let mut command = Command::new("sh");
         command.args(["-c", WHILE_INPUT_IS_OPEN, "sh", self.engine.0]);
-        command.args(["logs", "--follow", "--since", &since, "--", &self.name]);
+        command.args(["logs", "--follow", "--since", since, "--", &self.name]);
         command.stdin(Stdio::piped()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?);
         self.follower = Some(command.spawn().context("starting sh")?);
         Ok(())

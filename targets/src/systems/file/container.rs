@@ -62,7 +62,7 @@ impl Containers {
         let Some(Check { process, argv, limit }) = unchecked().get(node.name()).cloned() else {
             return Ok(());
         };
-        if let Some(failure) = node.check(Spawn::new(&process, argv), limit).await? {
+        if let Some(failure) = node.check(Spawn::new(&process, argv), limit).await.context("health check")? {
             bail!("the health check of {process} {failure}");
         }
         unchecked().remove(node.name());
@@ -248,7 +248,11 @@ impl FileTarget {
             let node = &cluster.nodes[0];
             let (container, argv) = self.container(task, node)?;
             node.prepare_container(Container { hostname: None, ..container }).await?;
-            completed.insert(task.name.clone(), node.check(Spawn::new(&task.name, argv), CHECK_MAX).await?);
+            let failure = node.check(Spawn::new(&task.name, argv), CHECK_MAX).await;
+            completed.insert(
+                task.name.clone(),
+                failure.unwrap_or_else(|error| Some(format!("failed: {error:#}"))),
+            );
         }
         match &completed[&task.name] {
             Some(failure) => bail!(StartTimeout(format!("the one-shot service {} {failure}", task.name))),

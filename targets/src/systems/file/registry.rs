@@ -74,7 +74,12 @@ impl Reference {
             let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|it| it.to_str().ok());
             response = get(url, self.authorization(challenge.unwrap_or_default()).await?).await?;
         }
-        ensure!(response.status().is_success(), "{} answers {} for {version}", self.host, response.status());
+        ensure!(
+            response.status().is_success(),
+            "{} answers {} for the tag or digest {version}",
+            self.host,
+            response.status()
+        );
         while let Some(bytes) =
             timeout(SILENCE_MAX, response.chunk()).await.context("the download stalled")??
         {

@@ -320,7 +320,7 @@ impl Spec {
             ensure!(exposed > 0, "all nodes are spared: faults have none to act on");
             let last = Vec::from_iter(exposed + 1..=nodes);
             ensure!(
-                self.spared_nodes == last,
+                last.iter().all(|id| self.spared_nodes.contains(id)),
                 "spared nodes have the highest numbers: spared-nodes = {last:?}"
             );
         }

@@ -10,7 +10,7 @@ use squall_history::text;
 use super::{ComposeFile, FileTarget, IN_PLACE, file_of, is_compose, shipped};
 use crate::engine::{Engine, Replica};
 use crate::interface::TargetOptions;
-use crate::systems::running::{Roles, Spec};
+use crate::systems::running::{LEAVE_OUT, Roles, Spec};
 
 /// How long a container on this machine may take to accept a connection.
 const ACCEPTS: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ pub struct Stack {
     pub spec: Spec,
     /// The addresses of each container.
     pub ips: Vec<Vec<IpAddr>>,
-    /// The use of each container.
+    /// The containers that get clients, and those that are spared.
     pub roles: Roles,
 }
 
@@ -37,24 +37,27 @@ impl Stack {
     pub fn find(project: Option<&str>, target: &str, options: &TargetOptions) -> Result<Stack> {
         let file =
             is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), None)).transpose()?;
+        let hint = if project.is_some() { " (if this is a host, the port is missing)" } else { "" };
         let project =
             project.map(str::to_owned).or(file.as_ref().map(ComposeFile::project)).unwrap_or_default();
         let mut replicas = Engine::project(&project)
-            .with_context(|| format!("no container of the compose project {project} is running"))?;
+            .with_context(|| format!("no container of the compose project {project} is running{hint}"))?;
         let port = client_port(target, options)?;
         replicas.sort_by(|one, other| (&one.service, one.number).cmp(&(&other.service, other.number)));
         let mut roles = Roles::default();
         if let Some(file) = &file {
             let position = |replica: &Replica| file.services.iter().position(|name| *name == replica.service);
-            replicas.retain(|replica| position(replica).is_some());
-            replicas.sort_by_key(position);
-            if let Some(name) =
-                file.clients.iter().find(|name| replicas.iter().all(|it| it.service != **name))
-            {
-                bail!("no container of the service {name} is running");
-            }
             let serves =
                 |replica: &Replica| file.clients.is_empty() || file.clients.contains(&replica.service);
+            // squall has nothing to do with a spared container that gets no clients.
+            replicas
+                .retain(|it| position(it).is_some() && (serves(it) || !file.spared.contains(&it.service)));
+            replicas.sort_by_key(position);
+            if let Some(name) = file.needed().find(|name| replicas.iter().all(|it| it.service != **name)) {
+                bail!(
+                    "no container of the service {name} is running: start it, or list it in x-squall.spared"
+                );
+            }
             roles.without_clients = (0..replicas.len()).filter(|&at| !serves(&replicas[at])).collect();
             roles.spared = replicas.iter().filter(|replica| file.spared.contains(&replica.service)).count();
             ensure!(
@@ -72,13 +75,13 @@ impl Stack {
             );
         }
         let client = |replica: &Replica| {
-            let why =
-                || format!("{} has no address of its own: give a file with [running] instead", replica.name);
+            let why = || format!("{} has no address of its own: {LEAVE_OUT}", replica.name);
             Ok(SocketAddr::new(*replica.ips.first().with_context(why)?, port).to_string())
         };
         let clients = replicas.iter().map(client).collect::<Result<_>>()?;
         let (names, ips) = replicas.into_iter().map(|replica| (replica.name, replica.ips)).unzip();
-        Ok(Stack { spec: Spec::of_containers(clients, names), ips, roles })
+        roles.containers = names;
+        Ok(Stack { spec: Spec::of_containers(clients, roles.containers.clone()), ips, roles })
     }
 }
 

@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::text::count;
 
 use crate::agent::{Message, Reply, Request};
 use crate::cluster::{AgentLink, Cluster};
@@ -54,6 +55,11 @@ struct Followed {
     agent: Arc<dyn AgentLink>,
     is_down: bool,
     has_lost_address: bool,
+    /// Its processes at the last look; none after squall has started it.
+    pids: Vec<i32>,
+    /// How often squall has started it, and how often somebody else has.
+    starts: u64,
+    foreign_starts: u64,
 }
 
 impl State {
@@ -105,7 +111,17 @@ impl Containers {
                 let (name, inner) = (name.clone(), agent.clone());
                 state.nodes.insert(
                     at,
-                    Followed { engine, name, first, agent, is_down: false, has_lost_address: false },
+                    Followed {
+                        engine,
+                        name,
+                        first,
+                        agent,
+                        is_down: false,
+                        has_lost_address: false,
+                        pids: Vec::new(),
+                        starts: 0,
+                        foreign_starts: 0,
+                    },
                 );
                 Arc::new(Link { containers: self.clone(), at, inner })
             });
@@ -125,9 +141,60 @@ impl Containers {
 
     /// Called before a container starts, since it may get the address of any other that is down.
     pub(super) fn will_start(&self, at: usize) {
+        for (other, node) in &mut self.state().nodes {
+            node.has_lost_address |= node.is_down && *other != at;
+            node.is_down |= *other == at;
+        }
+    }
+
+    /// Whether somebody else has restarted the container since the last look.
+    ///
+    /// # Errors
+    /// The container is not followed, or its agent has ended.
+    pub(super) async fn look(&self, at: usize) -> Result<bool> {
+        let found = self.state().nodes.get(&at).map(|node| (node.agent.clone(), node.starts));
+        let (agent, starts) = found.context("it is no container")?;
+        let Reply::Pids { pids } = agent.call(Request::Pids).await? else { return Ok(false) };
         let mut state = self.state();
-        let others = state.nodes.iter_mut().filter(|(other, node)| **other != at && node.is_down);
-        others.for_each(|(_, node)| node.has_lost_address = true);
+        let node = state.nodes.get_mut(&at).expect("it was found above");
+        if pids.is_empty() || node.is_down || node.starts != starts {
+            return Ok(false);
+        }
+        let was_restarted = !node.pids.is_empty() && !pids.iter().any(|pid| node.pids.contains(pid));
+        node.foreign_starts += u64::from(was_restarted);
+        node.pids = pids;
+        Ok(was_restarted)
+    }
+
+    /// Does for a restart by somebody else all that a start by squall involves.
+    pub(super) async fn follow_restart(&self, at: usize) -> Result<()> {
+        self.will_start(at);
+        self.has_started(at).await?;
+        let (agent, container) = self
+            .state()
+            .nodes
+            .get(&at)
+            .map(|it| (it.agent.clone(), it.name.clone()))
+            .context("it is no container")?;
+        agent.send_message(Message::Manage { container }).await.map(drop)
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let state = self.state();
+        let warning = |(at, node): (&usize, &Followed)| {
+            let (name, times) = (&node.name, count(node.foreign_starts, "time"));
+            format!("{name} (n{}) ended by itself and was restarted, {times}: see its container.log.", at + 1)
+        };
+        state.nodes.iter().filter(|(_, node)| node.foreign_starts > 0).map(warning).collect()
+    }
+
+    /// The address at which clients reach a container of a stack.
+    ///
+    /// # Errors
+    /// The container does not run.
+    pub fn first_address(container: &str) -> Result<IpAddr> {
+        let addresses = Engine::of(container)?.addresses(container)?;
+        addresses.first().copied().with_context(|| format!("the container {container} does not run"))
     }
 
     /// Learns the addresses of a container that was started, and renews the network faults that this affects.
@@ -141,7 +208,8 @@ impl Containers {
         {
             let mut state = self.state();
             let node = state.nodes.get_mut(&at).expect("it was found above");
-            (node.is_down, node.has_lost_address) = (false, false);
+            (node.is_down, node.has_lost_address, node.pids) = (false, false, Vec::new());
+            node.starts += 1;
             let mut has_moved = false;
             for (first, present) in node.first.clone().into_iter().zip(present) {
                 has_moved |= state.moved(first, present);
@@ -163,7 +231,7 @@ impl Containers {
     }
 }
 
-/// The line to the agent of a followed container.
+/// The connection to a container's agent, which translates addresses and remembers network faults.
 struct Link {
     containers: Containers,
     at: usize,

@@ -32,9 +32,16 @@ const REFUSE_MAX: Duration = Duration::from_secs(2);
 /// How often they are tried.
 const TRY_EVERY: Duration = Duration::from_millis(200);
 
+/// How often squall looks whether an engine has restarted a container.
+const WATCH_EVERY: Duration = Duration::from_millis(500);
+
+/// The advice for a service of a stack that cannot be a node.
+pub(super) const LEAVE_OUT: &str =
+    "to leave a service out, list it in x-squall.spared, and the servers in x-squall.clients";
+
 /// A target whose nodes run already, and answer clients at these addresses, in the order of the nodes.
 pub struct Running {
-    target: Box<dyn Target>,
+    target: Arc<dyn Target>,
     addresses: Vec<SocketAddr>,
     /// The nodes on which it was found.
     found: Mutex<BTreeSet<String>>,
@@ -42,7 +49,7 @@ pub struct Running {
     survivors: Mutex<BTreeSet<SocketAddr>>,
     roles: Roles,
     containers: Containers,
-    /// All nodes, once it was found on one.
+    /// All nodes, known from the first start on.
     nodes: OnceLock<Vec<Node>>,
 }
 
@@ -54,6 +61,8 @@ pub struct Roles {
     pub(crate) without_clients: Vec<usize>,
     /// How many of the last nodes no fault acts on.
     pub spared: usize,
+    /// The name of each node's container.
+    pub containers: Vec<String>,
 }
 
 /// Waits until one of these addresses accepts connections.
@@ -93,7 +102,7 @@ impl Running {
     /// The same target, where it runs already.
     pub fn new(target: Box<dyn Target>, addresses: Vec<SocketAddr>) -> Running {
         let (found, survivors, roles, containers, nodes) = Default::default();
-        Running { target, addresses, found, survivors, roles, containers, nodes }
+        Running { target: target.into(), addresses, found, survivors, roles, containers, nodes }
     }
 
     /// The same for nodes that are containers.
@@ -106,10 +115,28 @@ impl Running {
         present_address(node, &self.addresses, &self.containers)
     }
 
-    /// Tells the target where its nodes answer now.
-    fn publish_addresses(&self) -> Result<()> {
-        let nodes = self.nodes.get().into_iter().flatten();
-        self.target.runs_at(&Vec::from_iter(nodes.filter_map(|it| Some((it.clone(), self.address_of(it)?)))))
+    /// A function that tells the target where its nodes answer now.
+    fn publisher(&self) -> impl Fn() -> Result<()> + use<> {
+        let (target, nodes) = (self.target.clone(), self.nodes.get().cloned().unwrap_or_default());
+        let (addresses, containers) = (self.addresses.clone(), self.containers.clone());
+        move || {
+            let present = |node: &Node| Some((node.clone(), present_address(node, &addresses, &containers)?));
+            target.runs_at(&Vec::from_iter(nodes.iter().filter_map(present)))
+        }
+    }
+
+    /// Follows restarts that squall has not caused, until the node's agent has ended.
+    fn watch(&self, at: usize) {
+        let (containers, publish) = (self.containers.clone(), self.publisher());
+        tokio::spawn(async move {
+            while let Ok(was_restarted) = containers.look(at).await {
+                if was_restarted {
+                    let _ = containers.follow_restart(at).await;
+                    let _ = publish();
+                }
+                sleep(WATCH_EVERY).await;
+            }
+        });
     }
 
     fn following(&self, client: Box<dyn Client>) -> Box<dyn Client> {
@@ -153,23 +180,26 @@ impl Target for Running {
 
     /// At first it only remembers that the system is there.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
+        let at = position(&node.node).context("nodes are called n1, n2 and so on")?;
         if self.found.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned()) {
             ensure!(cluster.nodes.len() == self.addresses.len(), "each node has one address for clients");
             self.nodes.get_or_init(|| cluster.nodes.iter().map(|handle| handle.node.clone()).collect());
-            return self.publish_addresses();
+            self.watch(at);
+            return self.publisher()();
         }
+        ensure!(at + self.roles.spared < self.addresses.len(), "it is spared, so squall does not start it");
         if let Some(address) = self.address_of(&node.node).filter(|_| !self.redirects_clients())
             && let Ok(Ok(())) = timeout(TRY_EVERY, accepts(address)).await
         {
             self.survivors.lock().unwrap_or_else(PoisonError::into_inner).insert(address);
         }
-        let at = position(&node.node).context("nodes are called n1, n2 and so on")?;
+        let publish = self.publisher();
         self.containers.will_start(at);
-        self.publish_addresses()?;
+        publish()?;
         // The agent knows the command.
         node.spawn(Spawn::new("service", ["start"])).await?;
         self.containers.has_started(at).await?;
-        self.publish_addresses()
+        publish()
     }
 
     fn serves_clients(&self, position: usize) -> bool {
@@ -192,7 +222,12 @@ impl Target for Running {
                  [running] names another server, and the faults tested nothing."
             )
         };
-        survivors.iter().map(warning).chain(self.target.warnings()).collect()
+        survivors
+            .iter()
+            .map(warning)
+            .chain(self.containers.warnings())
+            .chain(self.target.warnings())
+            .collect()
     }
 
     fn ready_within(&self) -> Duration {
@@ -205,7 +240,11 @@ impl Target for Running {
             return Ok(());
         }
         if let Some(address) = self.address_of(&node.node) {
-            accepts(address).await.with_context(|| format!("nothing accepts connections at {address}"))?;
+            let container = position(&node.node).and_then(|at| self.roles.containers.get(at));
+            let hint = container.map(|name| format!(" of {name} ({LEAVE_OUT})")).unwrap_or_default();
+            accepts(address)
+                .await
+                .with_context(|| format!("nothing accepts connections at {address}{hint}"))?;
         }
         self.target.ready(node).await
     }

@@ -120,7 +120,8 @@ impl Acts<'_> {
         let reached = access.as_ref().filter(|_| !shares_network).map(|access| &access.nodes[at].destination);
         let pod = spec.nodes.get(at).filter(|_| spec.chaos_mesh.is_some());
         let is_touched = !self.running.acts.is_empty();
-        let name = reached.or(pod).filter(|_| is_touched).unwrap_or(&spec.clients[at]);
+        let name = reached.or(pod).filter(|_| is_touched);
+        let name = self.running.stack().get(at).or(name).unwrap_or(&spec.clients[at]);
         format!("n{} ({name})", at + 1)
     }
 

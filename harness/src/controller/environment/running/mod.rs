@@ -59,7 +59,9 @@ impl Running {
     /// [`BadArgument`], if it makes no sense.
     pub(crate) fn of(test: &TestSpec) -> Result<Option<Running>> {
         let is_project = |name: &str| {
-            name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) && !Path::new(name).is_file()
+            !name.is_empty()
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+                && !Path::new(name).is_file()
         };
         let (project, file) = match test.running.as_deref() {
             Some(name) if is_compose(Path::new(name)) => (None, Some(name)),
@@ -68,8 +70,7 @@ impl Running {
         };
         let options = TargetOptions::parse(&test.options).map_err(|error| BadArgument(error.to_string()))?;
         let stack = Stack::find(project, file.unwrap_or(&test.target), &options).map_err(|error| {
-            let hint = if project.is_some() { "; if this is a host, the port is missing" } else { "" };
-            BadArgument(format!("--running {}: {error:#}{hint}", project.or(file).unwrap_or_default()))
+            BadArgument(format!("--running {}: {error:#}", project.or(file).unwrap_or_default()))
         })?;
         let mut running = Running::described(
             stack.spec,
@@ -162,6 +163,16 @@ impl Running {
     /// Where its nodes answer clients.
     pub(crate) fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// Whether its agents record the output of containers.
+    pub(crate) fn has_logs(&self) -> bool {
+        self.access().is_some() && self.spec.managed_container(1, "").is_some()
+    }
+
+    /// The names of its containers, if it is a compose stack.
+    pub(crate) fn stack(&self) -> &[String] {
+        &self.roles.containers
     }
 
     /// Whether proxies listen at these addresses.

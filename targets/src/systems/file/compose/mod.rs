@@ -113,6 +113,16 @@ impl ComposeFile {
         name.trim_start_matches(['-', '_']).to_owned()
     }
 
+    /// The services that must have a container when the stack is tested in place.
+    pub(super) fn needed(&self) -> impl Iterator<Item = &String> {
+        let is_optional = |name: &&String| {
+            self.spared.contains(name)
+                || self.once.contains(name)
+                || self.file["services"][name].get("profiles").is_some()
+        };
+        self.services.iter().filter(move |name| self.clients.contains(name) || !is_optional(name))
+    }
+
     /// The target for a stack that is up already. Warnings about services do not apply to it.
     pub(super) fn client_only(self) -> Result<(Spec, Vec<String>)> {
         let spec = client_spec(self.own, self.driver.as_deref())?;
