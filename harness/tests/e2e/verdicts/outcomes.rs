@@ -112,7 +112,8 @@ fn postgres() {
 
 /// Starts MariaDB with the database `squall`.
 fn start_mariadb(folder: &Folder, options: &str) -> Server {
-    let data = format!("--no-defaults --datadir={}/db", folder.path().display());
+    // A starting server deletes all temporary tables in its tmpdir, those of another test too.
+    let data = format!("--no-defaults --datadir={0}/db --tmpdir={0}", folder.path().display());
     ended(folder.unprivileged("mariadb-install-db").args(data.split(' '))).code(0);
     let usual = "--socket=socket --bind-address=127.0.0.1 --port=PORT --skip-grant-tables";
     let server = Server::start_as(folder.unprivileged("mariadbd"), &format!("{data} {usual} {options}"));
