@@ -71,7 +71,7 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
     target.set_up(cluster).await
 }
 
-/// Records the server's version in the run's configuration. Returns a warning if the target could not tell it.
+/// Records the server's version in the run's configuration. Returns a warning if it is unknown.
 pub(super) async fn record_version(
     target: &dyn Target,
     cluster: &Cluster,

@@ -67,6 +67,8 @@ fn the_version_of_the_server_in_the_option_programs_is_recorded_and_shown() {
 
     let said = folder.squall(&format!("{run} -o programs=own")).code(3);
     assert!(said.stderr.contains("has none of the target's programs: redis-server"), "{said:#?}");
+    folder.squall(&format!("{run} -o programs=other*/bin")).code(3);
+    folder.squall(&format!("{run} -o programs=ow*/bin")).code(0);
 }
 
 /// With PostgreSQL 18 first on PATH, the targets silently ran Debian's 15.

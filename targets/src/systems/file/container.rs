@@ -262,7 +262,7 @@ impl FileTarget {
 
     /// Loads the images whose names are the same on all nodes.
     pub(super) fn load_images(&self) -> Result<()> {
-        let places = Places::plain(&self.chosen).with("folder", self.folder.display().to_string());
+        let places = self.common_places();
         let is_known = |process: &&Process| {
             process.image.as_ref().is_some_and(|image| !filled(image, process, &places).contains('{'))
         };

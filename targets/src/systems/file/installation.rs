@@ -74,12 +74,12 @@ impl FileTarget {
         names.sort();
         names.dedup();
         let folders = given.iter().flat_map(|(_, value)| value.split(':'));
-        for folder in
-            folders.filter(|folder| !folder.is_empty() && !folder.contains('*') && !names.is_empty())
-        {
-            let script = r#"for file; do test -f "$file" && echo found; done; true"#;
-            let words = ["sh", "-c", script, "sh"].map(str::to_owned).into_iter();
-            let words = words.chain(names.iter().map(|name| format!("{folder}/{name}")));
+        for folder in folders.filter(|folder| !folder.is_empty() && !names.is_empty()) {
+            // The folder is not quoted, because it may contain `*`.
+            let script =
+                r#"IFS=; for name; do for it in $0/$name; do test -f "$it" && echo found; done; done; true"#;
+            let words =
+                ["sh", "-c", script, folder].into_iter().chain(names.iter().map(|name| name.as_str()));
             if node.output(Spawn::new("", words), COMMAND_MAX).await?.is_empty() {
                 let what = format!(
                     "{folder} on {} has none of the target's programs: {}",

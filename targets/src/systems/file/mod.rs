@@ -218,7 +218,7 @@ impl FileTarget {
         if let Some(driver) = &client.driver {
             return (drivers::find(driver)?.client)(self.purpose(op_set, run));
         }
-        let places = Places::plain(&self.chosen).with("folder", self.folder.display().to_string());
+        let places = self.common_places();
         let argv = client.argv.iter().map(|word| places.fill(word)).collect();
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let by_node = nodes.iter().map(|node| (node.name.clone(), self.command(&client.argv, node)));
@@ -251,6 +251,11 @@ impl FileTarget {
             None => "install it there, or correct argv in the target file".to_owned(),
         };
         Unavailable::new(format!("{program} cannot be started: {error:#}"), remedy).into()
+    }
+
+    /// The placeholders that are the same on all nodes.
+    fn common_places(&self) -> Places {
+        Places::plain(&self.chosen).with("folder", self.folder.display().to_string())
     }
 
     /// The placeholders on a node.
@@ -531,7 +536,7 @@ impl Target for FileTarget {
     }
 
     fn missing_files(&self) -> Vec<(String, String)> {
-        let places = Places::plain(&self.chosen).with("folder", self.folder.display().to_string());
+        let places = self.common_places();
         let needs = self.spec.needs.iter().map(|(name, how)| (places.fill(name), how.clone()));
         needs.filter(|(name, _)| name.starts_with('/') && !Path::new(name).exists()).collect()
     }

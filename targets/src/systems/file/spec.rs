@@ -306,7 +306,7 @@ impl Spec {
         Ok(spec)
     }
 
-    /// `[ready]` with only `within` is no question.
+    /// `[ready]` with only `within` sets a time limit, and no probe.
     pub(super) fn take_bare_time_limit(&mut self) {
         self.ready_within = self.ready.take_if(|ready| ready.is_bare_time_limit()).and_then(|it| it.within());
     }

@@ -264,7 +264,7 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
     let mut spec: Spec = serde_json::from_value(own.into()).context("x-squall")?;
     ensure!(
         spec.client.is_some(),
-        "squall needs a client for it: name a built-in one, such as -o driver=etcd, or describe one in x-squall",
+        "squall needs a client for it: name a built-in one, such as --driver etcd, or describe one in x-squall",
     );
     spec.take_bare_time_limit();
     Ok(spec)
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_the_shell_are_named_and_a_time_limit_needs_no_question() {
+    fn variables_of_the_shell_are_named_and_ready_may_have_only_a_time_limit() {
         let text = "\u{feff}services: {a: {image: a, profiles: [], user: $PATH$NO_SUCH}}\n\
                     x-squall: {ready: {within: 3s}}";
         let (spec, warnings) = parse(text, Path::new("/no/such/folder"), Some("etcd")).unwrap();
