@@ -115,10 +115,13 @@ class Timeline extends Track {
   drawLabels(ctx, ops, key) {
     const { axis, run } = this.app;
     ctx.textAlign = "left";
+    // Where the last label of each row ends: operations overlap in a folded row.
+    const ends = new Map();
     for (const op of ops) {
       const [x, y, w, h] = this.box(op), from = Math.max(x, axis.gutter) + 4, room = x + w - from - 3;
-      if (room < 14) continue;
+      if (room < 14 || from < ends.get(y)) continue;
       const text = label(run, op), fits = Math.floor(room / 6.3);
+      ends.set(y, from + Math.min(room, text.length * 6.3 + 4));
       ctx.fillStyle = this.faintness(op, key) ? theme.quiet : theme.dark ? "#0d0e10" : SHADE[run.outcome[op]] === 2 ? "#fff" : theme.ink;
       ctx.fillText(text.length > fits ? text.slice(0, Math.max(1, fits - 1)) + "…" : text, from, y + h / 2 + .5);
     }
