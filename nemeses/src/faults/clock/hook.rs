@@ -26,7 +26,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 const EXEC: Duration = Duration::from_secs(2);
 
 /// How often a process is stopped anew because one of its threads is just reading a clock.
-const TRIES: usize = 200;
+const TRIES: u64 = 200;
 
 /// A jump to a place up to 2 GiB away takes this many bytes.
 const JUMP: usize = 5;
@@ -200,7 +200,7 @@ impl<'a> Hook<'a> {
         if stands {
             return change(self);
         }
-        for _ in 0..TRIES {
+        for tried in 1..=TRIES {
             hold(self.pid, KIND)?;
             let done = match self.stopped().and_then(|()| self.nobody_inside()) {
                 Ok(true) => Some(change(self)),
@@ -213,7 +213,8 @@ impl<'a> Hook<'a> {
             }
             // Its threads must move on to leave the code, whoever holds it.
             let _ = kill(Pid::from_raw(self.pid), Signal::SIGCONT);
-            thread::sleep(Duration::from_micros(100));
+            // On a busy machine they need longer to get a processor.
+            thread::sleep(Duration::from_micros(100 * tried));
         }
         bail!("pid {} reads its clock all the time", self.pid)
     }

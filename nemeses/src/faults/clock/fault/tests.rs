@@ -277,8 +277,12 @@ fn a_signal_handler_that_interrupted_a_clock_read_survives_the_healing() {
         int main(void) {
             signal(SIGUSR1, wait_for_line);
             write(1, "up\n", 3);
-            for (struct timespec now;; clock_gettime(CLOCK_REALTIME, &now))
-                if (waited) { waited = 0; write(1, "out\n", 4); }
+            /* It waits outside of the clock functions while they are replaced. */
+            for (char c; read(0, &c, 1) == 1; waited = 0) {
+                write(1, "go\n", 3);
+                for (struct timespec now; !waited;) clock_gettime(CLOCK_REALTIME, &now);
+                write(1, "out\n", 4);
+            }
         }"#;
     if !squall_testkit::has(&["cc"]) {
         return;
@@ -287,6 +291,7 @@ fn a_signal_handler_that_interrupted_a_clock_read_survives_the_healing() {
     let hook = Hook::open(program.pid(), &vdso).unwrap().unwrap();
     for _ in 0..20 {
         hook.skew(&"offset=1h".parse::<Skew>().unwrap().by_clock(0), now(), [0; 2], false).unwrap();
+        assert_eq!(ask("\n"), "go");
         // Time to enter our function, where it then spends most of its time.
         thread::sleep(Duration::from_millis(5));
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(program.pid()), nix::sys::signal::SIGUSR1).unwrap();
