@@ -1,14 +1,13 @@
 //! Where images come from: files, the stores of Docker and Podman, and registries.
 
 use std::fs;
-use std::net::TcpStream;
-use std::process::{Child, Stdio};
 
 use squall_testkit::{has, has_root, ports};
 
 use super::builder::{Images, has_docker};
 use super::{FIRST_REPORT, REPORTER, reporter};
-use crate::squall::{Said, until};
+use crate::servers::Server;
+use crate::squall::Said;
 
 /// Runs the reporter from this image, in a folder without earlier runs.
 fn test(images: &Images, reference: &str) -> Said {
@@ -65,26 +64,6 @@ fn an_image_comes_from_the_store_of_podman() {
     }
 }
 
-/// A server on loopback, which ends with the test.
-struct Server(Child);
-
-impl Server {
-    fn start(images: &Images, port: u16, argv: &[&str]) -> Server {
-        let mut command = images.folder.command(argv[0]);
-        let server =
-            Server(command.args(&argv[1..]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-        until("the server's port", || TcpStream::connect(("127.0.0.1", port)).ok());
-        server
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn an_image_is_pulled_from_a_registry_once() {
     if !has(&["docker-registry"]) || !has_docker() {
@@ -96,7 +75,8 @@ fn an_image_is_pulled_from_a_registry_once() {
     images
         .folder
         .write("registry.yml", format!("version: 0.1\n{storage}\nhttp: {{addr: '127.0.0.1:{port}'}}\n"));
-    let registry = Server::start(&images, port, &["docker-registry", "serve", "registry.yml"]);
+    let registry =
+        Server::start_on(images.folder.command("docker-registry").args(["serve", "registry.yml"]), port);
     let name = format!("127.0.0.1:{port}/team/sh:1");
     images.shell(&format!(
         "tar -c -C sh.root . | docker import {IMPORTED} - {name}; docker push {name}; docker rmi {name}"
@@ -143,7 +123,8 @@ fn a_registry_may_want_a_token_and_redirect_and_a_damaged_layer_is_refused() {
         return;
     }
     let (images, port) = (reporter(), ports::reserve());
-    let _registry = Server::start(&images, port, &["python3", "-c", WITH_TOKENS, &port.to_string()]);
+    let _registry =
+        Server::start_on(images.folder.command("python3").args(["-c", WITH_TOKENS, &port.to_string()]), port);
     let name = format!("127.0.0.1:{port}/sh");
     assert!(test(&images, &name).code(3).stderr.contains("401 Unauthorized"));
     images
