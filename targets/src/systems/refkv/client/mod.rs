@@ -227,7 +227,7 @@ fn filled_in(op: &Op, answer: &Value) -> Result<Value> {
 #[async_trait]
 impl Client for RefKvClient {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
-        let fresh = RefKvClient::new(self.op_set, self.http.clone());
+        let fresh = RefKvClient::new(self.op_set, self.http.clone()).naming_writes(self.names_writes);
         Ok(Box::new(RefKvClient { node: Some(node.clone()), prefix: self.prefix.clone(), ..fresh }))
     }
 

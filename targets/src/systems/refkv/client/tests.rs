@@ -30,8 +30,8 @@ async fn exchange_by(client: impl Fn(Http) -> RefKvClient, op: &Op, answer: &str
         stream.write_all(answer.as_bytes()).await.unwrap();
         String::from_utf8(request[..length].to_vec()).unwrap()
     });
-    let mut client = client(Http::new(port, Duration::from_secs(5)).unwrap());
-    client.node = Some(Node::new("n1", [127, 0, 0, 1]));
+    let prototype = client(Http::new(port, Duration::from_secs(5)).unwrap());
+    let mut client = prototype.open(&Node::new("n1", [127, 0, 0, 1])).await.unwrap();
     let completion = client.invoke(op).await.unwrap();
     (completion, server.await.unwrap())
 }
