@@ -23,6 +23,7 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
         | "long-fork" | "monotonic" | "sequential" | "session" | "set" | "unique-ids" | "watch" => {
             ready(&[workload])
         }
+        "set-reads" => ready(&["set"]),
         "append" | "txn-list-append" => ready(&["append"]),
         "rw-register" | "multi-register" | "txn-rw-register" => ready(&["rw-register"]),
         "write-skew" => ready(&["rw-register-serializable"]),

@@ -3,7 +3,7 @@
 //! A workload is made for the [`Options`] of a run. The ready-made ones are in [`ALL`], one file each:
 //!
 //! - [`register()`]: single-key linearizability and causal consistency: no stale reads, no lost or reordered writes
-//! - [`set()`]: durability: acknowledged elements stay
+//! - [`set()`]: durability: acknowledged elements stay; `set-reads` also sees brief stale reads
 //! - [`append()`], [`rw_register()`]: strict serializability of transactions, on lists and on registers
 //! - [`multi_register()`]: atomic reads and writes of several keys
 //! - [`write_skew()`], [`long_fork()`]: serializability; one order of writes for all

@@ -2,6 +2,7 @@
 
 use squall_checkers::Unknown;
 
+use super::set::set_reads;
 use super::{
     Options, Workload, append, bank, causal, convergence, convergence_counter, convergence_register, counter,
     counter_with_negative, election, exactly_once, herd, idempotent_retry, lock, log, long_fork, monotonic,
@@ -112,6 +113,12 @@ pub const ALL: &[Entry] = &[
         session,
     ),
     entry("set", "adds unique elements, and looks which of them are still there at the end", "set", set),
+    entry(
+        "set-reads",
+        "the same with frequent reads, for short runs: it also sees brief stale reads",
+        "set",
+        set_reads,
+    ),
     entry("staleness", "reads that must not be older than five seconds", "register", staleness),
     entry("unique-ids", "requests for ids, none of which may come twice", "unique-ids", unique_ids),
     entry("watch", "a value that changes, and clients who must see every change", "watch", watch),

@@ -16,17 +16,27 @@
 //! a moment, often the end of a partition, where the losing side is truncated. They are rare because each returns all
 //! elements so far, and a history of them grows with the square of the run. Every node is read at the end because it
 //! may disagree with the others.
+//!
+//! `set-reads` is for short runs. It reads almost as often as it adds, and less often as the set grows. It thus sees a
+//! stale read that lasts for milliseconds, as `register` does, and still keeps every lost write in sight.
 
 use std::time::Duration;
 
+use rand::Rng as _;
 use squall_checkers::Op;
 
 use super::parts::{counting, last};
 use super::{Options, Workload};
-use crate::generator::{GeneratorExt as _, any, forever};
+use crate::generator::{GeneratorExt as _, any, forever, from_fn};
 
 /// Mean time between reads during the run.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The share of reads in `set-reads` while the set is small.
+const READ_SHARE: f64 = 0.4;
+
+/// Later, reads are so rare that they return about this many elements for each operation of the run.
+const READ_ELEMENTS: f64 = 100.0;
 
 /// Adds of unique integers, with reads; op set `set`.
 pub fn set(options: &Options) -> Workload {
@@ -34,6 +44,19 @@ pub fn set(options: &Options) -> Workload {
     Workload::new("set", any([counting("add").boxed(), read.boxed()]))
         .finally(last(options, Op::new("read")))
         .built_in()
+}
+
+/// The same with frequent reads; op set `set`.
+pub(super) fn set_reads(options: &Options) -> Workload {
+    let mut added = 0_u64;
+    let main = from_fn(move |ctx| {
+        if ctx.rng.random_bool((READ_ELEMENTS / added.max(1) as f64).min(READ_SHARE)) {
+            return Op::new("read");
+        }
+        added += 1;
+        Op::new("add").value(added - 1)
+    });
+    Workload { name: "set-reads".to_owned(), generator: main.boxed(), ..set(options) }
 }
 
 #[cfg(test)]
@@ -109,6 +132,20 @@ mod tests {
     fn a_correct_store_passes() {
         let verdict = judge(Fault::None);
         assert_eq!(verdict.valid, Valid::True, "{verdict:?}");
+    }
+
+    #[test]
+    fn frequent_reads_get_rarer_so_that_the_history_grows_linearly() {
+        let main = clients(set_reads(&test_options(5, 5, 100)).generator.limit(5000));
+        let schedule = Simulation::new(5).run(main).unwrap();
+        let reads =
+            |from: usize| schedule.invocations().skip(from).take(400).filter(|op| op.f == "read").count();
+        assert!(
+            (130..190).contains(&reads(0)) && (1..25).contains(&reads(4600)),
+            "{} {}",
+            reads(0),
+            reads(4600)
+        );
     }
 
     #[test]

@@ -76,6 +76,7 @@ const FOUND: &[(&str, Fault, &str)] = &[
     ("sequential", Fault::StaleRead(20), "not-sequential"),
     ("session", Fault::StaleRead(20), "monotonic-writes"),
     ("set", Fault::LostWrite(100), "lost-write"),
+    ("set-reads", Fault::StaleRead(50), "stale-read"),
     ("staleness", Fault::StaleRead(20), "stale-read"),
     ("unique-ids", Fault::LostWrite(100), "duplicate-id"),
     ("watch", Fault::LostWrite(100), "lost-event"),
