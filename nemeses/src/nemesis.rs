@@ -323,10 +323,14 @@ impl<'a> Scene<'a> {
         squall_targets::bring_up(self.target, self.cluster, node).await
     }
 
-    /// The nodes that do not answer clients now, and why. Takes no longer than [`HEALTH_MAX`], scaled.
-    pub(crate) async fn down(&self) -> Map<String, Value> {
+    /// The nodes that do not answer clients now, and why. Takes no longer than [`HEALTH_MAX`], scaled. The `paused`
+    /// nodes are not asked, because waiting for them would delay the next fault.
+    pub(crate) async fn down(&self, paused: &BTreeSet<String>) -> Map<String, Value> {
         let limit = self.scaled(HEALTH_MAX);
         let asked = self.cluster.nodes.iter().map(|node| async move {
+            if paused.contains(node.name()) {
+                return Some((node.name().to_owned(), Value::from("it is paused")));
+            }
             let why = match timeout(limit, self.target.ready(node)).await {
                 Ok(Ok(())) => return None,
                 Ok(Err(error)) => format!("{error:#}"),
@@ -342,7 +346,10 @@ impl<'a> Scene<'a> {
         let Some(capability) = self.target.primaries() else {
             return Vec::new();
         };
-        let primaries = capability.primaries(self.cluster).await;
+        // A paused node would only let the question time out.
+        let (paused, mut awake) = (PAUSED.try_with(Clone::clone).unwrap_or_default(), self.cluster.clone());
+        awake.nodes.retain(|node| !paused.contains(node.name()));
+        let primaries = capability.primaries(&awake).await;
         self.cluster.names().into_iter().filter(|name| primaries.contains(name)).collect()
     }
 }

@@ -134,7 +134,7 @@ impl Chaos {
     /// Carries out an operation. The completion is always `info`: what happened is in its value, or in its error.
     pub async fn perform(&self, op: &Op) -> Completion {
         let mut state = self.0.lock().await;
-        let paused = state.paused();
+        let paused = state.paused(None);
         let (value, error) = match PAUSED.scope(paused, state.perform(op)).await {
             Ok(value) => {
                 let error = failures(&value);
@@ -251,10 +251,12 @@ impl State {
         }))
     }
 
-    /// The nodes that a fault pauses.
-    fn paused(&self) -> BTreeSet<String> {
-        let pausing = self.drivers.iter().filter(|driver| driver.nemesis.pauses());
-        pausing.flat_map(|driver| &driver.open).flat_map(|open| open.intent.nodes.iter().cloned()).collect()
+    /// The nodes that faults pause, without those of the driver that is being `healed`.
+    fn paused(&self, healed: Option<usize>) -> BTreeSet<String> {
+        let drivers = self.drivers.iter().enumerate();
+        let pausing = drivers.filter(|(at, driver)| driver.nemesis.pauses() && Some(*at) != healed);
+        let open = pausing.flat_map(|(_, driver)| &driver.open);
+        open.flat_map(|open| open.intent.nodes.iter().cloned()).collect()
     }
 
     async fn inject(&mut self, at: usize, value: &Value) -> Result<Value> {
@@ -268,6 +270,7 @@ impl State {
             self.heal(at).await.context("healing what was in force")?;
         }
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let paused = self.paused(None);
         let driver = &mut self.drivers[at];
         let event = After::deserialize(value).ok();
         let value = event.as_ref().map_or(value, |event| &event.inject);
@@ -280,7 +283,7 @@ impl State {
         }
         // So that a broken nemesis is not blamed on the target, nor the other way round.
         // A node with a held call may not answer, and waiting for the probe would lengthen the hold.
-        let down = if self.hit.is_some() { Map::new() } else { on.down().await };
+        let down = if self.hit.is_some() { Map::new() } else { on.down(&paused).await };
         let intent = self.journal.intent(driver.nemesis.fault(), &plan)?;
         driver.open.push(Open { intent: intent.clone(), failed: None, down: down.clone() });
         Ok(Strike { at, plan, intent, down })
@@ -395,6 +398,7 @@ impl State {
     /// Heals all of one kind, and closes what was open. What could not be healed stays open.
     async fn heal(&mut self, at: usize) -> Result<Receipt> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let paused = self.paused(Some(at));
         let driver = &mut self.drivers[at];
         let began_ns = self.journal.now_ns();
         if driver.nemesis.fault() == Hold::KIND {
@@ -405,7 +409,7 @@ impl State {
         }
         let receipt =
             driver.nemesis.heal(&on).await.with_context(|| format!("healing {}", driver.nemesis.fault()))?;
-        let receipt = noting(receipt, Receipt::DOWN_AFTER, on.down().await);
+        let receipt = noting(receipt, Receipt::DOWN_AFTER, on.down(&paused).await);
         for Open { intent, failed, down } in driver.open.drain(..) {
             match failed {
                 None => self.journal.over(&intent, Phase::Healed, began_ns, receipt.clone())?,
