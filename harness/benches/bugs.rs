@@ -18,6 +18,8 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use squall_refkv::catalog::BUGS;
+use squall_results::Store;
+use squall_results::hunt::Outcome;
 
 /// What `squall test` says of an invalid run.
 const INVALID: Option<i32> = Some(1);
@@ -99,27 +101,45 @@ fn main() {
     }
     print!("{:<26}", "seconds until it is found");
     ways.iter().for_each(|(name, _)| print!("{name:>12}"));
-    let mut totals = vec![(0, Duration::ZERO); ways.len()];
+    let mut totals = vec![(Vec::new(), Duration::ZERO); ways.len()];
     for bug in &bugs {
         print!("\n{:<26}", bug.name);
         for ((_, way), (found, spent)) in ways.iter().zip(&mut totals) {
             let folder = tempfile::tempdir().expect("a folder for the runs");
             let began = Instant::now();
             let is_found = way(bug, Search { deadline: began + args.max, results: folder.path() });
-            let took = began.elapsed();
-            *found += u32::from(is_found);
-            *spent += took;
-            print!("{:>12}", if is_found { format!("{:.1}", took.as_secs_f64()) } else { "-".to_owned() });
+            *spent += began.elapsed();
+            let after_s =
+                is_found.then(|| recorded_after(folder.path()).unwrap_or(began.elapsed().as_secs_f64()));
+            found.extend(after_s);
+            print!("{:>12}", seconds(after_s));
             let _ = std::io::Write::flush(&mut std::io::stdout());
         }
     }
     print!("\n\n{:<26}", format!("found of {}", bugs.len()));
-    totals.iter().for_each(|(found, _)| print!("{found:>12}"));
+    totals.iter().for_each(|(found, _)| print!("{:>12}", found.len()));
+    print!("\n{:<26}", "median of all");
+    for (found, _) in &mut totals {
+        found.sort_by(f64::total_cmp);
+        let middle = found.get(bugs.len().saturating_sub(1) / 2).zip(found.get(bugs.len() / 2));
+        print!("{:>12}", seconds(middle.map(|(lower, upper)| (lower + upper) / 2.0)));
+    }
     print!("\n{:<26}", "found per minute");
     totals
         .iter()
-        .for_each(|(found, spent)| print!("{:>12.2}", f64::from(*found) * 60.0 / spent.as_secs_f64()));
+        .for_each(|(found, spent)| print!("{:>12.2}", found.len() as f64 * 60.0 / spent.as_secs_f64()));
     println!();
+}
+
+fn seconds(time_s: Option<f64>) -> String {
+    time_s.map_or("-".to_owned(), |time_s| format!("{time_s:.1}"))
+}
+
+/// The seconds after which the hunt in this folder, if there is one, recorded its first invalid run. It ends later,
+/// because its other runs heal first.
+fn recorded_after(results: &Path) -> Option<f64> {
+    let hunt = Store::open(results).hunts(|_| true).next()?;
+    hunt.runs_with(Outcome::Invalid).next().map(|run| run.after_s)
 }
 
 fn hunt(bug: &Bug, search: Search<'_>) -> bool {

@@ -180,3 +180,9 @@ pub(crate) fn parse<'a, 'b>(item: &'b str, known: &'a [Entry]) -> Result<(&'a En
     ensure!(!rest.starts_with(':') || !entry.parameters.is_empty(), "{name} takes no parameter");
     Ok((entry, parameter))
 }
+
+/// Whether this text names a fault that can be injected in this setting.
+pub(crate) fn suits(text: &str, setting: &Setting, known: &[Entry]) -> bool {
+    parse(text, known)
+        .is_ok_and(|(entry, parameter)| matches!((entry.build)(parameter, setting), Ok(Some(_))))
+}

@@ -9,7 +9,8 @@ use squall_history::Recovery;
 use squall_targets::{Cluster, NodeHandle, Target};
 
 /// The operation of the nemesis that waits until every node answers again. Its value says how long at most, as
-/// `{"within_s": 30}`; that of its completion is a [`Recovery`].
+/// `{"within_s": 30}`, and has `"settled": true` if the cluster must also settle and take a write. The value of its
+/// completion is a [`Recovery`].
 pub const RECOVER: &str = "recover";
 
 /// How long a node may take to reply before it is asked again: what was sent to it may be lost for good.

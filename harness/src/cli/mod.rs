@@ -134,9 +134,9 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
     let exit = match cli.command {
         Command::Demo(args) => return test::demo(squall, &args, &store, cli.json, cli.quiet),
         Command::Test(args) if args.dry_run => dry_run::print(squall, &args.spec(), &store, cli.json)?,
-        Command::Child { flags } => return test::child(squall, &flags, &store),
+        Command::Child { shortcuts, flags } => return test::child(squall, &flags, &store, shortcuts),
         Command::Test(args) => {
-            let mode = test::Mode { json: cli.json, quiet: cli.quiet, hold: args.hold };
+            let mode = test::Mode { json: cli.json, quiet: cli.quiet, hold: args.hold, ..Default::default() };
             return test::test(squall, &args.spec(), &store, mode);
         }
         Command::Logs(args) => debug::listings::logs(&args, &store, cli.json)?,

@@ -18,6 +18,7 @@ use crate::controller::run::{Plan, Ran, run};
 use crate::exit::Exit;
 use crate::outcome::Document;
 use crate::output::summary::tell;
+use crate::runner::Shortcuts;
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::{Faults, RECIPE, TestSpec};
 use crate::{Squall, seed};
@@ -54,7 +55,7 @@ pub(super) fn demo(
     if let Some(design) = args.design.as_deref().filter(|&design| Some(design) != family) {
         spec = spec.option("design", design);
     }
-    let ended = test(squall, &spec, store, Mode { json, quiet, hold: false })?;
+    let ended = test(squall, &spec, store, Mode { json, quiet, ..Mode::default() })?;
     if let (Some(bug), Ended::Exit(Exit::Valid)) = (&args.bug, &ended) {
         eprintln!(
             "warning  the bug {bug} was switched on and did not show: try again, or look longer with squall hunt"
@@ -64,33 +65,33 @@ pub(super) fn demo(
 }
 
 /// A test that the runner has started. An error is reported to the runner as a document, too.
-pub(super) fn child(squall: &Squall, flags: &[String], store: &Store) -> Result<Ended> {
+pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts: Shortcuts) -> Result<Ended> {
+    let mode = Mode { json: true, quiet: true, hold: false, shortcuts };
     let spec = TestSpec::from_flags(flags).map_err(|error| BadArgument(error.to_string()).into());
-    spec.and_then(|spec| test(squall, &spec, store, Mode { json: true, quiet: true, hold: false })).or_else(
-        |error| {
-            Document::Failed { error: format!("{error:#}") }.print()?;
-            Err(error)
-        },
-    )
+    spec.and_then(|spec| test(squall, &spec, store, mode)).or_else(|error| {
+        Document::Failed { error: format!("{error:#}") }.print()?;
+        Err(error)
+    })
 }
 
 /// What a target lacks that cannot tell its primaries.
 const PRIMARIES: &str = "this target does not say which nodes lead (in a target file, [primaries] does)";
 
 /// The flags of `squall test` that are not part of the test, and so not of the command that repeats it.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Mode {
     pub(super) json: bool,
     pub(super) quiet: bool,
     pub(super) hold: bool,
+    pub(super) shortcuts: Shortcuts,
 }
 
 /// `squall test`.
 pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) -> Result<Ended> {
-    let Mode { json, quiet, hold } = mode;
+    let Mode { json, quiet, hold, shortcuts: Shortcuts { ends_at_crash, .. } } = mode;
     let seed = spec.seed.unwrap_or_else(seed::fresh);
     // Mistakes in the arguments are found out before the cell is made.
-    let plan = Plan { hold, ..plan(squall, spec, store, seed, quiet || json)? };
+    let plan = Plan { hold, ends_at_crash, ..plan(squall, spec, store, seed, quiet || json)? };
     if hold && matches!(plan.environment, Environment::Running(_)) {
         let what = "--hold would leave faults in force on a cluster that squall did not start: leave it out";
         return Err(BadArgument(what.to_owned()).into());
@@ -128,7 +129,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
             eprintln!("schedule is cut short: it lasts {length}, the clients run for {limit} (--time-limit)");
         }
     }
-    let exit = super::runtime()?.block_on(run_and_judge(squall, plan, store, json))?;
+    let exit = super::runtime()?.block_on(run_and_judge(squall, plan, store, mode))?;
     Ok(Ended::Exit(exit))
 }
 
@@ -136,7 +137,8 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
 pub(super) const BROKEN: &str = "run";
 
 /// Runs the plan, and whatever came of it is judged, written down and told.
-async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -> Result<Exit> {
+async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -> Result<Exit> {
+    let json = mode.json;
     // Before there is a folder, so that none is left without a word.
     let stop = Stop::on_signal("healing faults and saving the run", SecondSignal::Exit)?;
     let dir = store.create(&plan.config)?;
@@ -189,7 +191,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -
             open.end_progress();
             config.set_held();
             dir.write_config(&config).unwrap_or_else(warn);
-            told = Some(keep(&dir, &mut ran, &verdict, |data, report| tell(data, report, None, json)));
+            told = Some(keep(&dir, &mut ran, &verdict, true, |data, report| tell(data, report, None, json)));
             let OpenCluster { cluster, target, environment, unhealed, .. } = &*open;
             let (nemeses, of_run) = (&squall.nemeses, unhealed.as_ref().map(|(chaos, _)| chaos));
             let held = Held { cluster, target, environment, run: &dir, nemeses, prepared: &prepared, of_run };
@@ -212,7 +214,8 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, json: bool) -
         Valid::Unknown => {}
     }
     let was_held = told.is_some();
-    let told = keep(&dir, &mut ran, &verdict, |data, report| match told {
+    let has_report = !mode.shortcuts.discarded || verdict.valid == Valid::False || ran.broken.is_some();
+    let told = keep(&dir, &mut ran, &verdict, has_report, |data, report| match told {
         None => tell(data, report, after_healing, json),
         Some(told) => {
             after_healing.iter().for_each(|sentence| eprintln!("after healing, {sentence}"));
@@ -266,6 +269,7 @@ fn keep(
     dir: &Run,
     ran: &mut Ran,
     verdict: &Verdict,
+    has_report: bool,
     then: impl FnOnce(&RunData, Option<String>) -> Result<()>,
 ) -> Result<()> {
     dir.write_verdict_with(verdict, Figures::of(&ran.history, &ran.faults)).unwrap_or_else(warn);
@@ -283,7 +287,8 @@ fn keep(
         dir.write_config(&data.config).unwrap_or_else(warn);
         data.notes.extend(ran.notes.iter().cloned());
     }
-    let report = dir.write_report_of(&data).map_err(warn).ok().map(|path| path.display().to_string());
+    let report = has_report.then(|| dir.write_report_of(&data).map_err(warn).ok()).flatten();
+    let report = report.map(|path| path.display().to_string());
     let done = then(&data, report);
     ran.history = data.history;
     done

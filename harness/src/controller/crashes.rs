@@ -10,7 +10,7 @@ use squall_checkers::history::{Crash, node_names};
 use squall_nemeses::{excuse, journal};
 use squall_targets::Cluster;
 use squall_targets::cluster::CrashRules;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 
 use super::secrets;
@@ -30,6 +30,8 @@ pub(super) struct CrashWatch {
     pub(super) start: Instant,
     /// Whether a node may refuse to run again after a fault.
     pub(super) allow_unrecovered: bool,
+    /// Ends the run at a crash without an excuse, if it is to end there.
+    pub(super) found: Option<watch::Sender<bool>>,
     pub(super) events: mpsc::UnboundedSender<Op>,
 }
 
@@ -64,6 +66,9 @@ impl CrashWatch {
                     *count += 1;
                     if *count <= PER_NODE_MAX {
                         let _ = self.events.send(crash.event());
+                    }
+                    if let Some(found) = self.found.as_ref().filter(|_| crash.excused.is_none()) {
+                        found.send_replace(true);
                     }
                 }
             }

@@ -58,7 +58,9 @@ impl Plan {
         let clients = 2.0 * self.config.time_limit_s + 10.0 * self.op_timeout.as_secs_f64();
         // Nodes are awaited one by one at the start, and all together while they unite, heal and recover.
         let nodes = (self.config.nodes.len() + 4) as f64 * self.target.ready_within().as_secs_f64();
-        let seconds = clients + nodes + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
+        // The last healing, the answers of the nodes and their settling each have that long.
+        let recovery = 3.0 * self.recover_within.as_secs_f64();
+        let seconds = clients + nodes + recovery + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
 }
@@ -307,6 +309,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         Environment::Local(_) | Environment::Ssh(_) => None,
     };
     Ok(Plan {
+        recover_within: spec.recover_within.unwrap_or_else(|| target.ready_within() / 2),
         config,
         own_keys,
         secrets,
@@ -324,6 +327,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         availability: spec.availability,
         quiet,
         hold: false,
+        ends_at_crash: false,
         pcap: spec.pcap,
         data_cap: spec.data_cap,
         target_file: systems::file::file_of(&spec.target),

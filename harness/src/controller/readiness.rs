@@ -28,6 +28,9 @@ use crate::exit::NothingRan;
 /// How often it is asked whether it has.
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
+/// The shortest time between two checks of a phase with `until = "settled"`.
+const SETTLED_EVERY: Duration = Duration::from_millis(20);
+
 /// After so long without an answer the user is told which nodes are waited for.
 const LONG: Duration = Duration::from_secs(3);
 
@@ -176,6 +179,8 @@ pub(crate) struct RecoveryWait {
     pub(crate) stop: watch::Receiver<bool>,
     /// Where the logs of nodes are.
     pub(crate) logs: PathBuf,
+    /// How long nodes may take to answer again after the last healing. The final reads then go ahead all the same.
+    pub(crate) within: Duration,
     /// Whether a cluster that does not recover is worth no more than a warning.
     pub(crate) allow_unrecovered: bool,
     /// The nodes that had ended by themselves and run again, each with a warning.
@@ -183,12 +188,6 @@ pub(crate) struct RecoveryWait {
 }
 
 impl RecoveryWait {
-    /// How long nodes may take to answer again after everything was healed, before the final reads go ahead all the
-    /// same.
-    pub(crate) fn recover_max(&self) -> Duration {
-        self.target.ready_within() / 2
-    }
-
     /// Waits until every node answers, at most this long; `None` if the run is told to stop.
     pub(crate) async fn recovery(&mut self, within: Duration) -> Option<Recovery> {
         tokio::select! {
@@ -205,7 +204,7 @@ impl RecoveryWait {
             let healed = chaos.heal_all().await.into_iter();
             let failed: Vec<_> =
                 healed.filter_map(|(fault, receipt)| Some((fault, receipt.err()?))).collect();
-            let is_late = !patient || *self.stop.borrow() || began.elapsed() > self.recover_max();
+            let is_late = !patient || *self.stop.borrow() || began.elapsed() > self.within;
             if failed.is_empty() || (tried >= HEAL_TRIES && is_late) {
                 return failed;
             }
@@ -226,7 +225,7 @@ impl RecoveryWait {
         unhealed: &[(String, Error)],
     ) -> Option<FinalRecovery> {
         let mut expected = Expected {
-            within_s: self.recover_max().as_secs_f64(),
+            within_s: self.within.as_secs_f64(),
             since: since(faults),
             excused: awaiting_restart(faults).into_iter().chain(damaged(faults)).collect(),
             write_error: None,
@@ -257,7 +256,7 @@ impl RecoveryWait {
             let why = format!("the {fault} fault could not be healed");
             expected.excused.extend(self.cluster.names().into_iter().map(|name| (name, why.clone())));
         }
-        let mut recovery = self.recovery(self.recover_max()).await?;
+        let mut recovery = self.recovery(self.within).await?;
         if let Some(started) = last_start {
             sleep(STAYS_UP.saturating_sub(started.elapsed())).await;
             self.bury(&mut recovery).await;
@@ -268,9 +267,13 @@ impl RecoveryWait {
         if recovery.silent.is_empty()
             && let Some(why) = self.settle().await
         {
-            let first = self.cluster.nodes[0].name();
-            recovery.nodes.remove(first);
-            recovery.silent.insert(first.to_owned(), format!("{}{why}", Recovery::UNSETTLED));
+            // A node that has ended meanwhile is the reason, and may have an excuse such as damaged files.
+            self.bury(&mut recovery).await;
+            if recovery.silent.is_empty() {
+                let first = self.cluster.nodes[0].name();
+                recovery.nodes.remove(first);
+                recovery.silent.insert(first.to_owned(), format!("{}{why}", Recovery::UNSETTLED));
+            }
         }
         Some(FinalRecovery { recovery, expected: Some(expected) })
     }
@@ -280,7 +283,7 @@ impl RecoveryWait {
     async fn settle(&mut self) -> Option<String> {
         let target = self.target.clone();
         let settling = target.settling()?;
-        let deadline = Instant::now() + self.recover_max();
+        let deadline = Instant::now() + self.within;
         let mut since = None;
         loop {
             match settling.settled(&self.cluster).await {
@@ -340,7 +343,7 @@ impl RecoveryWait {
                 let output = output(node, &self.logs).await;
                 format!("The target on {name} ended by itself, or could not start again{why}: {output}.")
             } else {
-                let within_s = self.recover_max().as_secs();
+                let within_s = self.within.as_secs();
                 format!(
                     "{name} did not answer within {within_s} s of healing{why}: {}.",
                     hidden(error.clone())
@@ -381,6 +384,35 @@ fn since(faults: &[FaultEvent]) -> BTreeMap<String, String> {
 pub(crate) struct NemesisClient {
     pub(crate) chaos: Chaos,
     pub(crate) recovery_wait: RecoveryWait,
+    pub(crate) operations: Operations,
+    /// When the clients began, and how long they run.
+    pub(crate) start: Instant,
+    pub(crate) time_limit: Duration,
+}
+
+impl NemesisClient {
+    /// Waits until a write has succeeded and the target calls itself settled, or until the run is told to stop.
+    async fn until_settled(&mut self) {
+        let RecoveryWait { target, cluster, stop, .. } = &mut self.recovery_wait;
+        let writes = self.operations.writes();
+        let settled = async {
+            // A workload that has never written may never do so.
+            while writes > 0 && self.operations.writes() == writes {
+                sleep(SETTLED_EVERY).await;
+            }
+            while let Some(settling) = target.settling() {
+                let began = Instant::now();
+                if settling.settled(cluster).await.is_ok() {
+                    break;
+                }
+                sleep((5 * began.elapsed()).clamp(SETTLED_EVERY, ASK_EVERY)).await;
+            }
+        };
+        tokio::select! {
+            () = settled => {}
+            _ = stop.wait_for(|&stop| stop) => {}
+        }
+    }
 }
 
 #[async_trait]
@@ -395,11 +427,23 @@ impl Client for NemesisClient {
         }
         let within = op.value["within_s"]
             .as_f64()
-            .map_or(Ok(self.recovery_wait.recover_max()), Duration::try_from_secs_f64)?;
+            .map_or(Ok(self.recovery_wait.within), Duration::try_from_secs_f64)?;
+        let (settles, began) = (op.value["settled"] == true, Instant::now());
+        // Nobody writes after the time limit, and the last wait for recovery follows it anyway.
+        let left = Some(self.time_limit.saturating_sub(self.start.elapsed()))
+            .filter(|&left| settles && left < within);
+        let within = left.unwrap_or(within);
         let recovery = self.recovery_wait.recovery(within).await.context("the run was told to stop")?;
         let silent: Vec<&str> = recovery.silent.keys().map(String::as_str).collect();
-        let error =
-            (!silent.is_empty()).then(|| format!("{} did not answer", node_names::brief(&silent, ", ")));
+        let mut error = None;
+        if !silent.is_empty() {
+            error = Some(format!("{} did not answer", node_names::brief(&silent, ", ")));
+        } else if settles
+            && timeout(within.saturating_sub(began.elapsed()), self.until_settled()).await.is_err()
+        {
+            error = Some("the cluster did not take a write and settle".to_owned());
+        }
+        let error = error.map(|error| if left.is_some() { error + " before the time limit" } else { error });
         Ok(Completion { kind: Type::Info, value: Some(serde_json::to_value(&recovery)?), error })
     }
 }

@@ -70,12 +70,16 @@ pub(crate) struct Plan {
     pub(crate) judge: Arc<Judge>,
     /// Whether it runs to its end, whatever it finds.
     pub(crate) keep_going: bool,
+    /// How long the cluster may take to recover after the last fault.
+    pub(crate) recover_within: Duration,
     /// Whether a cluster that does not recover is worth no more than a warning.
     pub(crate) allow_unrecovered: bool,
     /// The share of operations that must succeed.
     pub(crate) availability: Option<f64>,
     /// Whether the faults stay in force at a violation.
     pub(crate) hold: bool,
+    /// Whether a crash that is a finding ends the run, as a violation does.
+    pub(crate) ends_at_crash: bool,
     /// Whether the packets between nodes are captured.
     pub(crate) pcap: bool,
     /// The most bytes of the nodes' data that an invalid run keeps.
@@ -312,9 +316,11 @@ impl Stage {
             workload,
             schedule,
             sticky,
+            recover_within,
             allow_unrecovered,
             overtime,
             hold,
+            ends_at_crash,
             availability,
             ..
         } = plan;
@@ -344,10 +350,21 @@ impl Stage {
             cluster: cluster.clone(),
             stop: ending.stop.clone(),
             logs: run.dir().join("nodes"),
+            within: recover_within,
             allow_unrecovered,
             restarted: Vec::new(),
         };
-        let hands = NemesisClient { chaos: chaos.clone(), recovery_wait: recovery_wait.clone() };
+        let time_limit = Duration::from_secs_f64(config.time_limit_s);
+        // What such a client does depends on what it did before.
+        let stays = clients_of(&workload) == Clients::Stay;
+        let operations = Operations::new(workload.generator);
+        let hands = NemesisClient {
+            chaos: chaos.clone(),
+            recovery_wait: recovery_wait.clone(),
+            operations: operations.clone(),
+            start,
+            time_limit,
+        };
         let crew = Crew {
             concurrency: config.concurrency as usize,
             client: client.clone(),
@@ -364,8 +381,6 @@ impl Stage {
             let _ = events.send(Judge::availability_event(share));
             interpreter.record_observed(sink);
         }
-        // What such a client does depends on what it did before.
-        let stays = clients_of(&workload) == Clients::Stay;
         if sticky || stays {
             interpreter = interpreter.sticky();
         }
@@ -394,16 +409,15 @@ impl Stage {
             start,
             allow_unrecovered,
             events: events.clone(),
+            found: ends_at_crash.then(|| ending.now.clone()),
         };
         // It also ends when the sender is dropped.
         let crash_watch = tokio::spawn(crash_watch.watch(watch_ends));
 
-        let time_limit = Duration::from_secs_f64(config.time_limit_s);
         let mut point_watcher = JoinSet::new();
         if let Some(points) = points.clone() {
             point_watcher.spawn(points.watch(start, time_limit));
         }
-        let operations = Operations::new(workload.generator);
         let main = operations.clone().rate(config.rate_hz.unwrap_or(0.0)).boxed();
         let [main, faults] = overtime::limited(main, faults, time_limit, overtime && has_nemesis);
         sink.event(Event::Phase("running"));
@@ -444,7 +458,7 @@ impl Stage {
             }
             self.notes.extend(triggers.unmet());
             sink.event(Event::Phase("waiting for recovery"));
-            let probe = if has_nemesis { recovery_wait.recover_max() } else { Duration::ZERO };
+            let probe = if has_nemesis { recover_within } else { Duration::ZERO };
             let mut probe = operations.probe(probe);
             let (recovery, probed) = tokio::join!(
                 recovery_wait.last(&operations, &self.faults, &unhealed),

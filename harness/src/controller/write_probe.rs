@@ -19,8 +19,8 @@ pub(crate) struct Operations(Arc<Mutex<State>>);
 
 struct State {
     generator: Box<dyn Generator>,
-    /// Whether an operation that changes data has ever succeeded.
-    worked: bool,
+    /// The number of operations that have changed data.
+    writes: u64,
     /// What the probe knows, once there is one.
     probe: Option<Probed>,
 }
@@ -34,16 +34,21 @@ struct Probed {
 
 impl Operations {
     pub(crate) fn new(generator: Box<dyn Generator>) -> Operations {
-        Operations(Arc::new(Mutex::new(State { generator, worked: false, probe: None })))
+        Operations(Arc::new(Mutex::new(State { generator, writes: 0, probe: None })))
     }
 
     /// Goes on with the workload until an operation that changes data succeeds, at most this long. Nothing to do for a
     /// workload without such operations, or if none of them ever succeeded.
     pub(crate) fn probe(&self, within: Duration) -> impl Generator + use<> {
         let mut state = self.state();
-        state.probe = Some(Probed { over: !state.worked, error: None });
+        state.probe = Some(Probed { over: state.writes == 0, error: None });
         drop(state);
         clients(self.clone().rate(RATE_HZ).time_limit(within))
+    }
+
+    /// The number of operations that have changed data so far.
+    pub(crate) fn writes(&self) -> u64 {
+        self.state().writes
     }
 
     /// Ends the probe: nobody is there who could answer.
@@ -77,7 +82,7 @@ impl Generator for Operations {
         if event.kind == Type::Invoke || !changes_data(event) {
             return;
         }
-        state.worked |= event.kind == Type::Ok;
+        state.writes += u64::from(event.kind == Type::Ok);
         let Some(probe) = &mut state.probe else { return };
         // Who refuses a lock since another client has it, works.
         if event.kind == Type::Ok || event.error.as_deref() == Some(HELD) {

@@ -39,11 +39,22 @@ const REFUSAL_MAX: Duration = Duration::from_secs(3600);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     /// `hunt`, `rerun` and `shrink`. They discard runs that are stopped, so they do not wait long for them.
-    Search,
+    Search(Shortcuts),
     /// `suite` and `compare`. They keep runs that are stopped.
     Batch,
     /// A test written in Rust. The process keeps its own signal handlers, and shares standard error with the child.
     Library,
+}
+
+/// Work that a child of a search leaves out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::Args)]
+pub(crate) struct Shortcuts {
+    /// Write no report unless the run is invalid or broke off, because its folder is about to be removed.
+    #[arg(long)]
+    pub(crate) discarded: bool,
+    /// End at the first crash that is a finding, without looking for its consequences.
+    #[arg(long)]
+    pub(crate) ends_at_crash: bool,
 }
 
 /// Runs any number of tests side by side.
@@ -59,7 +70,7 @@ impl<'a> Runner<'a> {
     /// A runner that stores its runs in `store`. Call it inside a tokio runtime.
     pub(crate) fn new(squall: &'a Squall, store: &'a Store, caller: Caller) -> io::Result<Runner<'a>> {
         let stop = match caller {
-            Caller::Search => Stop::on_signal("the runs under way heal and end", SecondSignal::Ignore)?,
+            Caller::Search(_) => Stop::on_signal("the runs under way heal and end", SecondSignal::Ignore)?,
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
             Caller::Library => Stop::default(),
         };
@@ -72,12 +83,16 @@ impl<'a> Runner<'a> {
     /// The process could not be started. A test without a verdict is a [`ChildRun`] with a [`RunError`].
     pub(crate) async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
         let mut command = own_program()?;
-        command.args(["child", "--results"]).arg(self.store.dir()).arg("--").args(spec.flags());
+        command.args(["child", "--results"]).arg(self.store.dir());
+        if let Caller::Search(Shortcuts { discarded, ends_at_crash }) = self.caller {
+            command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
+        }
+        command.arg("--").args(spec.flags());
         if self.caller != Caller::Library {
             // A Ctrl-C reaches only this process, which passes it on once.
             command.process_group(0).stderr(Stdio::piped());
         }
-        let grace = Duration::from_secs(if self.caller == Caller::Search { 20 } else { 120 });
+        let grace = Duration::from_secs(if matches!(self.caller, Caller::Search(_)) { 20 } else { 120 });
         let ended = supervise(command, self.time_limit(&spec)?, grace, &self.stop).await;
         Ok(ChildRun::new(spec, self.store, ended.context("cannot run squall test")?))
     }

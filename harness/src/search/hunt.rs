@@ -17,7 +17,7 @@ use super::tally::Tally;
 use super::under_way;
 use crate::Squall;
 use crate::exit::Exit;
-use crate::runner::{Caller, Runner};
+use crate::runner::{Caller, Runner, Shortcuts};
 
 /// How often the table is drawn and the machine is measured.
 const TICK: Duration = Duration::from_millis(200);
@@ -52,8 +52,11 @@ pub(crate) async fn hunt(
     store: &Store,
     table: &mut Table,
 ) -> Result<Option<Exit>> {
-    let runner = Runner::new(squall, store, Caller::Search)?;
     let header = &tally.stored.hunt.header;
+    // Where the hunt goes on after a crash, the rest of that run may show something else.
+    let ends_at_crash = !plan.keep_going && header.known.is_empty();
+    let shortcuts = Shortcuts { discarded: !plan.keep_runs, ends_at_crash };
+    let runner = Runner::new(squall, store, Caller::Search(shortcuts))?;
     plan.space.store_schedules_in(tally.stored.hunt.schedules_dir(), plan.keep_runs);
     plan.space.resume(&header.coverage);
     if let Some(shard) = &header.shard {

@@ -14,7 +14,7 @@ use squall_checkers::{Valid, Verdict};
 use squall_results::{Run, Store, seed_hex};
 
 use crate::exit::Exit;
-use crate::runner::{Caller, ChildRun, RunError, Runner};
+use crate::runner::{Caller, ChildRun, RunError, Runner, Shortcuts};
 use crate::{Squall, TestSpec};
 
 /// How likely a clean series may be although the bug is still there.
@@ -59,7 +59,8 @@ pub(crate) async fn trials(
     store: &Store,
     mut progress: impl FnMut(&Trials),
 ) -> Result<Trials> {
-    let runner = &Runner::new(squall, store, Caller::Search)?;
+    let runner =
+        &Runner::new(squall, store, Caller::Search(Shortcuts { discarded: true, ..Shortcuts::default() }))?;
     let (mut children, mut trials) = (FuturesUnordered::new(), Trials::default());
     let mut early: BTreeMap<usize, ChildRun> = BTreeMap::new();
     let (mut begun, mut counted) = (0, 0);

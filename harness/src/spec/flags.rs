@@ -171,6 +171,7 @@ impl TestSpec {
             "availability" => self.availability = Some(parse_availability(text).map_err(bad)?),
             "bin" | "latency" | "latency-dist" | "topology" => self.set_maelstrom_option(name, text),
             "keep-going" => self.keep_going = switch()?,
+            "recover-within" => self.recover_within = Some(parse_duration(text).map_err(bad)?),
             "allow-unrecovered" => self.allow_unrecovered = switch()?,
             "points" => self.points = switch()?,
             "pcap" => self.pcap = switch()?,
@@ -186,7 +187,7 @@ impl TestSpec {
     }
 
     /// Every long flag with its values, in the order of the command lines that runs record.
-    fn values(&self) -> [(&'static str, Vec<String>); 35] {
+    fn values(&self) -> [(&'static str, Vec<String>); 36] {
         let one = |value: &dyn ToString| vec![value.to_string()];
         let time = |time: Duration| vec![humantime::format_duration(time).to_string().replace(' ', "")];
         let path = |path: Option<&PathBuf>| Vec::from_iter(path.map(|path| path.display().to_string()));
@@ -229,6 +230,7 @@ impl TestSpec {
             ("consistency-models", Vec::from_iter(self.consistency_models.clone())),
             ("availability", Vec::from_iter(self.availability.map(share))),
             ("keep-going", one(&self.keep_going)),
+            ("recover-within", self.recover_within.map(time).unwrap_or_default()),
             ("allow-unrecovered", one(&self.allow_unrecovered)),
             ("points", one(&self.points)),
             ("pcap", one(&self.pcap)),

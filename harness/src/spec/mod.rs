@@ -68,6 +68,8 @@ pub struct TestSpec {
     /// The share of operations that must succeed.
     pub(crate) availability: Option<f64>,
     pub(crate) keep_going: bool,
+    /// How long the cluster may take to recover. `None`: half as long as it may take to start.
+    pub(crate) recover_within: Option<Duration>,
     pub(crate) allow_unrecovered: bool,
     pub(crate) points: bool,
     pub(crate) pcap: bool,
@@ -175,6 +177,7 @@ impl Default for TestSpec {
             consistency_models: None,
             availability: None,
             keep_going: false,
+            recover_within: None,
             allow_unrecovered: false,
             points: false,
             pcap: false,

@@ -1,6 +1,7 @@
 //! Whether clusters come back after the last fault is part of the verdict.
 
 use serde_json::Value;
+use squall_checkers::Type;
 use squall_checkers::history::FinalRecovery;
 
 use super::squall::{Folder, Said};
@@ -69,14 +70,59 @@ fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed()
 fn a_cluster_in_which_nothing_can_be_written_has_not_recovered() {
     let folder = Folder::new();
     system(&folder, "exec sleep 1000", 10);
-    let said = run(&folder, "-n pause:n1").code(1);
-    let told = "no operation that changes data has succeeded for 30 s since the last fault was healed; the \
+    let said = run(&folder, "-n pause:n1 --recover-within 3s").code(1);
+    let told = "no operation that changes data has succeeded for 3 s since the last fault was healed; the \
         last error was: no quorum";
     assert!(said.stdout.contains(told), "{said:#?}");
     assert!(
         said.stdout.contains("; not recovered\n"),
         "the time until nodes answered would mislead: {said:#?}"
     );
+}
+
+/// The next round of a hunt could free a cluster that was stuck, and so hide that.
+#[test]
+fn a_schedule_that_waits_until_the_cluster_has_settled_stops_when_nothing_can_be_written() {
+    let folder = Folder::new();
+    system(&folder, "exec sleep 1000", 10);
+    let round = "[[phase]]\nfor = '100ms'\nstep = [{ fault = 'pause:n1' }]";
+    folder.write(
+        "rounds.toml",
+        format!("repeat = true\n{round}\n[[phase]]\nuntil = 'settled'\nwithin = '10m'"),
+    );
+    run(&folder, "--schedule rounds.toml --recover-within 1s").code(1);
+    let history = folder.run().history();
+    let events = history.iter().map(|op| op.to_op());
+    let stuck = events.skip_while(|op| op.error.as_deref() != Some("no quorum"));
+    // Each of the three clients may have a write under way that still succeeds.
+    assert!(stuck.filter(|op| op.f == "pause" && op.kind == Type::Invoke).count() <= 3);
+}
+
+/// The whole cluster was blamed for not settling when a node with damaged files had ended after its first answer.
+#[test]
+fn a_node_that_ends_while_the_cluster_settles_is_named_as_the_reason() {
+    let folder = Folder::new();
+    let end = folder.path().join("end").display().to_string();
+    system(&folder, &format!("until [ {{node}} = n2 ] && [ -e {end} ]; do sleep 0.1; done"), ALWAYS);
+    // The first question whether it has settled ends n2.
+    let ask = format!("touch {end}; false");
+    let target = std::fs::read_to_string(folder.path().join("system.toml")).unwrap();
+    folder.write("system.toml", format!("{target}[settled]\neach = {{ run = ['sh', '-c', '{ask}'] }}\n"));
+    folder
+        .squall_once("test -t system.toml -w set --nodes 3 -n pause:n1 --time-limit 1s --recover-within 8s");
+    let silent = last(&folder).recovery.silent;
+    assert_eq!(Vec::from_iter(silent), [("n2".to_owned(), "it has ended".to_owned())]);
+}
+
+/// A hunt waited for the recovery of a run whose crash was its finding already.
+#[test]
+fn a_hunt_that_ends_at_its_first_finding_ends_a_run_at_a_crash() {
+    let folder = Folder::new();
+    system(&folder, ONCE, ALWAYS);
+    let hunt = "hunt -t system.toml -w set --nodes 3 -n kill:n2 --interval 1s --time-limit 1h --for 1h -j 1";
+    let said = folder.squall_once(hunt).code(1);
+    assert!(said.stdout.contains("crash"), "{said:#?}");
+    assert!(folder.run().path("report.html").exists());
 }
 
 /// Nobody started a node that had ended by itself, if no fault had stopped it.

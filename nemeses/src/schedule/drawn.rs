@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::ordeal::millis;
 use super::theme::{Pattern, Theme};
-use crate::entry::{Entry, Setting, parse};
+use crate::entry::{self, Entry, Setting};
 use crate::streams::stream;
 
 /// Faults of which each schedule has one, with their weights.
@@ -76,10 +76,7 @@ const AT_EVENT: [&str; 4] = ["kill@event", "partition@event", "pause@event", "po
 /// The text of the schedule that this seed chooses.
 pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> String {
     let rng = &mut stream(seed, "swarm");
-    let suits = |text: &str| {
-        parse(text, known)
-            .is_ok_and(|(entry, parameter)| matches!((entry.build)(parameter, setting), Ok(Some(_))))
-    };
+    let suits = |text: &str| entry::suits(text, setting, known);
     let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
         let able: Vec<_> = among.iter().filter(|(text, _)| suits(text)).collect();
         able.choose_weighted(rng, |(_, weight)| *weight).map(|(text, _)| (*text).to_owned()).ok()
@@ -231,6 +228,27 @@ mod tests {
                 let schedule = Schedule::of_file("drawn.toml", &text, &setting, &ALL);
                 assert!(schedule.is_ok(), "{:#}\n{text}", schedule.err().unwrap());
             }
+        }
+    }
+
+    #[test]
+    fn each_round_of_a_hunt_can_be_read_and_its_delays_follow_the_interval() {
+        let round = |theme: Theme, seed, interval_ms| {
+            let setting = Setting::of(None, theme.nodes().unwrap(), Duration::from_millis(interval_ms));
+            let text = theme.round(seed, &setting, &ALL, &["a \"line\""]).unwrap();
+            let schedule = Schedule::of_file("round.toml", &text, &setting, &ALL);
+            assert!(schedule.is_ok(), "{:#}\n{text}", schedule.err().unwrap());
+            text
+        };
+        let all = |interval_ms| -> String {
+            Theme::ordeals()
+                .flat_map(|theme| (0..10).map(move |seed| round(theme, seed, interval_ms)))
+                .collect()
+        };
+        for (interval_ms, delay) in
+            [(300, "delay=60ms@n1>n2"), (1000, "delay=200ms@n1>n2"), (9000, "delay=600ms@n1>n2")]
+        {
+            assert!(all(interval_ms).contains(delay), "{interval_ms}");
         }
     }
 

@@ -71,7 +71,7 @@ impl Schedule {
             .enumerate()
             .map(|(at, table)| reader.phase(table, interval, at == last && rounds == Some(1)))
             .collect::<Result<_>>()?;
-        if rounds != Some(1) && phases.iter().all(|phase| matches!(phase.length, Length::Recovered(_))) {
+        if rounds != Some(1) && phases.iter().all(|phase| matches!(phase.length, Length::Recovered { .. })) {
             return Err(file.error("none of the phases that are repeated lasts for any time"));
         }
         if !reader.swarm.is_empty() && phases.iter().all(|phase| phase.swarm.is_none()) {
@@ -103,16 +103,19 @@ impl Reader<'_> {
         table.only(&[&ACTS[..], &["name", "for", "until", "within", "leader"]].concat())?;
         let name = table.text("name")?.map(|at| at.value.to_owned());
         if let Some(At { value, span }) = table.text("until")? {
-            if value != "recovered" {
-                let what = format_args!("there is no end `{value}` of a phase: until is \"recovered\"");
+            if !["recovered", "settled"].contains(&value) {
+                let what = format_args!(
+                    "there is no end `{value}` of a phase: until is \"recovered\" or \"settled\""
+                );
                 return Err(table.error_at(span, what));
             }
             let why = "makes no sense in a phase that only waits until all nodes answer: give it a phase of its own";
             table.without(&[&ACTS[..], &["for", "leader"]].concat(), why)?;
             let within = table.time("within", false)?.map_or(WITHIN, |at| at.value);
-            return Ok(Phase { name, length: Length::Recovered(within), ..Phase::default() });
+            let length = Length::Recovered { within, settled: value == "settled" };
+            return Ok(Phase { name, length, ..Phase::default() });
         }
-        table.without(&["within"], "goes with until = \"recovered\"")?;
+        table.without(&["within"], "goes with until = \"recovered\" or \"settled\"")?;
         let length = match table.time("for", false)? {
             Some(At { value, span }) if value < SHORTEST => {
                 let what = format_args!("for: a phase lasts {} ms or more", SHORTEST.as_millis());

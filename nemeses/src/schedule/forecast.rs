@@ -144,7 +144,9 @@ impl Foreseen {
         }
         if self.f == RECOVER {
             let within = self.value["within_s"].as_f64().unwrap_or_default();
-            return format!("wait until every node answers, at most {within} s");
+            let end =
+                if self.value["settled"] == true { "the cluster has settled" } else { "every node answers" };
+            return format!("wait until {end}, at most {within} s");
         }
         if let Ok(After { after, inject }) = serde_json::from_value(self.value.clone()) {
             let what = Foreseen { value: inject, ..self.clone() }.what();

@@ -96,8 +96,12 @@ enum Length {
     #[default]
     Endless,
     For(Duration),
-    /// Until every node answers again, or this long.
-    Recovered(Duration),
+    /// Until every node answers again, or this long. With `settled`, also until the cluster has settled and has taken
+    /// a write.
+    Recovered {
+        within: Duration,
+        settled: bool,
+    },
 }
 
 /// Faults at given times.

@@ -134,7 +134,7 @@ impl Length {
         match self {
             Length::Endless => Duration::MAX,
             Length::For(length) => length,
-            Length::Recovered(_) => Duration::ZERO,
+            Length::Recovered { .. } => Duration::ZERO,
         }
     }
 }

@@ -18,6 +18,9 @@ pub(super) type Span = (f64, f64);
 /// that.
 const RECOVERY: f64 = 5.0;
 
+/// The time that a round leaves for an event that it waits for, in mean intervals.
+const EVENT: f64 = 0.7;
+
 /// Faults in an order.
 pub(super) struct Ordeal {
     /// The name of its phase in the history and the report.
@@ -49,6 +52,8 @@ pub(super) enum From {
     End(Span),
     /// As soon as there is another leader.
     Elected,
+    /// As soon as a node logs a rare event, from the end of the fault before it on.
+    Logged,
 }
 
 impl Ordeal {
@@ -59,48 +64,82 @@ impl Ordeal {
         rng: &mut ChaCha8Rng,
         suits: &dyn Fn(&str) -> bool,
     ) -> Option<String> {
+        let (round, within) =
+            (self.round(setting, 1.0, &[], rng, suits)?, millis(setting.interval, RECOVERY));
+        Some(format!(
+            "repeat = true\n\n{round}\n[[phase]]\nname = \"recovery\"\nuntil = \"recovered\"\nwithin = \"{within}ms\"\n"
+        ))
+    }
+
+    /// The phase of one round, in which packet delays are multiplied by `stretch`. `log_events` are parts of the
+    /// lines that nodes log at rare events.
+    pub(super) fn round(
+        &self,
+        setting: &Setting,
+        stretch: f64,
+        log_events: &[&str],
+        rng: &mut ChaCha8Rng,
+        suits: &dyn Fn(&str) -> bool,
+    ) -> Option<String> {
         let draw = |(least, most): Span, rng: &mut ChaCha8Rng| rng.random_range(least..=most);
         let time = |key: &str, factor| format!("{key} = \"{}ms\"\n", millis(setting.interval, factor));
+        let when = |event: &str| format!("when = {}\n", toml::Value::from(event));
         let (mut steps, mut begin, mut end, mut last) = (String::new(), 0.0, 0.0, 0.0_f64);
         for beat in self.beats {
-            let _ =
-                writeln!(steps, "\n[[phase.step]]\nfaults = {:?}", beat.able(setting, suits).choose(rng)?);
-            let mut election = 0.0;
-            match beat.from {
-                From::Begin(span) => begin += draw(span, rng),
-                From::End(span) => begin = f64::max(end + draw(span, rng), 0.0),
-                From::Elected => {
-                    steps += setting.primaries.then_some("when = \"leader\"\n")?;
-                    election = 0.7;
+            let faults = beat.able(setting, stretch, suits).choose(rng)?.clone();
+            let events = match beat.from {
+                From::Begin(span) => {
+                    begin += draw(span, rng);
+                    vec![String::new()]
                 }
-            }
-            steps += &time("at", begin);
+                From::End(span) => {
+                    begin = f64::max(end + draw(span, rng), 0.0);
+                    vec![String::new()]
+                }
+                From::Elected => vec![setting.primaries.then(|| when("leader"))?],
+                From::Logged if log_events.is_empty() => return None,
+                From::Logged => {
+                    begin = end;
+                    log_events.iter().map(|line| when(&format!("log:{line}"))).collect()
+                }
+            };
             let lasts = beat.lasts.map(|span| draw(span, rng));
-            steps.extend(lasts.map(|lasts| time("for", lasts)));
-            steps.extend(beat.again.map(|span| time("every", draw(span, rng))));
-            end = begin + election + lasts.unwrap_or(0.0);
+            let mut times = time("at", begin);
+            times.extend(lasts.map(|lasts| time("for", lasts)));
+            times.extend(beat.again.map(|span| time("every", draw(span, rng))));
+            for event in &events {
+                let _ = write!(steps, "\n[[phase.step]]\nfaults = {faults:?}\n{event}{times}");
+            }
+            let wait = if matches!(beat.from, From::Elected | From::Logged) { EVENT } else { 0.0 };
+            end = begin + wait + lasts.unwrap_or(0.0);
             last = last.max(end);
         }
         let leader = if setting.primaries { "leader = \"n1\"\n" } else { "" };
-        let (round, within) = (time("for", last + draw((0.2, 0.5), rng)), time("within", RECOVERY));
-        Some(format!(
-            "repeat = true\n\n[[phase]]\nname = {:?}\n{leader}{round}{steps}\n\
-             [[phase]]\nname = \"recovery\"\nuntil = \"recovered\"\n{within}",
-            self.name
-        ))
+        let length = time("for", last + draw((0.2, 0.5), rng));
+        Some(format!("[[phase]]\nname = {:?}\n{leader}{length}{steps}", self.name))
     }
 }
 
 impl Beat {
     /// Its choices that suit, each a list of faults.
-    fn able(&self, setting: &Setting, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<String>> {
+    fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<String>> {
         let rest = &names(setting.nodes)[1..];
         let named = |fault: &str| {
-            fault.replace("rest>", &(rest.join(if fault.contains('{') { "," } else { "+" }) + ">"))
+            let rest = rest.join(if fault.contains('{') { "," } else { "+" });
+            stretched(fault, stretch).replace("rest>", &(rest + ">"))
         };
         let all = self.faults.iter().map(|faults| faults.split(" & ").map(named).collect::<Vec<_>>());
         all.filter(|faults| faults.iter().all(|fault| suits(&fault.replace("@event", "@n1")))).collect()
     }
+}
+
+/// The fault with its packet delay, if it has one, multiplied by `factor`.
+fn stretched(fault: &str, factor: f64) -> String {
+    let delayed = || {
+        let (ms, nodes) = fault.strip_prefix("packets:delay=")?.split_once("ms")?;
+        Some(format!("packets:delay={}ms{nodes}", (ms.parse::<f64>().ok()? * factor).ceil()))
+    };
+    delayed().unwrap_or_else(|| fault.to_owned())
 }
 
 /// So many mean intervals in milliseconds. Intervals count as 100 ms at least, so that different times stay different.

@@ -7,7 +7,7 @@
 use super::load::Load::{Busy, Crowd, Impatient, Light};
 use super::load::Symptom::{LostWrite, StaleRead};
 use super::load::{Load, Symptom};
-use super::ordeal::From::{Begin, Elected, End};
+use super::ordeal::From::{Begin, Elected, End, Logged};
 use super::ordeal::{Beat, From, Ordeal, Span};
 
 const fn ordeal(name: &'static str, load: Load, symptom: Option<Symptom>, beats: &'static [Beat]) -> Ordeal {
@@ -37,6 +37,7 @@ const FAILOVER: Span = (0.9, 1.3);
 /// Answers reach the leader late.
 const LATE_ANSWERS: &[&str] = &["packets:delay=150ms@rest>n1", "packets:delay=250ms@rest>n1"];
 
+/// The ordeals of `-n swarm`. A seed names one by its place, so new ones go into [`FOR_HUNTS`].
 pub(super) const ORDEALS: &[Ordeal] = &[
     ordeal(
         "a deposed leader returns with writes of its own",
@@ -50,7 +51,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         Some(LostWrite),
         &[
             beat(SOON, FAILOVER, &["partition:n1"]),
-            beat(End((-0.5, -0.1)), BRIEF, &["restart:n1", "kill:n1", "kill:all", "power:all"]),
+            beat(End((-0.5, -0.1)), BRIEF, &["kill:n1", "kill:n1", "kill:all", "power:all"]),
         ],
     ),
     ordeal(
@@ -93,7 +94,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
     ordeal(
         "the leader hands over and hears of it late",
         Busy,
-        Some(StaleRead),
+        None,
         &[lasting(NOW, LATE_ANSWERS), beat(SOON, (0.3, 0.6), &["leader"])],
     ),
     ordeal(
@@ -154,14 +155,23 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         &[
             lasting(NOW, &["packets:delay=200ms@n1>n2"]),
             lasting(Begin((0.7, 0.9)), &["leader:ask@n2"]),
-            beat(Begin((0.22, 0.38)), FAILOVER, &["pause:n2", "pause:n2", "kill:n2"]),
+            beat(Begin((0.22, 0.38)), FAILOVER, &["pause:n2"]),
         ],
     ),
     ordeal(
         "a follower misses a handover",
         Busy,
         Some(StaleRead),
-        &[lasting(NOW, &["partition:{n2>n3}"]), beat(SOON, (0.5, 0.8), &["leader:transfer@n2"])],
+        &[
+            lasting(
+                NOW,
+                &[
+                    "partition:{n2>n3} & packets:delay=250ms@n1>n3",
+                    "partition:{n2>n3} & packets:delay=150ms@n3>n1",
+                ],
+            ),
+            beat(SOON, (0.5, 0.8), &["leader:transfer@n2"]),
+        ],
     ),
     // Its term is ahead of the leader's when it returns.
     ordeal(
@@ -169,10 +179,9 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         Light,
         None,
         &[
-            lasting(NOW, &["packets:delay=200ms@n1>n2"]),
-            lasting(Begin((0.7, 0.9)), &["leader:ask@n2"]),
-            beat(Begin((0.22, 0.38)), (2.5, 3.5), &["partition:{n2>n1,n3}"]),
-            beat(Begin((0.4, 0.6)), BRIEF, &["restart:n2"]),
+            beat(SOON, (0.4, 0.4), &["partition:{n2>n1,n3} & leader:ask@n2"]),
+            beat(Begin((0.15, 0.3)), (0.3, 0.5), &["partition:reset@n2"]),
+            beat(Begin(BRIEF), BRIEF, &["kill:n2"]),
         ],
     ),
     // The delay makes each step of the protocol long enough to be interrupted.
@@ -217,8 +226,104 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         beats: &[
             lasting(SOON, &["membership:n4"]),
             lasting(Begin((0.1, 0.2)), &["membership:n5"]),
-            beat(Begin((0.8, 1.5)), BRIEF, &["restart:n3"]),
+            beat(Begin((0.8, 1.5)), BRIEF, &["kill:n3"]),
             beat(End((0.0, 0.5)), (2.0, 2.5), &["partition:n3+n4+n5"]),
+        ],
+    },
+];
+
+/// Further ordeals, which only a hunt draws.
+pub(super) const FOR_HUNTS: &[Ordeal] = &[
+    // Answers that are still under way let it commit what only one follower has.
+    ordeal(
+        "the links of the leader fail one after the other",
+        Busy,
+        Some(LostWrite),
+        &[
+            lasting(NOW, LATE_ANSWERS),
+            beat(Begin((0.5, 0.8)), (0.3, 0.3), &["partition:{n1>n3}"]),
+            beat(Begin((0.04, 0.1)), FAILOVER, &["partition:{n1>n2,n3}"]),
+        ],
+    ),
+    // Its election timer runs already when those of the others begin.
+    ordeal(
+        "a follower that has missed writes returns as the others restart",
+        Busy,
+        None,
+        &[beat(SOON, (0.5, 0.7), &["partition:reset@n3"]), beat(End((-0.1, -0.05)), BRIEF, &["kill:n1+n2"])],
+    ),
+    ordeal(
+        "a follower crashes at each step of its return",
+        Busy,
+        None,
+        &[beat(SOON, (0.8, 1.1), &["kill:n3"]), beat(Logged, BRIEF, &["kill@event"])],
+    ),
+    // Answers to what it has missed arrive when the leader has gone on.
+    ordeal(
+        "a slow link to a follower breaks again and again",
+        Busy,
+        None,
+        &[
+            beat(NOW, (2.0, 2.5), &["packets:delay=150ms@n3>n1"]),
+            repeated((0.5, 0.7), &["partition:reset@n3"]),
+        ],
+    ),
+    ordeal(
+        "a deposed leader restarts after its log was repaired",
+        Impatient,
+        Some(LostWrite),
+        &[beat(SOON, FAILOVER, &["partition:n1"]), beat(End((0.8, 1.2)), BRIEF, &["kill:n1", "kill:all"])],
+    ),
+    // Its followers repeat their requests to a node that no longer leads.
+    ordeal(
+        "the leader restarts with writes under way",
+        Busy,
+        Some(LostWrite),
+        &[lasting(NOW, LATE_ANSWERS), beat(Begin((0.5, 0.7)), (0.01, 0.02), &["kill:n1"])],
+    ),
+    // No node knows what is committed until the next leader has written.
+    ordeal(
+        "all restart with reads under way",
+        Busy,
+        Some(StaleRead),
+        &[beat(NOW, (1.5, 1.8), &["packets:delay=80ms@all"]), beat(SOON, BRIEF, &["kill:all"])],
+    ),
+    // All campaign before any hears of the others.
+    ordeal(
+        "all restart on a slow network",
+        Light,
+        None,
+        &[
+            beat(NOW, (2.2, 2.8), &["packets:delay=300ms@all", "packets:delay=400ms@all"]),
+            beat(Begin(BRIEF), BRIEF, &["kill:all"]),
+        ],
+    ),
+    ordeal(
+        "the successor never hears of the handover",
+        Light,
+        None,
+        &[
+            lasting(NOW, &["packets:delay=150ms@n1>n2"]),
+            lasting(Begin((0.4, 0.6)), &["leader:ask@n2"]),
+            beat(Begin((0.16, 0.22)), (0.01, 0.02), &["partition:reset@n2", "partition:reset@n2", "kill:n2"]),
+        ],
+    ),
+    Ordeal {
+        name: "an even cluster is split in halves",
+        nodes: 4,
+        load: Busy,
+        symptom: Some(StaleRead),
+        beats: &[beat(SOON, (1.2, 1.6), &["partition:{n1,n2|n3,n4}"])],
+    },
+    Ordeal {
+        name: "a member misses that another joins and leads",
+        nodes: 4,
+        load: Light,
+        symptom: None,
+        beats: &[
+            beat(SOON, (0.4, 0.6), &["membership:n2"]),
+            beat(End((-0.2, -0.1)), (1.4, 1.8), &["partition:reset@n3"]),
+            beat(Begin((0.8, 1.0)), BRIEF, &["leader:transfer@n2"]),
         ],
     },
 ];

@@ -121,8 +121,12 @@ impl Player {
         let swarm = it.swarm.as_ref();
         let drawn = swarm.map(|swarm| swarm.draw(&plot.faults, self.seed, self.round, phase));
         self.announce(it, drawn.as_ref());
-        if let Length::Recovered(within) = it.length {
-            self.push(Op::new(RECOVER).value(json!({ "within_s": within.as_secs_f64() })));
+        if let Length::Recovered { within, settled } = it.length {
+            let mut value = json!({ "within_s": within.as_secs_f64() });
+            if settled {
+                value["settled"] = true.into();
+            }
+            self.push(Op::new(RECOVER).value(value));
         }
         let lanes = plot.lanes(self.seed, self.round, phase, &drawn.unwrap_or_default());
         if let Some(leader) = &it.leader {
@@ -271,7 +275,7 @@ impl Player {
         let end_ns = match phase.length {
             Length::Endless => u64::MAX,
             Length::For(length) => current.begun_ns.saturating_add(nanos(length)),
-            Length::Recovered(_) => return None,
+            Length::Recovered { .. } => return None,
         };
         let first = current.lanes.iter_mut().enumerate().min_by_key(|(_, lane)| lane.due_ns());
         let due_ns =

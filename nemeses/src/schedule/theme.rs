@@ -3,7 +3,12 @@
 
 use super::load::{Load, Symptom};
 use super::ordeal::Ordeal;
-use super::ordeals::ORDEALS;
+use super::ordeals::{FOR_HUNTS, ORDEALS};
+use crate::entry::{Entry, Setting, suits};
+use crate::streams::stream;
+
+/// The packet delays of ordeals are meant for an interval of a second. They grow with the interval up to this factor.
+const STRETCH_MAX: f64 = 3.0;
 
 /// A kind of drawn schedule, with the cluster and the clients that suit it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +37,22 @@ impl Theme {
     /// Every theme.
     pub fn all() -> impl Iterator<Item = Theme> {
         (0..COUNT).map(Theme::of)
+    }
+
+    /// Every theme that is an order of faults, including those that no seed names.
+    #[doc(hidden)]
+    pub fn ordeals() -> impl Iterator<Item = Theme> {
+        (0..COUNT as usize + FOR_HUNTS.len()).map(Theme).filter(|theme| theme.ordeal().is_some())
+    }
+
+    /// The text of one `[[phase]]` with its order of faults, for an interval that just leaves time for a failover.
+    /// `None` if it has no such order, or if that does not suit the setting.
+    #[doc(hidden)]
+    pub fn round(self, seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> Option<String> {
+        let stretch = setting.interval.as_secs_f64().min(STRETCH_MAX);
+        self.ordeal()?.round(setting, stretch, log_events, &mut stream(seed, "round"), &|fault| {
+            suits(fault, setting, known)
+        })
     }
 
     /// The theme of a run with this seed.
@@ -64,6 +85,6 @@ impl Theme {
     }
 
     fn ordeal(self) -> Option<&'static Ordeal> {
-        ORDEALS.get(self.0)
+        ORDEALS.get(self.0).or_else(|| FOR_HUNTS.get(self.0.checked_sub(COUNT as usize)?))
     }
 }

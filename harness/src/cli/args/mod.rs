@@ -267,6 +267,8 @@ The exit code is that of the worst verdict. See squall list models, squall list 
     /// A test that the runner starts.
     #[command(hide = true)]
     Child {
+        #[command(flatten)]
+        shortcuts: crate::runner::Shortcuts,
         #[arg(last = true)]
         flags: Vec<String>,
     },

@@ -139,7 +139,11 @@ pub(crate) struct TestArgs {
     /// Run on after the first violation.
     #[arg(long, env = "SQUALL_KEEP_GOING")]
     pub(crate) keep_going: bool,
-    /// Only warn if a node or the cluster has not recovered 30 s after the last fault. Without it the run is invalid.
+    /// Time in which the cluster must recover after the last fault. By default it is half of the time in which the
+    /// target must start, which is 30 s for most targets.
+    #[arg(long, env = "SQUALL_RECOVER_WITHIN", value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) recover_within: Option<Duration>,
+    /// Only warn if a node or the cluster has not recovered in that time. Without it the run is invalid.
     #[arg(long, env = "SQUALL_ALLOW_UNRECOVERED")]
     pub(crate) allow_unrecovered: bool,
     /// Record the crash points that the nodes reach: `squall points` lists them.
@@ -204,6 +208,7 @@ impl TestArgs {
             consistency_models: args.consistency_models,
             availability: args.availability,
             keep_going: args.keep_going,
+            recover_within: args.recover_within,
             allow_unrecovered: args.allow_unrecovered,
             points: args.points,
             pcap: args.pcap,

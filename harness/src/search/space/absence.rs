@@ -36,12 +36,17 @@ pub(super) fn script(
     // Two faults of one kind that overlap would be healed together.
     let others: Vec<_> = ELECTION.into_iter().filter(|(other, _)| *other != kind(&away)).collect();
     let election = deal("after an absence", &others, "primaries", rng)?;
-    let (leaves, lasts) = (rng.random_range(0.3..0.8), interval * rng.random_range(1.2..1.7));
+    let pace = interval.min(1.0);
+    let (leaves, lasts) = (pace * rng.random_range(0.3..0.8), interval * rng.random_range(1.2..1.7));
     let returns = leaves + lasts;
     let steps = [
         Step::new(leaves, lasts, away),
-        Step::new(leaves + rng.random_range(0.02..0.3), 0.05, meanwhile),
-        Step::new(returns - rng.random_range(0.05..0.3), interval * rng.random_range(0.8..1.2), election),
+        Step::new(leaves + pace * rng.random_range(0.02..0.3), 0.05, meanwhile),
+        Step::new(
+            returns - pace * rng.random_range(0.05..0.3),
+            interval * rng.random_range(0.8..1.2),
+            election,
+        ),
     ];
     let steps: Vec<Step> = steps.into_iter().filter(|step| !step.faults[0].is_empty()).collect();
     Some(Script {

@@ -10,7 +10,14 @@ use squall_targets::target::HuntHints;
 const CUTS_S: [u64; 3] = [5, 16, 50];
 
 /// The interval of a system that fails over at once, or never does.
-const INTERVAL_MIN: Duration = Duration::from_secs(1);
+const INTERVAL_USUAL: Duration = Duration::from_secs(1);
+
+/// A failover that is shorter is no election: the system has no leader, or its clients just go elsewhere.
+const AT_ONCE: Duration = Duration::from_millis(200);
+
+/// A cluster that has not recovered after so many failovers will not, if it had at least [`RECOVERY_MIN`].
+const RECOVERY_FAILOVERS: u32 = 30;
+const RECOVERY_MIN: Duration = Duration::from_secs(8);
 
 /// An interval is this many failovers long: the new leader needs time to accept writes, and elections vary.
 const FAILOVERS: f64 = 1.5;
@@ -127,7 +134,19 @@ impl Calibration {
             Failover::Unknown(attempts @ 1..) => Duration::from_secs(CUTS_S[attempts - 1]),
             _ => self.failover().unwrap_or_default().min(most),
         };
-        failover.mul_f64(FAILOVERS).max(INTERVAL_MIN)
+        if failover < AT_ONCE { INTERVAL_USUAL } else { failover.mul_f64(FAILOVERS) }
+    }
+
+    /// The factor for times that are meant for an interval of a second: at most 1, and less for a quicker system.
+    pub(super) fn pace(&self) -> f64 {
+        self.interval().as_secs_f64().min(1.0)
+    }
+
+    /// How long a cluster is given to recover, in whole seconds, if its failover is known.
+    pub(super) fn recovery(&self) -> Option<Duration> {
+        let failover = self.failover().filter(|&failover| failover >= AT_ONCE)?;
+        let time = failover.saturating_mul(RECOVERY_FAILOVERS).max(5 * self.start_up.unwrap_or_default());
+        Some(Duration::from_secs(time.as_secs()).max(RECOVERY_MIN))
     }
 
     /// The known figures in one line.
@@ -159,6 +178,19 @@ mod tests {
         assert_eq!((calibration.next_cut(), calibration.interval()), (None, Duration::from_secs(12)));
         calibration.add_missed_failover(Duration::from_secs(2));
         assert_eq!(calibration.interval(), Duration::from_secs(12), "a short cut says nothing");
+    }
+
+    #[test]
+    fn a_quick_system_gets_short_faults_and_less_time_to_recover() {
+        let figures = |failover_ms| {
+            let mut calibration = Calibration::new(&HuntHints::default());
+            calibration.add_failover(Duration::from_millis(failover_ms));
+            (calibration.interval().as_millis(), calibration.recovery().map(|time| time.as_secs()))
+        };
+        assert_eq!(
+            [figures(10), figures(250), figures(2000)],
+            [(1000, None), (375, Some(8)), (3000, Some(60))]
+        );
     }
 
     #[test]

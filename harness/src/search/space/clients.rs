@@ -15,6 +15,9 @@ use super::dealer::Dealer;
 /// Workloads whose checkers see most kinds of violation, and that bear operations of unknown outcome.
 const GENERAL: [&str; 3] = ["register", "set", "append"];
 
+/// The workload that sees lost writes and brief stale reads alike.
+const SET_READS: &str = "set-reads";
+
 /// The chance that a run has the workload that shows the usual symptom of its faults.
 const SUITED: f64 = 0.85;
 
@@ -35,6 +38,10 @@ impl Workloads {
     /// operations of its own reaches other code of the system. One that only judges the same operations in another way
     /// adds little.
     pub(super) fn new(mut served: Vec<(&str, &str)>) -> Workloads {
+        if served.iter().all(|(name, _)| *name != "set") {
+            // A system that does not keep the promise of `set` does not keep that of its variant either.
+            served.retain(|(name, _)| *name != SET_READS);
+        }
         served.sort_by_key(|(name, _)| !GENERAL.contains(name));
         let is_first = |at: usize| served[..at].iter().all(|(_, op_set)| *op_set != served[at].1);
         let special =
@@ -54,6 +61,13 @@ impl Workloads {
     /// The workload for the runs that measure the system.
     pub(super) fn usual(&self) -> Option<&str> {
         GENERAL.into_iter().find(|general| self.names().any(|name| name == *general))
+    }
+
+    /// The workload that shows the symptoms of all ordeals, if it is served and has not always been undecided.
+    pub(super) fn for_ordeals(&self, coverage: &Coverage) -> Option<String> {
+        let is_usable =
+            |name: &&str| *name == SET_READS && !coverage.get(Coverage::WORKLOADS, name).is_futile();
+        self.names().find(is_usable).map(str::to_owned)
     }
 
     /// The next workload for runs of this kind. Under full load `set` is left out, because each of its reads returns
@@ -84,7 +98,7 @@ impl Workloads {
         let card = |(name, weight): &&(String, f64)| {
             let factor = match name.as_str() {
                 _ if coverage.get(Coverage::WORKLOADS, name).is_futile() => 0.0,
-                "set" if is_full_load => 0.0,
+                "set" | SET_READS if is_full_load => 0.0,
                 "append" if is_full_load => 4.0,
                 _ => 1.0,
             };
@@ -119,7 +133,8 @@ impl Clients {
     /// Clients that make this load; `None` is as many operations as the system answers.
     pub(super) fn draw(load: Option<Load>, fit: &Conditions<'_>, rng: &mut ChaCha8Rng) -> Clients {
         // An operation that times out is of unknown outcome, and most checkers can judge few of those.
-        let bears_time_outs = GENERAL.contains(&fit.workload) && !fit.are_processes;
+        let bears_time_outs =
+            (GENERAL.contains(&fit.workload) || fit.workload == SET_READS) && !fit.are_processes;
         let load =
             load.map(|load| if load == Load::Impatient && !bears_time_outs { Load::Busy } else { load });
         let (per_node, rates, timeout_ms): (usize, &[f64], _) = match load {
@@ -130,10 +145,11 @@ impl Clients {
             Some(Load::Impatient) => (30, &[200.0, 300.0, 400.0], 100),
         };
         let sustained = fit.calibration.rate.map_or(f64::MAX, |rate| rate * RATE_SHARE);
-        let seconds = fit.time_limit.as_secs_f64();
-        let operations = if seconds > LONG_S { OPERATIONS_MAX / 3.0 } else { OPERATIONS_MAX };
+        let (seconds, pace) = (fit.time_limit.as_secs_f64(), fit.calibration.pace());
+        let operations = if seconds > LONG_S { OPERATIONS_MAX / 3.0 } else { OPERATIONS_MAX * pace * pace };
         let most = sustained.min(operations / seconds).max(10.0);
-        let rate = rates.choose(rng).expect("not empty").min(most).round();
+        // Operations take most of the processor time. A quick system gets fewer, so that more runs fit side by side.
+        let rate = (rates.choose(rng).expect("not empty") * pace).min(most).round();
         // Thirty clients for each of 100 nodes would measure only the machine, and a slow system cannot feed a crowd.
         let mut clients = (per_node * fit.nodes.min(FEW)).max(2 * fit.nodes);
         if load.is_some() {
@@ -148,7 +164,9 @@ impl Clients {
         };
         let sticky = load == Some(Load::Impatient);
         let slow = fit.calibration.latency.unwrap_or_default() * if sticky { 3 } else { 10 };
-        let op_timeout = Duration::from_millis(timeout_ms.max(slow.as_millis() as u64));
+        let pace = if bears_time_outs { pace } else { 1.0 };
+        let op_timeout =
+            Duration::from_millis(((f64::from(timeout_ms) * pace) as u64).max(slow.as_millis() as u64));
         Clients { concurrency, rate, op_timeout, sticky }
     }
 }

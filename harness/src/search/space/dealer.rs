@@ -46,6 +46,10 @@ impl Dealer {
         self.deal(group, items, |item| (item.to_string(), 1.0), rng)
     }
 
+    pub(super) fn has_dealt(&self, group: &str, item: &str) -> bool {
+        self.dealt.contains_key(&(group.to_owned(), item.to_owned()))
+    }
+
     /// Counts an item as dealt once less, because it could not be used.
     pub(super) fn take_back(&mut self, group: &str, item: &str) {
         self.dealt

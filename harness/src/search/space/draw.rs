@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Load, Schedule, Symptom, Theme};
+use squall_nemeses::{Load, Symptom, Theme};
 use squall_results::{Coverage, seed_hex};
 use toml::Table;
 
@@ -14,7 +14,6 @@ use super::clients::{Clients, Conditions};
 use super::pairs::Card;
 use super::script::{Script, Step, mix_in};
 use super::{Kind, Pending, SingleNode, Space, absence, points};
-use crate::search::candidate::named_faults;
 use crate::spec::{SWARM, TestSpec};
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
@@ -23,17 +22,17 @@ const FULL_LOADS_MAX: usize = 2;
 /// The loads of runs whose faults call for none in particular.
 const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load::Impatient];
 
-/// The chance that a run has the load and the number of nodes that its scenario is made for.
-const SUITED: f64 = 0.85;
-
 /// Operations per key under full load. Short-lived keys make inserts race, and long-lived ones updates.
 const OPS_PER_KEY: [u32; 3] = [8, 40, 200];
+
+/// The length of the shortest run with faults.
+const RUN_MIN: Duration = Duration::from_secs(4);
 
 /// The length of the run that measures latency and rate.
 const SPEED_TIME: Duration = Duration::from_secs(3);
 
 /// The faults of a run.
-enum Faults {
+pub(super) enum Faults {
     /// The faults that the flags name.
     Given,
     None,
@@ -43,21 +42,23 @@ enum Faults {
 }
 
 /// A run before its clients are chosen.
-struct Outline {
-    kind: Kind,
-    nodes: usize,
-    seed: u64,
-    faults: Faults,
-    cards: Vec<Card>,
-    interval: Duration,
-    time_limit: Duration,
+pub(super) struct Outline {
+    pub(super) kind: Kind,
+    pub(super) nodes: usize,
+    pub(super) seed: u64,
+    pub(super) faults: Faults,
+    pub(super) cards: Vec<Card>,
+    pub(super) interval: Duration,
+    pub(super) time_limit: Duration,
     /// `None` is full load.
-    load: Option<Load>,
-    symptom: Option<Symptom>,
+    pub(super) load: Option<Load>,
+    pub(super) symptom: Option<Symptom>,
     /// Whether it has the target's usual workload and options, so that it can measure the system.
-    is_plain: bool,
+    pub(super) is_plain: bool,
+    /// The workload, where it is not to be dealt.
+    pub(super) workload: Option<String>,
     /// The options of the target, where they are not to be drawn.
-    options: Option<Vec<String>>,
+    pub(super) options: Option<Vec<String>>,
 }
 
 impl Space<'_> {
@@ -106,7 +107,10 @@ impl Space<'_> {
                 ..self.outline(Kind::Failover, nodes, rng)
             });
         }
-        if self.single_node == SingleNode::Untried && !self.is_under_way(|run| run.nodes == 1) {
+        if self.single_node == SingleNode::Untried
+            && !self.is_on_first_pass()
+            && !self.is_under_way(|run| run.nodes == 1)
+        {
             let outline = self.outline(Kind::SingleNode, 1, rng);
             let (load, time_limit) = (Some(Load::Light), Duration::from_secs(1));
             return Some(Outline { load, time_limit, is_plain: true, ..outline });
@@ -127,6 +131,12 @@ impl Space<'_> {
             Kind::FullLoad => self.has_room_for_full_load(),
             Kind::Points | Kind::Failover => true,
         });
+        if self.is_on_first_pass()
+            && kinds.iter().any(|(kind, _)| *kind == Kind::Scenario)
+            && let Some(outline) = self.ordeals(rng)
+        {
+            return Some(outline);
+        }
         loop {
             let card = |(kind, share): &(Kind, f64)| (kind.name().to_owned(), *share);
             let (kind, _) = self.dealer.deal(Coverage::RUNS, kinds.iter().copied(), card, rng)?;
@@ -155,14 +165,14 @@ impl Space<'_> {
     }
 
     /// A seed with this theme that no other shard has.
-    fn seed(&self, theme: Theme, rng: &mut ChaCha8Rng) -> u64 {
+    pub(super) fn seed(&self, theme: Theme, rng: &mut ChaCha8Rng) -> u64 {
         let (themes, (index, shards)) = (Theme::all().count(), self.shard);
         let block = rng.random_range(0..u32::MAX as usize / themes / shards) * shards + index;
         theme.seed_near((block * themes) as u32)
     }
 
     /// A run without faults that lasts for several failovers.
-    fn outline(&self, kind: Kind, nodes: usize, rng: &mut ChaCha8Rng) -> Outline {
+    pub(super) fn outline(&self, kind: Kind, nodes: usize, rng: &mut ChaCha8Rng) -> Outline {
         let (interval, intervals) = match self.is_given("interval") {
             true => (self.base.interval, rng.random_range(5..=7)),
             false => {
@@ -182,44 +192,13 @@ impl Space<'_> {
             faults: Faults::None,
             cards: Vec::new(),
             interval,
-            time_limit: interval.saturating_mul(intervals).max(Duration::from_secs(4)),
+            time_limit: interval.saturating_mul(intervals).max(RUN_MIN),
             load: LOADS.choose(rng).copied(),
             symptom: None,
             is_plain: false,
+            workload: None,
             options: None,
         }
-    }
-
-    /// The next theme of `-n swarm` that suits the target, with a seed for which it has only allowed faults.
-    fn scenario(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        let hinted = self.hints.log_events.iter().map(String::as_str);
-        let events: Vec<&str> = self.target.log_events().iter().copied().chain(hinted).collect();
-        for _ in Theme::all() {
-            let card = |(nth, _): &(usize, Theme)| (nth.to_string(), 1.0);
-            let (_, theme) = self.dealer.deal("themes", Theme::all().enumerate(), card, rng)?;
-            let mut nodes = self.sizes.choose(rng).copied().unwrap_or(1);
-            if let Some(least) = theme.nodes().filter(|_| !self.is_given("nodes")) {
-                nodes = if rng.random_bool(SUITED) { least } else { nodes.max(least) };
-            }
-            let outline = self.outline(Kind::Scenario, nodes, rng);
-            for _ in 0..8 {
-                let seed = self.seed(theme, rng);
-                let setting = self.setting(nodes, outline.interval);
-                let schedule: Table =
-                    Schedule::drawn(seed, &setting, &self.squall.nemeses, &events).parse().ok()?;
-                // An ordeal that does not suit the target is drawn as a mixture, of which there are enough.
-                let is_lost = theme.nodes().is_some() && !schedule.contains_key("phase");
-                let is_allowed = |fault: &String| self.allows(nodes, &fault.replace("@event", "@n1"));
-                if !is_lost && named_faults(&schedule).iter().all(is_allowed) {
-                    let load = theme.load().filter(|_| rng.random_bool(SUITED)).or(outline.load);
-                    // `-n swarm` knows only the events of the target's code, and is refused on a running cluster.
-                    let is_swarm = self.hints.log_events.is_empty() && !self.is_running;
-                    let faults = if is_swarm { Faults::Swarm(schedule) } else { Faults::Written(schedule) };
-                    return Some(Outline { seed, faults, load, symptom: theme.symptom(), ..outline });
-                }
-            }
-        }
-        None
     }
 
     fn pair(&mut self, kind: Kind, nodes: usize, rng: &mut ChaCha8Rng) -> Option<Outline> {
@@ -253,7 +232,7 @@ impl Space<'_> {
         self.dealer = dealer;
         let script = Script { follows_leader: self.target.primaries().is_some(), ..script? };
         // The second round begins with the terms and the logs that the first has left.
-        let time_limit = Duration::from_secs_f64(2.0 * script.length.unwrap_or_default() + 1.0);
+        let time_limit = Duration::from_secs_f64(2.0 * script.length.unwrap_or_default() + 1.0).max(RUN_MIN);
         let (faults, symptom) = (Faults::Written(script.schedule()), Some(Symptom::LostWrite));
         Some(Outline { faults, time_limit, symptom, ..outline })
     }
@@ -326,9 +305,10 @@ impl Space<'_> {
         self.add_maintenance(&mut outline, rng);
         let Outline { kind, nodes, seed, faults, cards, interval, load, symptom, is_plain, .. } = outline;
         let mut spec = self.base.clone().seed(seed);
-        let workload = match is_plain {
-            true => self.workloads.usual().map(str::to_owned),
-            false => self.workloads.deal(symptom, load.is_none(), &self.coverage, &mut self.dealer, rng),
+        let workload = match outline.workload {
+            None if is_plain => self.workloads.usual().map(str::to_owned),
+            None => self.workloads.deal(symptom, load.is_none(), &self.coverage, &mut self.dealer, rng),
+            chosen => chosen,
         };
         let options = match outline.options {
             Some(options) => options,
@@ -343,6 +323,10 @@ impl Space<'_> {
             spec = spec.nodes(nodes);
         }
         spec.interval = interval;
+        if self.may_hurry && !self.is_given("recover_within") && nodes > 1 {
+            spec.recover_within =
+                self.calibration.recovery().filter(|&time| time < self.target.ready_within() / 2);
+        }
         if !self.is_given("time_limit") || kind == Kind::Failover {
             // A cluster that is slow to start should not spend most of its time on that.
             let start_up = self.calibration.start_up.filter(|_| !is_plain).unwrap_or_default();

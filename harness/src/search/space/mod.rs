@@ -1,7 +1,7 @@
 //! The runs of a hunt: every flag of `squall test` that was not given is drawn here.
 //!
 //! The first runs measure the system ([`calibration`]). After them the kinds of run are dealt in fixed proportions
-//! ([`draw`]), and each finished run tells what it has reached ([`learn`]).
+//! ([`draw`], [`scenarios`]), and each finished run tells what it has reached ([`learn`]).
 
 mod absence;
 mod calibration;
@@ -14,6 +14,7 @@ mod learn;
 mod options;
 mod pairs;
 mod points;
+mod scenarios;
 mod script;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use squall_checkers::history::node_names::FEW;
 use squall_nemeses::Setting;
 use squall_nemeses::registry::items;
 use squall_results::{Coverage, Store};
@@ -53,7 +55,7 @@ enum Kind {
     Failover,
     /// Has the faults that the user has named.
     Given,
-    /// Has a schedule of `-n swarm`.
+    /// Has a random schedule of `-n swarm`, or rounds of faults in orders that are known to be hard.
     Scenario,
     /// Has two kinds of fault on several nodes.
     Pair,
@@ -117,6 +119,8 @@ pub(crate) struct Space<'a> {
     target: Arc<dyn Target>,
     hints: HuntHints,
     is_running: bool,
+    /// Whether the hunt may shorten the time-outs of the system, and its time to recover.
+    may_hurry: bool,
     /// The sizes of cluster for all runs but those on a single node. Empty if the target takes only one node.
     sizes: Vec<usize>,
     single_node: SingleNode,
@@ -158,7 +162,19 @@ impl<'a> Space<'a> {
             true => plan(squall, &spec.clone().nemesis("none"), store, 0, true),
             false => plan(squall, spec, store, 0, true),
         };
-        let first = tried(&base)?;
+        let mut first = tried(&base)?;
+        let variations = Variations::new(first.target.as_ref(), &first.target.hunt_hints(), &base.options);
+        let is_given = |flag: &str| given.iter().any(|given| given == flag);
+        // Faults that were given are timed for the usual time-outs. Over a real network, or among many nodes on one
+        // machine, short time-outs would expire without any fault.
+        let has_own_times =
+            is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
+        let is_close = matches!(first.environment, Environment::Local(_)) && first.config.nodes.len() <= FEW;
+        let may_hurry = is_close && !has_own_times;
+        if may_hurry {
+            base.options.extend(options::quick(&first.target.hunt_hints(), &base.options));
+            first = tried(&base)?;
+        }
         let (target, name, nodes) = (first.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
@@ -167,7 +183,6 @@ impl<'a> Space<'a> {
         if !is_running {
             base.environment = base.environment.suited_to(target.as_ref())?;
         }
-        let is_given = |flag: &str| given.iter().any(|given| given == flag);
         // Faults that were given may name nodes that a small cluster lacks.
         let has_fixed_size = is_running
             || target.nodes().is_some()
@@ -198,7 +213,7 @@ impl<'a> Space<'a> {
         let served = squall.workloads.iter().filter(serves).map(|workload| (workload.name, workload.op_set));
         let mut space = Space {
             workloads: Workloads::new(served.collect()),
-            variations: Variations::new(target.as_ref(), &hints, &base.options),
+            variations,
             calibration: Calibration::new(&hints),
             awaits_speed: false,
             has_points: !is_running,
@@ -218,6 +233,7 @@ impl<'a> Space<'a> {
             target,
             hints,
             is_running,
+            may_hurry,
             sizes,
             single_node,
             exclusions,
@@ -353,7 +369,8 @@ impl<'a> Space<'a> {
         let has_cards = |nodes: &usize| self.cards.get(nodes).is_some_and(|cards| !cards.kinds().is_empty());
         let is_replicated = self.sizes.iter().any(has_cards);
         // A scenario lasts for several failovers, so a system that is slow to fail over gets fewer of them.
-        let slowness = self.calibration.interval().as_secs_f64().sqrt();
+        let interval = self.calibration.interval().as_secs_f64();
+        let slowness = interval.min(interval.sqrt());
         let has_transactions = self.workloads.names().any(|name| name == "append");
         let shares = [
             (Kind::Scenario, is_replicated, 10.0 / slowness),

@@ -21,6 +21,16 @@ fn setting(option: &str) -> &str {
     flag.map_or(key, |(flag, _)| &option[..key.len() + 1 + flag.len()])
 }
 
+/// Whether one of the `given` options has the key of this one.
+fn is_given(option: &str, given: &[String]) -> bool {
+    given.iter().any(|given| given.split('=').next() == option.split('=').next())
+}
+
+/// The options that shorten the target's time-outs. They must fit each other, so there are none if one was `given`.
+pub(super) fn quick(hints: &HuntHints, given: &[String]) -> Vec<String> {
+    if hints.quick.iter().any(|option| is_given(option, given)) { Vec::new() } else { hints.quick.clone() }
+}
+
 impl Variations {
     /// The variations of a target, except those of options that the user has `given`.
     pub(super) fn new(target: &dyn Target, hints: &HuntHints, given: &[String]) -> Variations {
@@ -30,8 +40,7 @@ impl Variations {
             // The first value is the usual one.
             values.iter().skip(1).map(move |value| vec![format!("{key}={value}")])
         });
-        let key = |option: &String| option.split('=').next().map(str::to_owned);
-        let is_given = |option: &String| given.iter().any(|given| key(given) == key(option));
+        let is_given = |option: &String| is_given(option, given);
         let mut settings: Vec<(String, Vec<Vec<String>>)> = Vec::new();
         for choice in listed.chain(stated).filter(|choice: &Vec<String>| !choice.iter().any(is_given)) {
             let Some(name) = choice.first().map(|option| setting(option).to_owned()) else { continue };

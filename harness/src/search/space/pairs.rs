@@ -208,7 +208,7 @@ impl Cards {
             let lasts = self.length(card, interval, rng);
             // The second fault strikes during the first, or just when it ends.
             let at = match steps.first_mut() {
-                None => rng.random_range(0.3..0.8),
+                None => interval.min(1.0) * rng.random_range(0.3..0.8),
                 Some(first) if rng.random_bool(0.6) => {
                     let at = first.at + first.lasts.unwrap_or(0.0) * rng.random_range(0.05..0.6);
                     // A fault that only slows a node down matters while the other one lasts.
@@ -217,7 +217,7 @@ impl Cards {
                     }
                     at
                 }
-                Some(first) => first.end() + rng.random_range(0.0..0.3),
+                Some(first) => first.end() + interval.min(1.0) * rng.random_range(0.0..0.3),
             };
             steps.push(Step::new(at, lasts, card.text(self.nodes)));
         }

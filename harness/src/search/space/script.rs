@@ -57,23 +57,37 @@ pub(super) struct Script {
 }
 
 impl Script {
-    pub(super) fn schedule(&self) -> Table {
+    /// The phase of the round.
+    fn round(&self) -> Table {
         let mut round = Table::from_iter([("name".to_owned(), self.name.clone().into())]);
         round.extend(self.length.map(|length| ("for".to_owned(), time(length))));
         round.extend(self.follows_leader.then(|| ("leader".to_owned(), "n1".into())));
         round.insert("step".to_owned(), self.steps.iter().map(Step::table).collect::<Vec<_>>().into());
-        let mut schedule = Table::from_iter([("unavailable".to_owned(), "skip".into())]);
-        let mut phases = vec![round];
-        if self.length.is_some() {
-            let wait =
-                [("name", "recovery".into()), ("until", "recovered".into()), ("within", time(self.recovery))];
-            phases.push(wait.into_iter().map(|(key, value)| (key.to_owned(), value)).collect());
-            schedule.insert("repeat".to_owned(), true.into());
-        }
+        round
+    }
+
+    pub(super) fn schedule(&self) -> Table {
+        let mut schedule = match self.length {
+            Some(_) => repeating(vec![self.round()], "recovered", self.recovery),
+            None => of_phases(vec![self.round()]),
+        };
         schedule.extend(self.lists_points.then(|| ("points".to_owned(), true.into())));
-        schedule.insert("phase".to_owned(), phases.into());
         schedule
     }
+}
+
+fn of_phases(phases: Vec<Table>) -> Table {
+    Table::from_iter([("unavailable".to_owned(), "skip".into()), ("phase".to_owned(), phases.into())])
+}
+
+/// A schedule that goes through these rounds again and again. After each it waits `until` the cluster has `recovered`
+/// or `settled`, at most so many seconds.
+pub(super) fn repeating(rounds: Vec<Table>, until: &str, within: f64) -> Table {
+    let wait = [("name", "recovery".into()), ("until", until.into()), ("within", time(within))];
+    let wait = Table::from_iter(wait.map(|(key, value)| (key.to_owned(), value)));
+    let mut schedule = of_phases(rounds.into_iter().flat_map(|round| [round, wait.clone()]).collect());
+    schedule.insert("repeat".to_owned(), true.into());
+    schedule
 }
 
 /// Has a fault come and go at this mean interval during the whole of a schedule, except its waits for recovery.

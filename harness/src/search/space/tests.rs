@@ -9,10 +9,14 @@ use super::*;
 use crate::search::candidate::named_faults;
 use crate::spec::Faults;
 
+/// The number of options with which a hunt shortens the time-outs of the reference KV.
+const QUICK_OPTIONS: usize = 3;
+
 /// A drawn run with the faults that its schedule names.
 struct Drawn {
     spec: TestSpec,
     faults: Vec<String>,
+    schedule: String,
 }
 
 /// So many runs of shard `index` of two, all of which can be planned.
@@ -32,7 +36,7 @@ fn runs(flags: &str, given: &[&str], without: &[&str], index: usize, count: usiz
         space.pending.clear();
         let planned = plan(&squall, &spec, &store, spec.seed.unwrap(), true);
         let text = planned.unwrap_or_else(|error| panic!("{error:#}: {spec:?}")).config.schedule;
-        Drawn { faults: named_faults(&text.parse().unwrap()), spec }
+        Drawn { faults: named_faults(&text.parse().unwrap()), spec, schedule: text }
     };
     (0..count).map(&mut draw).collect()
 }
@@ -43,25 +47,26 @@ fn kinds(runs: &[Drawn]) -> BTreeSet<&str> {
 
 /// `replace`, `memory` and `cpu` were never drawn, and a clock went backwards in three runs of a thousand.
 #[test]
-fn a_hundred_runs_have_every_kind_of_fault_and_of_run() {
-    let runs = runs("", &[], &[], 0, 100);
+fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
+    let runs = runs("", &[], &[], 0, 200);
     let dealt = |name: &&str| !["none", "regions", "maintenance"].contains(name);
     let all: BTreeSet<&str> =
         squall_nemeses::registry::built_in().map(|entry| entry.name).filter(dealt).collect();
     assert_eq!(kinds(&runs), all);
     assert!(runs.iter().any(|run| run.spec.environment.node_count() == 1 && !run.faults.is_empty()));
     assert!(runs.iter().any(|run| run.spec.rate == 0.0 && run.spec.faults == Faults::List("none".into())));
-    assert!(runs.iter().any(|run| run.spec.options.len() > 1), "options are combined");
-    let general =
-        |run: &&Drawn| ["register", "set", "append"].contains(&run.spec.workload.as_deref().unwrap());
-    assert!((85..100).contains(&runs.iter().filter(general).count()));
-    let impatient = runs.iter().filter(|run| run.spec.op_timeout < Duration::from_secs(1));
+    assert!(runs.iter().any(|run| run.spec.options.len() > QUICK_OPTIONS + 1), "options are combined");
+    let general = |run: &&Drawn| {
+        ["register", "set", "set-reads", "append"].contains(&run.spec.workload.as_deref().unwrap())
+    };
+    assert!((170..200).contains(&runs.iter().filter(general).count()));
+    let impatient = runs.iter().filter(|run| run.spec.op_timeout < Duration::from_millis(200));
     assert!(impatient.clone().count() > 0 && impatient.clone().all(|run| general(&run)));
 }
 
 #[test]
 fn damage_is_followed_by_a_crash_of_the_same_nodes() {
-    let runs = runs("--nodes 3", &["nodes"], &[], 0, 100);
+    let runs = runs("--nodes 3", &["nodes"], &[], 0, 150);
     let planted = runs.iter().filter(|run| matches!(run.spec.faults, Faults::File(_)));
     let mut seen = 0;
     for run in planted {
@@ -82,7 +87,7 @@ fn damage_is_followed_by_a_crash_of_the_same_nodes() {
 #[test]
 fn faults_that_are_left_out_are_in_no_run() {
     let runs = runs("", &[], &["kill", "partition", "set"], 0, 60);
-    assert!(runs.iter().all(|run| run.spec.workload.as_deref() != Some("set")));
+    assert!(runs.iter().all(|run| !run.spec.workload.as_ref().unwrap().starts_with("set")));
     let kinds = kinds(&runs);
     assert!(kinds.contains("pause"));
     assert!(["kill", "power", "restart", "partition"].iter().all(|kind| !kinds.contains(kind)), "{kinds:?}");
@@ -107,7 +112,7 @@ fn an_option_that_is_given_stops_only_its_own_variations() {
     let varies = |flags| {
         runs(flags, &["option"], &[], 0, 12)
             .iter()
-            .any(|run| run.spec.options[1..].concat().contains("flag="))
+            .any(|run| run.spec.options[1..].concat().contains("flag=--snapshot"))
     };
     assert!(varies("-o design=raft") && !varies("-o flag=--snapshot-every=7"));
 }
@@ -116,4 +121,31 @@ fn an_option_that_is_given_stops_only_its_own_variations() {
 fn runs_are_long_enough_for_an_interval_that_is_given() {
     let runs = runs("--interval 10s -n kill", &["interval", "nemesis"], &[], 0, 10);
     assert!(runs.iter().all(|run| (50..=70).contains(&run.spec.time_limit.as_secs())));
+}
+
+#[test]
+fn the_first_runs_on_a_quick_system_play_every_ordeal() {
+    let runs = runs("", &[], &[], 0, 16);
+    let names = runs.iter().flat_map(|run| run.schedule.lines().filter(|line| line.starts_with("name = ")));
+    let names: BTreeSet<&str> = names.collect();
+    let (squall, setting) = (Squall::new(), Setting::of(None, 5, Duration::from_secs(1)));
+    for theme in squall_nemeses::Theme::ordeals() {
+        let round = theme.round(1, &setting, &squall.nemeses, &["a line"]).unwrap();
+        assert!(names.contains(round.lines().nth(1).unwrap()), "{round}");
+    }
+}
+
+#[test]
+fn time_outs_are_shortened_only_where_the_hunt_times_the_faults_on_few_nodes() {
+    let is_quick = |flags, given: &[&str]| {
+        let run = &runs(flags, given, &[], 0, 1)[0].spec;
+        let is_quick = run.options.iter().any(|option| option.contains("--heartbeat-ms=25"));
+        assert_eq!(is_quick, run.interval < Duration::from_millis(700), "{run:?}");
+        is_quick
+    };
+    assert!(is_quick("", &[]) && is_quick("-n swarm", &["nemesis"]));
+    assert!(!is_quick("-n kill", &["nemesis"]) && !is_quick("--interval 2s", &["interval"]));
+    assert!(
+        !is_quick("--nodes 25", &["nodes"]) && !is_quick("-o flag=--election-timeout-ms=900", &["option"])
+    );
 }

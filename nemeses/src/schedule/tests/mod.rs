@@ -429,7 +429,10 @@ fn mistakes_in_a_file_are_told_with_their_place() {
             "[[phase]]\nmix = [\"kill\"]\n[[phase]]\nfor = \"1s\"",
             "1:1: how long does this phase last? for = \"10s\", or until = \"recovered\"",
         ),
-        ("[[phase]]\nuntil = \"healed\"", "2:9: there is no end `healed` of a phase: until is \"recovered\""),
+        (
+            "[[phase]]\nuntil = \"healed\"",
+            "2:9: there is no end `healed` of a phase: until is \"recovered\" or \"settled\"",
+        ),
         (
             "[[phase]]\nuntil = \"recovered\"\nmix = [\"kill\"]",
             "3:1: mix makes no sense in a phase that only waits until all nodes answer: give it a phase of its own",

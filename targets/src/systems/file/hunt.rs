@@ -25,6 +25,7 @@ pub(super) struct HuntSpec {
     survives: Option<Faults>,
     without: Option<Faults>,
     vary: BTreeMap<String, Vec<String>>,
+    quick: BTreeMap<String, String>,
     pub(super) log_events: Vec<String>,
 }
 
@@ -105,15 +106,25 @@ impl HuntSpec {
                 affects_promises.push(option);
             }
         }
-        for (option, values) in &self.vary {
-            ensure!(!values.is_empty(), "hunt.vary.{option} has no values");
-            values.iter().try_for_each(|value| check_value(options, option, value)).context("hunt.vary")?;
+        let varied = self.vary.iter().map(|(option, values)| ("vary", option, values.as_slice()));
+        let quick = self.quick.iter().map(|(option, value)| ("quick", option, std::slice::from_ref(value)));
+        for (key, option, values) in varied.chain(quick) {
+            ensure!(!values.is_empty(), "hunt.{key}.{option} has no values");
+            let checked = values.iter().try_for_each(|value| check_value(options, option, value));
+            checked.with_context(|| format!("hunt.{key}"))?;
             ensure!(
                 !affects_promises.contains(&option.as_str())
                     && promises.is_none_or(|promises| promises.values_of(option).is_empty()),
-                "hunt.vary.{option}: only harmless options can be varied, and this one changes what the system \
+                "hunt.{key}.{option}: a hunt sets only harmless options, and this one changes what the system \
                  promises; set it with -o instead"
             );
+        }
+        ensure!(
+            self.quick.is_empty() || self.failover.is_none(),
+            "hunt.failover depends on whether a hunt sets hunt.quick; leave it out, and it is measured"
+        );
+        if let Some(option) = self.quick.keys().find(|option| self.vary.contains_key(*option)) {
+            bail!("hunt.quick.{option}: this option is in hunt.vary, too; leave it out of one of them");
         }
         Ok(())
     }
@@ -129,6 +140,7 @@ impl HuntSpec {
             survives: self.survives.as_ref().map(|faults| faults.resolve(chosen)),
             without: self.without.iter().flat_map(|faults| faults.resolve(chosen)).collect(),
             vary: self.vary.clone().into_iter().collect(),
+            quick: self.quick.iter().map(|(option, value)| format!("{option}={value}")).collect(),
             log_events: self.log_events.clone(),
             ..HuntHints::default()
         }
@@ -162,6 +174,7 @@ mod tests {
         assert_eq!((usual.failover, usual.rate), (Some(Duration::from_secs(3)), Some(200.0)));
         assert_eq!(usual.without, ["files", "power", "kill:all"]);
         assert!(usual.varies("every=10") && !usual.varies("every=1") && !usual.varies("fsync=no"));
+        assert_eq!(hints("quick.every = '10'", &[]).unwrap().quick, ["every=10"]);
         assert_eq!(usual.survives.unwrap(), ["kill", "power"]);
         assert_eq!(hints(table, &["fsync=always"]).unwrap().without, ["files"]);
     }
@@ -177,6 +190,10 @@ mod tests {
             ("without.fsinc.no = ['power']", "did you mean `fsync`?"),
             ("without.fsync.alwais = ['power']", "did you mean `always`?"),
             ("vary.evry = ['1']", "did you mean `every`?"),
+            ("quick.evry = '1'", "did you mean `every`?"),
+            ("quick.every = '1'\nfailover = '1s'", "it is measured"),
+            ("quick.reads = 'local'", "only harmless options"),
+            ("quick.every = '1'\nvary.every = ['2']", "in hunt.vary, too"),
             ("vary.every = []", "has no values"),
             ("vary.fsync = ['never']", "no value `never`"),
             ("vary.reads = ['local', 'sync']", "only harmless options"),

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use squall_history::node_names;
 use squall_workloads::{Client, Node};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use self::client::{OpSet, RefKvClient};
 use crate::agent::Spawn;
@@ -47,6 +48,11 @@ const PEER_PORT: u16 = 7080;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
 /// For questions that a node answers at once or not at all.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The server's default of `--election-timeout-ms`.
+const ELECTION_MS: u32 = 400;
+/// The time-outs of a hunt.
+const QUICK: [&str; 3] = ["--election-timeout-ms=150", "--heartbeat-ms=25", "--request-timeout-ms=1000"];
 
 /// The reference key-value store.
 pub struct RefKv {
@@ -132,7 +138,9 @@ impl RefKv {
             return false;
         }
         let others = cluster.nodes.iter().filter(|other| other.name() != node.name());
-        let answers = self.ask_all(others, LOCAL_MEMBERS).await;
+        // A paused node must not delay the start of one that nobody has asked to leave.
+        let patience = if may_have_left { CLIENT_TIMEOUT } else { STATUS_TIMEOUT / 5 };
+        let answers = timeout(patience, self.ask_all(others, LOCAL_MEMBERS)).await.unwrap_or_default();
         // A node that waits to be added knows of no members, and cannot tell.
         let sets = answers.iter().filter_map(|(_, answer)| answer["members"].as_object());
         let mut sets = sets.filter(|set| !set.is_empty()).peekable();
@@ -244,9 +252,8 @@ impl Target for RefKv {
     fn variations(&self) -> &[&[&str]] {
         &[
             &[],
-            &["flag=--snapshot-every=5"],
-            &["flag=--snapshot-every=100"],
-            &["flag=--snapshot-every=100000"],
+            &["flag=--snapshot-every=1"],
+            &["flag=--snapshot-every=30"],
             &["flag=--request-timeout-ms=100"],
             &["idempotency-keys=no"],
         ]
@@ -254,8 +261,17 @@ impl Target for RefKv {
 
     fn hunt_hints(&self) -> HuntHints {
         // Stated, so that a hunt begins at once.
-        let (latency, failover) = (Some(Duration::from_millis(20)), Some(Duration::from_millis(650)));
-        HuntHints { latency, failover, rate: Some(5000.0), ..HuntHints::default() }
+        let flag = |flag: &String| flag.strip_prefix("--election-timeout-ms=")?.parse::<u32>().ok();
+        let election_ms = self.flags.iter().rev().find_map(flag).unwrap_or(ELECTION_MS);
+        let quick = if self.is_raft() { &QUICK[..] } else { &[] };
+        HuntHints {
+            latency: Some(Duration::from_millis(20)),
+            // The first of two followers times out after 1.3 times the flag on average, and then needs its votes.
+            failover: Some(Duration::from_millis(election_ms.max(1).into()) * 13 / 8),
+            rate: Some(5000.0),
+            quick: quick.iter().map(|flag| format!("flag={flag}")).collect(),
+            ..HuntHints::default()
+        }
     }
 
     fn log_events(&self) -> &[&str] {
@@ -293,7 +309,7 @@ impl Flags for RefKv {
         &[
             &["--election-timeout-ms=150"],
             &["--election-timeout-ms=2000"],
-            &["--heartbeat-ms=350"],
+            &["--heartbeat-ms=350", "--election-timeout-ms=400"],
             &["--snapshot-every=5"],
         ]
     }

@@ -1,0 +1,154 @@
+//! Draws the runs of the kind `scenarios`: random schedules of `-n swarm`, and rounds of ordeals.
+//!
+//! An ordeal is an order of faults that replicated systems are known to get wrong. A run plays as many different ones
+//! as fit into it, each with times of its own, so that the first seconds of a hunt try all of them.
+
+use std::time::Duration;
+
+use rand::Rng as _;
+use rand::seq::IndexedRandom as _;
+use rand_chacha::ChaCha8Rng;
+use squall_nemeses::{Schedule, Theme};
+use squall_results::Coverage;
+use toml::Table;
+
+use super::draw::{Faults, Outline};
+use super::script::repeating;
+use super::{Kind, Space};
+use crate::search::candidate::named_faults;
+use crate::spec::values::parse_duration;
+
+/// The weight of runs with ordeals, where those with a random schedule have 1.
+const ORDEALS_WEIGHT: f64 = 3.5;
+
+/// The chance that a run has the load and the number of nodes that its first ordeal is made for.
+const SUITED: f64 = 0.85;
+
+/// The chance that a run with ordeals has the workload that shows the symptoms of all of them.
+const SET_READS_CHANCE: f64 = 0.7;
+
+/// The longest interval of a system whose hunt begins with one pass through all ordeals.
+const FIRST_PASS_INTERVAL: Duration = Duration::from_millis(750);
+
+/// How often the faults of a theme are drawn until all of them are allowed.
+const TRIES: usize = 8;
+
+/// The usual time from the end of a round until the cluster has settled, in intervals.
+const SETTLING: f64 = 0.5;
+
+/// The group in which themes are dealt.
+const THEMES: &str = "themes";
+
+fn card(theme: &Theme) -> (String, f64) {
+    (format!("{theme:?}"), 1.0)
+}
+
+impl Space<'_> {
+    /// The next scenario that suits the target and has only allowed faults.
+    pub(super) fn scenario(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
+        let styles = [(true, ORDEALS_WEIGHT), (false, 1.0)];
+        let (has_ordeals, _) =
+            self.dealer.deal("scenarios", styles, |&(is, weight)| (is.to_string(), weight), rng)?;
+        has_ordeals.then(|| self.ordeals(rng)).flatten().or_else(|| self.random_schedule(rng))
+    }
+
+    /// The parts of the lines that nodes log at rare events.
+    fn log_events(&self) -> Vec<&str> {
+        let hinted = self.hints.log_events.iter().map(String::as_str);
+        self.target.log_events().iter().copied().chain(hinted).collect()
+    }
+
+    /// Whether the hunt is still on its first pass through the ordeals, and the system is so quick that the pass takes
+    /// only seconds. Nothing else is drawn meanwhile.
+    pub(super) fn is_on_first_pass(&self) -> bool {
+        // A resumed hunt has forgotten which it has dealt, but not how many runs it has made.
+        let runs = self.coverage.get(Coverage::RUNS, Kind::Scenario.name()).tried;
+        self.calibration.interval() <= FIRST_PASS_INTERVAL
+            && runs < Theme::ordeals().count() as u64
+            && Theme::ordeals().any(|theme| !self.dealer.has_dealt(THEMES, &card(&theme).0))
+    }
+
+    fn allows_all(&self, nodes: usize, schedule: &Table) -> bool {
+        named_faults(schedule).iter().all(|fault| self.allows(nodes, &fault.replace("@event", "@n1")))
+    }
+
+    fn random_schedule(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
+        let themes = || Theme::all().filter(|theme| theme.nodes().is_none());
+        for _ in themes() {
+            let theme = self.dealer.deal(THEMES, themes(), card, rng)?;
+            let nodes = self.sizes.choose(rng).copied().unwrap_or(1);
+            let mut outline = self.outline(Kind::Scenario, nodes, rng);
+            if !self.is_given("interval") {
+                // A fault of a mixture may last for half an interval, and that must leave time for a failover, too.
+                outline.interval = Duration::from_millis((outline.interval * 4 / 3).as_millis() as u64);
+            }
+            for _ in 0..TRIES {
+                let (seed, setting) = (self.seed(theme, rng), self.setting(nodes, outline.interval));
+                let schedule = Schedule::drawn(seed, &setting, &self.squall.nemeses, &self.log_events());
+                let schedule = schedule.parse().ok()?;
+                if self.allows_all(nodes, &schedule) {
+                    // `-n swarm` knows only the events of the target's code, and is refused on a running cluster.
+                    let is_swarm = self.hints.log_events.is_empty() && !self.is_running;
+                    let faults = if is_swarm { Faults::Swarm(schedule) } else { Faults::Written(schedule) };
+                    return Some(Outline { seed, faults, ..outline });
+                }
+            }
+        }
+        None
+    }
+
+    /// The next run with rounds of ordeals; `None` if none suits the target.
+    pub(super) fn ordeals(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
+        let is_first_pass = self.is_on_first_pass();
+        let suited = if is_first_pass { 1.0 } else { SUITED };
+        let (first, outline, round) = Theme::ordeals().find_map(|_| {
+            let theme = self.dealer.deal(THEMES, Theme::ordeals(), card, rng)?;
+            let mut nodes = self.sizes.choose(rng).copied().unwrap_or(1);
+            if let Some(least) = theme.nodes().filter(|_| !self.is_given("nodes")) {
+                nodes = if rng.random_bool(suited) { least } else { nodes.max(least) };
+            }
+            let outline = self.outline(Kind::Scenario, nodes, rng);
+            let round = self.round(theme, &outline, rng)?;
+            Some((theme, outline, round))
+        })?;
+        let length = |round: &Table| {
+            let faults = round["for"].as_str().and_then(|time| parse_duration(time).ok());
+            faults.unwrap_or_default() + outline.interval.mul_f64(SETTLING)
+        };
+        let (mut time_limit, mut rounds, mut symptom) = (length(&round), vec![round], first.symptom());
+        // The other rounds must make do with the clients and the nodes of the first.
+        let fits =
+            |theme: &Theme| *theme != first && (theme.load(), theme.nodes()) == (first.load(), first.nodes());
+        let mut left: Vec<Theme> = Theme::ordeals().filter(fits).collect();
+        let room = if self.is_given("time_limit") { self.base.time_limit } else { outline.time_limit };
+        while time_limit + 2 * outline.interval < room {
+            let Some(theme) = self.dealer.deal(THEMES, left.iter().copied(), card, rng) else { break };
+            left.retain(|other| *other != theme);
+            if let Some(round) = self.round(theme, &outline, rng) {
+                (time_limit, symptom) = (time_limit + length(&round), symptom.or(theme.symptom()));
+                rounds.push(round);
+            }
+        }
+        // Whole seconds. A cluster that is stuck gets no further round, because that might free it.
+        let time_limit = Duration::from_secs(time_limit.as_secs() + 1);
+        let faults = Faults::Written(repeating(rounds, "settled", time_limit.as_secs_f64()));
+        let load = first.load().filter(|_| rng.random_bool(suited)).or(outline.load);
+        let workload = self.workloads.for_ordeals(&self.coverage);
+        let workload = workload.filter(|_| is_first_pass || rng.random_bool(SET_READS_CHANCE));
+        Some(Outline { faults, time_limit, load, symptom, workload, ..outline })
+    }
+
+    /// The phase of one round of an ordeal, if it suits this run.
+    fn round(&self, theme: Theme, run: &Outline, rng: &mut ChaCha8Rng) -> Option<Table> {
+        theme.nodes().filter(|&least| least <= run.nodes)?;
+        let setting = self.setting(run.nodes, run.interval);
+        (0..TRIES).find_map(|_| {
+            let schedule: Table = theme
+                .round(rng.random(), &setting, &self.squall.nemeses, &self.log_events())?
+                .parse()
+                .ok()?;
+            let phase = schedule["phase"][0].as_table()?;
+            self.allows_all(run.nodes, phase).then(|| phase.clone())
+        })
+    }
+}
