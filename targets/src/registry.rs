@@ -39,6 +39,8 @@ pub static ALL: &[Entry] = &[
         "etcd, a cluster of any size",
         &[
             ("batch-limit", "operations after which the backend commits"),
+            ("election-ms", "milliseconds without a leader after which a node campaigns"),
+            ("heartbeat-ms", "milliseconds between the heartbeats of a leader"),
             PROGRAMS,
             ("reads", "linearizable or serializable"),
             ("snapshot-count", "Raft entries between two snapshots")
