@@ -429,7 +429,7 @@ impl Client for NemesisClient {
             .as_f64()
             .map_or(Ok(self.recovery_wait.within), Duration::try_from_secs_f64)?;
         let (settles, began) = (op.value["settled"] == true, Instant::now());
-        // Nobody writes after the time limit, and the last wait for recovery follows it anyway.
+        // Clients stop writing at the time limit, and the last wait for recovery follows it anyway.
         let left = Some(self.time_limit.saturating_sub(self.start.elapsed()))
             .filter(|&left| settles && left < within);
         let within = left.unwrap_or(within);

@@ -355,7 +355,7 @@ impl Stage {
             restarted: Vec::new(),
         };
         let time_limit = Duration::from_secs_f64(config.time_limit_s);
-        // What such a client does depends on what it did before.
+        // The operations of such a client depend on its earlier ones.
         let stays = clients_of(&workload) == Clients::Stay;
         let operations = Operations::new(workload.generator);
         let hands = NemesisClient {

@@ -25,7 +25,7 @@ const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load
 /// Operations per key under full load. Short-lived keys make inserts race, and long-lived ones updates.
 const OPS_PER_KEY: [u32; 3] = [8, 40, 200];
 
-/// The length of the shortest run with faults.
+/// The least length of a run that is measured in intervals, and of one with absences.
 const RUN_MIN: Duration = Duration::from_secs(4);
 
 /// The length of the run that measures latency and rate.

@@ -171,8 +171,9 @@ impl<'a> Space<'a> {
             is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
         let is_close = matches!(first.environment, Environment::Local(_)) && first.config.nodes.len() <= FEW;
         let may_hurry = is_close && !has_own_times;
-        if may_hurry {
-            base.options.extend(options::quick(&first.target.hunt_hints(), &base.options));
+        let quick = options::quick(&first.target.hunt_hints(), &base.options);
+        if may_hurry && !quick.is_empty() {
+            base.options.extend(quick);
             first = tried(&base)?;
         }
         let (target, name, nodes) = (first.target, first.config.target, first.config.nodes.len());
