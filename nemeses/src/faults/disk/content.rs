@@ -239,7 +239,10 @@ impl Content {
             let [written, on_disk] = [self.pages.get(&page), saved.as_ref()].map(|it| it.unwrap_or(&ZEROS));
             let differs = |(written, on_disk): (&u8, &u8)| written != on_disk;
             let bytes = || written.iter().zip(on_disk.iter());
-            if let Some((first, last)) = bytes().position(differs).zip(bytes().rposition(differs)) {
+            // A log that was allocated in advance has thousands of unsaved pages of zeros.
+            if written != on_disk
+                && let Some((first, last)) = bytes().position(differs).zip(bytes().rposition(differs))
+            {
                 ranges.push([first, last + 1].map(|at| page * PAGE + at as u64));
             }
             // Room that was never written to is no loss.
