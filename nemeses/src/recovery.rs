@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, anyhow};
 use futures_util::future::join_all;
 use squall_history::Recovery;
 use squall_targets::{Cluster, NodeHandle, Target};
+use tokio::sync::Semaphore;
 
 /// The operation of the nemesis that waits until every node answers again. Its value says how long at most, as
 /// `{"within_s": 30}`, and has `"settled": true` if the cluster must also settle and take a write. The value of its
@@ -19,17 +20,26 @@ const REPLY_MAX: Duration = Duration::from_secs(5);
 /// How often a node is asked whether it answers.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-/// Asks a node until it answers, at most this long; the error is that of the last time.
+/// So many nodes are awaited at a time. A busy controller that asks 100 at once lets all its requests time out.
+const AWAITED_MAX: usize = 16;
+
+/// The least time that a node is given if its turn comes late.
+const TURN_MIN: Duration = Duration::from_secs(1);
+
+/// Asks a node until it answers, at most this long. The error is that of the last request that had its full time.
 pub async fn await_ready(target: &dyn Target, node: &NodeHandle, max: Duration) -> Result<()> {
     let deadline = Instant::now() + max;
+    let mut earlier = None;
     loop {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let asked = tokio::time::timeout(left.clamp(ASK_EVERY, REPLY_MAX), target.ready(node)).await;
-        match asked.context("it did not reply").and_then(|ready| ready) {
-            Err(error) if Instant::now() >= deadline => return Err(error),
-            Err(_) => tokio::time::sleep(ASK_EVERY).await,
-            Ok(()) => return Ok(()),
+        let limit = deadline.saturating_duration_since(Instant::now()).clamp(ASK_EVERY, REPLY_MAX);
+        let asked = tokio::time::timeout(limit, target.ready(node)).await;
+        let was_cut_short = asked.is_err() && limit < REPLY_MAX;
+        let Err(error) = asked.context("it did not reply").and_then(|ready| ready) else { return Ok(()) };
+        if Instant::now() >= deadline {
+            return Err(earlier.filter(|_| was_cut_short).unwrap_or(error));
         }
+        earlier = Some(error);
+        tokio::time::sleep(ASK_EVERY).await;
     }
 }
 
@@ -46,9 +56,12 @@ pub async fn ended(node: &NodeHandle) {
 /// Waits until every node answers or has ended for good, at most this long, and tells how long each took.
 pub async fn recovery(target: &dyn Target, cluster: &Cluster, within: Duration) -> Recovery {
     let start = Instant::now();
+    let turns = Semaphore::new(AWAITED_MAX);
     let asked = cluster.nodes.iter().map(|node| async {
+        let _turn = turns.acquire().await;
+        let left = within.saturating_sub(start.elapsed()).max(within.min(TURN_MIN));
         let answered = tokio::select! {
-            answered = await_ready(target, node, within) => answered,
+            answered = await_ready(target, node, left) => answered,
             () = ended(node) => Err(anyhow!(Recovery::ENDED)),
         };
         (node.name().to_owned(), answered.map(|()| start.elapsed().as_secs_f64()))

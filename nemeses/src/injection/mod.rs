@@ -26,8 +26,11 @@ impl<S, N: FromStr<Err = Error>> Injection<S, N> {
         }
         match (settings(text), text.parse()) {
             (Ok(settings), _) => Ok(Injection { settings: Some(settings), nodes: None }),
-            (Err(_), Ok(nodes)) => Ok(Injection { settings: None, nodes: Some(nodes) }),
-            (Err(error), Err(_)) => Err(error),
+            // The name of a node has no `=`, so that is a mistake in the settings.
+            (Err(_), Ok(nodes)) if !text.contains('=') => {
+                Ok(Injection { settings: None, nodes: Some(nodes) })
+            }
+            (Err(error), _) => Err(error),
         }
     }
 

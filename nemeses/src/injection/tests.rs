@@ -89,6 +89,7 @@ async fn mistakes_in_an_item_are_explained() {
         ("power:tron@all", "there is no power failure `tron`, did you mean `torn`?"),
         ("clock:hour@n1+n9", "there is no node n9"),
         ("clock:huor@one", "there is no skew `huor`, did you mean `hour`?"),
+        ("packets:delay=100", "unit"),
         ("packets:loss@n1>n1", "from n1 to n1 there are no packets"),
         ("partition:halves@one", "halves cannot be around n"),
         ("partition:bridge@n1+n2", "bridge cannot be around n1+n2"),

@@ -77,9 +77,19 @@ impl Stack {
         squall.args(args.split(' ')).spawn().unwrap()
     }
 
-    /// Sends the signal once the journal has so many entries of this phase.
+    /// Sends the signal once the journal has so many entries of this phase, and after healing an operation was ok.
     fn end_after(&self, mut squall: Child, count: usize, phase: Phase, signal: Signal) -> (Said, RunDir) {
-        let is_due = |run: &RunDir| run.faults().iter().filter(|event| event.phase == phase).count() >= count;
+        let is_due = |run: &RunDir| {
+            let events = run.faults();
+            let last = events.iter().filter(|event| event.phase == phase).nth(count - 1);
+            // On a busy machine the faults leave no time for operations, and a run that ends that way is unknown.
+            let has_ok_after = |time_ns| {
+                run.history()
+                    .iter()
+                    .any(|op| op.is_client() && op.kind() == Type::Ok && op.time_ns() > time_ns)
+            };
+            last.is_some_and(|last| phase != Phase::Healed || has_ok_after(last.time_ns))
+        };
         let run = until("the faults", || match squall.try_wait().unwrap() {
             Some(_) => Some(None),
             None => self.images.folder.runs().pop().filter(is_due).map(Some),
@@ -124,7 +134,7 @@ fn clients_and_faults_follow_containers_that_swap_their_addresses() {
         [(1, 7, "kill:n1"), (2, 1, "restart:n2"), (9, 3, "partition:n1"), (13, 2, "packets:delay=20ms@n2")];
     let squall = stack.test("--running compose.yaml --driver etcd --sticky -c 3 --op-timeout 1s", &steps);
     let (said, run) = stack.end_after(squall, steps.len(), Phase::Healed, Signal::SIGINT);
-    assert!(said.stdout.starts_with("VALID") && !said.stdout.contains("by itself"), "{said:#?}");
+    assert!(said.stdout.starts_with("VALID") && !said.stdout.contains("by itself"), "{}", said.stdout);
     assert!(run.confirms(&["kill", "partition", "packets"]), "{:#?}", run.faults());
     assert_eq!(addresses()[1], before[0], "n2 has taken the address of n1");
     assert!(stack.images.squall("logs latest --node n2").code(0).stdout.contains("restarting member"));
