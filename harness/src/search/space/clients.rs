@@ -18,6 +18,9 @@ const GENERAL: [&str; 3] = ["register", "set", "append"];
 /// The workload that sees lost writes and brief stale reads alike.
 const SET_READS: &str = "set-reads";
 
+/// The weight of a workload that only judges the operations of another in a different way.
+const REPEATING: f64 = 0.1;
+
 /// The chance that a run has the workload that shows the usual symptom of its faults.
 const SUITED: f64 = 0.85;
 
@@ -49,13 +52,20 @@ impl Workloads {
         let weight = |at: usize| match served[at].0 {
             name if GENERAL.contains(&name) => 10.0,
             _ if is_first(at) => (14.0 / (special as f64).powf(1.5)).min(10.0),
-            _ => 0.1,
+            _ => REPEATING,
         };
         Workloads((0..served.len()).map(|at| (served[at].0.to_owned(), weight(at))).collect())
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// One workload for each set of operations, except those that have always been undecided.
+    pub(super) fn with_own_operations(&self, coverage: &Coverage) -> Vec<String> {
+        let is_usable = |name: &String| !coverage.get(Coverage::WORKLOADS, name).is_futile();
+        let own = self.0.iter().filter(|(name, weight)| *weight > REPEATING && is_usable(name));
+        own.map(|(name, _)| name.clone()).collect()
     }
 
     /// The workload for the runs that measure the system.

@@ -126,10 +126,10 @@ impl Space<'_> {
         let awaits_failover = self.calibration.is_first_attempt();
         let mut kinds = self.kinds();
         kinds.retain(|(kind, _)| match kind {
-            Kind::Given | Kind::Scenario | Kind::Pair | Kind::Absence => !awaits_failover,
+            Kind::Given | Kind::Scenario | Kind::Pair | Kind::Absence | Kind::Damage => !awaits_failover,
             Kind::SingleNode => self.single_node == SingleNode::Works,
             Kind::FullLoad => self.has_room_for_full_load(),
-            Kind::Points | Kind::Failover => true,
+            Kind::Points | Kind::Maintenance | Kind::Failover => true,
         });
         if self.is_on_first_pass()
             && kinds.iter().any(|(kind, _)| *kind == Kind::Scenario)
@@ -145,6 +145,8 @@ impl Space<'_> {
                 Kind::Scenario => self.scenario(rng),
                 Kind::Pair => self.pair(kind, nodes, rng),
                 Kind::Absence => self.absence(rng),
+                Kind::Damage => self.pair(kind, self.sizes[0], rng),
+                Kind::Maintenance => self.maintenance(rng),
                 Kind::SingleNode => self.pair(kind, 1, rng),
                 Kind::Points => self.at_points(rng),
                 Kind::FullLoad => Some(self.full_load(rng)),
@@ -204,7 +206,11 @@ impl Space<'_> {
     fn pair(&mut self, kind: Kind, nodes: usize, rng: &mut ChaCha8Rng) -> Option<Outline> {
         let mut outline = self.outline(kind, nodes, rng);
         let deck = self.cards.get(&nodes)?;
-        outline.cards = deck.deal(&mut self.dealer, rng)?;
+        outline.cards = match kind {
+            // Damage needs many restarts, and those are quicker without a second fault.
+            Kind::Damage => vec![deck.card("files", &mut self.dealer, rng)?],
+            _ => deck.deal(&mut self.dealer, rng)?,
+        };
         let allowed = |fault: &str| self.allows(nodes, fault);
         let mut script = deck.script(&outline.cards, outline.interval.as_secs_f64(), &allowed, rng);
         script.follows_leader &= self.target.primaries().is_some();
@@ -237,14 +243,25 @@ impl Space<'_> {
         Some(Outline { faults, time_limit, symptom, ..outline })
     }
 
+    /// In turn the smallest replicated cluster and, if the system works that way, a single node.
+    fn small_size(&mut self, group: &str, rng: &mut ChaCha8Rng) -> Option<usize> {
+        let single = (self.single_node == SingleNode::Works).then_some(1);
+        self.dealer.deal_evenly(group, self.sizes.first().copied().into_iter().chain(single), rng)
+    }
+
+    /// A run in which maintenance operations race with the operations of a workload. Each kind of operation gets the
+    /// same number of these runs, however few it gets of the others.
+    fn maintenance(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
+        let nodes = self.small_size("sizes under maintenance", rng)?;
+        let workloads = self.workloads.with_own_operations(&self.coverage);
+        let workload = self.dealer.deal_evenly("workloads under maintenance", workloads, rng);
+        let (load, time_limit) = (Some(Load::Busy), RUN_MIN);
+        Some(Outline { workload, load, time_limit, ..self.outline(Kind::Maintenance, nodes, rng) })
+    }
+
     fn at_points(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
         // On a single node no other copy can make up for what a crash has destroyed.
-        let single = (self.single_node == SingleNode::Works).then_some(1);
-        let nodes = self.dealer.deal_evenly(
-            "sizes at points",
-            self.sizes.first().copied().into_iter().chain(single),
-            rng,
-        )?;
+        let nodes = self.small_size("sizes at points", rng)?;
         if self.points.is_empty(nodes)
             && self.is_under_way(|run| run.kind == Kind::Points && run.nodes == nodes)
         {
@@ -277,15 +294,13 @@ impl Space<'_> {
     /// Mixes the target's maintenance operations into some runs. Most rare paths of a server begin with one.
     fn add_maintenance(&self, outline: &mut Outline, rng: &mut ChaCha8Rng) {
         let chance = match outline.kind {
-            _ if outline.is_plain || self.is_given("nemesis") || self.is_given("schedule") => 0.0,
+            _ if outline.is_plain => 0.0,
+            Kind::Maintenance => 1.0,
             Kind::Points => 0.9,
             Kind::FullLoad => 0.25,
             _ => 0.5,
         };
-        if self.hints.maintenance.is_empty()
-            || !rng.random_bool(chance)
-            || !self.allows(outline.nodes, "maintenance")
-        {
+        if !self.has_maintenance || !rng.random_bool(chance) || !self.allows(outline.nodes, "maintenance") {
             return;
         }
         let mut schedule = match std::mem::replace(&mut outline.faults, Faults::None) {
@@ -293,7 +308,7 @@ impl Space<'_> {
             Faults::Given | Faults::None => Table::new(),
         };
         let interval = match outline.kind {
-            Kind::Points => Duration::from_millis(100),
+            Kind::Points | Kind::Maintenance => Duration::from_millis(100),
             _ => (outline.interval / 4).max(Duration::from_millis(300)),
         };
         mix_in(&mut schedule, "maintenance", interval);

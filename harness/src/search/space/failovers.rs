@@ -39,6 +39,8 @@ pub(super) fn lost_leaders(
     let all = faults(&run.faults, end_ns);
     let isolates = |fault: &Fault, leader: &str| {
         let intent = run.faults.iter().find(|event| event.id == fault.id && event.phase == Phase::Intent);
+        // The leader is heard again each time that a flapping partition opens.
+        let intent = intent.filter(|intent| !intent.what.contains("flap="));
         let grudge = intent.and_then(|intent| Grudge::deserialize(&intent.args["grudge"]).ok());
         grudge.is_some_and(|grudge| {
             grudge.pairs().all(|(from, to)| from == leader || to == leader)

@@ -61,6 +61,10 @@ enum Kind {
     Pair,
     /// Keeps one node away while the others go on.
     Absence,
+    /// Damages the files of one node, and restarts it.
+    Damage,
+    /// Has no faults, but one maintenance operation after the other.
+    Maintenance,
     /// Has faults on the only node.
     SingleNode,
     /// Has faults at crash points.
@@ -77,6 +81,8 @@ impl Kind {
             Kind::Scenario => "scenarios",
             Kind::Pair => "pairs of faults",
             Kind::Absence => "absences",
+            Kind::Damage => "damaged files",
+            Kind::Maintenance => "maintenance",
             Kind::SingleNode => "single node",
             Kind::Points => "crash points",
             Kind::FullLoad => "full load",
@@ -125,6 +131,8 @@ pub(crate) struct Space<'a> {
     sizes: Vec<usize>,
     single_node: SingleNode,
     has_points: bool,
+    /// Whether the target has maintenance operations that the hunt may use.
+    has_maintenance: bool,
     exclusions: Exclusions,
     workloads: Workloads,
     variations: Variations,
@@ -218,6 +226,7 @@ impl<'a> Space<'a> {
             calibration: Calibration::new(&hints),
             awaits_speed: false,
             has_points: !is_running,
+            has_maintenance: false,
             cards: BTreeMap::new(),
             points: Points::default(),
             dealer: Dealer::default(),
@@ -262,6 +271,8 @@ impl<'a> Space<'a> {
             }
         } else {
             self.awaits_speed = self.calibration.lacks_speed();
+            let nodes = self.sizes.first().copied().unwrap_or(1);
+            self.has_maintenance = !self.hints.maintenance.is_empty() && self.allows(nodes, "maintenance");
             self.shuffle_cards();
         }
         if self.is_given("interval") || self.fault_for_failover().is_none() {
@@ -373,10 +384,14 @@ impl<'a> Space<'a> {
         let interval = self.calibration.interval().as_secs_f64();
         let slowness = interval.min(interval.sqrt());
         let has_transactions = self.workloads.names().any(|name| name == "append");
+        let nodes = self.sizes.first().copied().unwrap_or(1);
+        let can_damage = self.cards.get(&nodes).is_some_and(|cards| cards.kinds().contains(&"files"));
         let shares = [
             (Kind::Scenario, is_replicated, 10.0 / slowness),
             (Kind::Pair, is_replicated, 6.0),
-            (Kind::Absence, is_replicated && self.sizes[0] > 2, 2.0),
+            (Kind::Absence, is_replicated && nodes > 2, 2.0),
+            (Kind::Damage, can_damage, 2.5),
+            (Kind::Maintenance, self.has_maintenance, 2.0),
             (Kind::SingleNode, self.single_node != SingleNode::Never && has_cards(&1), 2.5),
             (Kind::Points, self.has_points, 2.5),
             (Kind::FullLoad, true, if has_transactions && !is_replicated { 5.0 } else { 1.0 }),

@@ -8,6 +8,7 @@ use squall_nemeses::registry::Entry;
 use squall_results::Coverage;
 
 use super::dealer::Dealer;
+use super::exclusions::kind;
 use super::script::{Script, Step};
 
 /// The nodes at which a fault is aimed.
@@ -55,6 +56,10 @@ const NO_CARDS: [&str; 3] = ["none", "regions", "maintenance"];
 
 /// Faults that restart a node on its saved data. Only these can harm a single node by themselves.
 const CRASHES: [&str; 5] = ["kill", "power", "restart", "term", "crash-loop"];
+
+/// Faults during which a node cannot vote.
+const STOPPING: [&str; 9] =
+    ["kill", "power", "restart", "term", "crash-loop", "pause", "rolling", "replace", "memory"];
 
 /// Faults that take a copy of the data away. Two of them in one run may take the last one.
 const LOSING_A_COPY: [&str; 3] = ["files", "replace", "membership"];
@@ -161,7 +166,7 @@ impl Cards {
     }
 
     /// The next card of this kind.
-    fn card(&self, kind: &str, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Card> {
+    pub(super) fn card(&self, kind: &str, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Card> {
         let of_kind = || self.cards.iter().filter(|card| card.kind == kind);
         let name = |name: Option<String>| (name.unwrap_or_else(|| kind.to_owned()), 1.0);
         let setting = dealer.deal(Coverage::SETTINGS, of_kind(), |card| name(card.setting()), rng)?.setting;
@@ -171,9 +176,8 @@ impl Cards {
 
     /// The next one or two cards.
     pub(super) fn deal(&self, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Vec<Card>> {
-        // Damage to files, a disk error and a clock each have several settings that do very different things.
+        // A disk error and a clock each have several settings that do very different things.
         let weight = |kind: &&str| match *kind {
-            "files" => 3.0,
             "disk" | "clock" => 2.0,
             "kill" | "power" if self.nodes == 1 => 3.0,
             _ => 1.0,
@@ -186,10 +190,6 @@ impl Cards {
             "kill" | "power" => 3.0,
             _ => 1.0,
         };
-        // Damage needs many restarts, and those are quicker without a second fault.
-        if first == "files" && rng.random_bool(0.6) {
-            return Some(vec![self.card(first, dealer, rng)?]);
-        }
         let second =
             dealer.deal(Coverage::PAIRS, self.partners(first), |kind| (pair(first, kind), often(kind)), rng);
         [first].into_iter().chain(second).map(|kind| self.card(kind, dealer, rng)).collect()
@@ -224,6 +224,7 @@ impl Cards {
         for (card, step) in cards.iter().zip(steps.clone()) {
             steps.extend(self.reveal(card, &step, interval, allowed, rng));
         }
+        Cards::leave_time_for_failover(cards, &mut steps, interval);
         let end = steps.iter().map(Step::end).fold(0.0, f64::max);
         steps.extend(self.widen_races(cards, allowed, rng).map(|fault| Step::new(0.0, end, fault)));
         let names: Vec<String> = cards.iter().map(|card| card.text(self.nodes)).collect();
@@ -236,6 +237,17 @@ impl Cards {
             follows_leader: self.nodes > 1 && !cards.iter().any(Card::plants_damage),
             lists_points: false,
         }
+    }
+
+    /// Keeps the leader cut off for an interval after the other faults of its time, which may prevent an election.
+    fn leave_time_for_failover(cards: &[Card], steps: &mut [Step], interval: f64) {
+        let isolates = |card: &Card| card.kind == "partition" && card.target == "leader";
+        let Some(at) = cards.iter().position(isolates) else { return };
+        let cut = steps[at].clone();
+        let others = steps.iter().enumerate().filter(|(other, step)| *other != at && step.at < cut.end());
+        let outages = others.filter(|(_, step)| STOPPING.contains(&kind(&step.faults[0])));
+        let end = outages.map(|(_, step)| step.end() + interval).fold(cut.end(), f64::max);
+        steps[at].lasts = Some(end - cut.at);
     }
 
     /// A delay for the whole round. On one machine an fsync and a message take microseconds, so that a crash or a

@@ -85,6 +85,16 @@ fn damage_is_followed_by_a_crash_of_the_same_nodes() {
 }
 
 #[test]
+fn some_runs_have_nothing_but_damaged_files_and_restarts() {
+    let runs = runs("", &[], &[], 0, 120);
+    let is_damage = |run: &&Drawn| {
+        let kinds = kinds(std::slice::from_ref(run));
+        kinds.contains("files") && kinds.is_subset(&["files", "kill", "power", "disk", "packets"].into())
+    };
+    assert!(runs.iter().filter(is_damage).count() >= 3);
+}
+
+#[test]
 fn faults_that_are_left_out_are_in_no_run() {
     let runs = runs("", &[], &["kill", "partition", "set"], 0, 60);
     assert!(runs.iter().all(|run| !run.spec.workload.as_ref().unwrap().starts_with("set")));
