@@ -76,6 +76,8 @@ pub use check::{check, check_model};
 pub use domain::SetFull;
 pub use errors::UnhandledErrors;
 pub use judge::Judge;
+#[doc(hidden)]
+pub use judge::live::{LiveJudge, LiveVerdict};
 pub use judge::profile::{self, Profile};
 pub use model::Model;
 pub use objects::collection::Collection;

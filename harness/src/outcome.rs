@@ -58,6 +58,9 @@ pub struct CheckDetails {
     pub format: Option<String>,
     /// The names of the checkers.
     pub checkers: Vec<String>,
+    /// The fields of the history file that were not read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
 }
 
 impl TestOutcome {

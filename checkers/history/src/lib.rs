@@ -71,7 +71,7 @@ pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
 #[doc(hidden)]
 pub use quantile::quantile;
-pub use read::{Parsed, read, read_file, read_from, read_in};
+pub use read::{Parsed, ReadOptions, read, read_file, read_from, read_in, read_with};
 pub use serde_json::Value;
 #[doc(hidden)]
 pub use shell::shell_quoted;
@@ -216,6 +216,17 @@ impl History {
     /// The run that recorded it, if its header says so.
     pub fn origin(&self) -> Option<&Origin> {
         self.about.origin.as_ref()
+    }
+
+    /// The fields of its file that were not read.
+    pub fn skipped_fields(&self) -> &[String] {
+        &self.about.skipped
+    }
+
+    /// The time from which reads are final, if its recorder marks final reads as Maelstrom does.
+    #[doc(hidden)]
+    pub fn final_reads_ns(&self) -> Option<u64> {
+        self.about.final_reads_ns
     }
 
     /// Whether values are `[key, value]`, each of an object of its own: decided once, by all operations together.

@@ -58,6 +58,7 @@ pub struct Bank {
     total: Option<i64>,
     accounts: Option<Vec<Value>>,
     negative_balances: bool,
+    name: Option<&'static str>,
 }
 
 impl Bank {
@@ -79,6 +80,15 @@ impl Bank {
     /// The bank whose balances may be negative.
     pub fn negative_balances(self) -> Bank {
         Bank { negative_balances: true, ..self }
+    }
+
+    /// With this name in its verdicts.
+    pub(super) fn named(self, name: &'static str) -> Bank {
+        Bank { name: Some(name), ..self }
+    }
+
+    fn label(&self) -> &'static str {
+        self.name.unwrap_or(NAME)
     }
 
     /// Takes the total and the accounts from an initial value, unless they are configured.
@@ -103,7 +113,7 @@ impl Bank {
         let mut reads = Reads::default();
         let _held = calls.run(&mut reads)?;
         let Some(reference) = reads.reference() else {
-            let found = Findings::new(NAME, &KINDS, calls);
+            let found = Findings::new(self.label(), &KINDS, calls);
             return Ok(found.verdict("0 reads".into(), Some("no read was acknowledged".into())));
         };
         let known = self.known(calls, &mut reads, reference);
@@ -114,7 +124,7 @@ impl Bank {
             strange_from: known.iter().position(|known| !known).unwrap_or(known.len()) as u32,
             known,
             accounts: &mut reads.accounts,
-            found: Findings::new(NAME, &KINDS, calls),
+            found: Findings::new(self.label(), &KINDS, calls),
         };
         for read in &reads.list {
             judge.read(calls, read);
@@ -151,7 +161,7 @@ impl Bank {
 
 impl Checker for Bank {
     fn name(&self) -> &str {
-        NAME
+        self.label()
     }
 
     fn judges_prefixes(&self) -> bool {
@@ -160,7 +170,7 @@ impl Checker for Bank {
 
     /// Stats: `reads`, `accounts`, `total`, and how many reads show each kind of failure.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
-        judged(NAME, Order::Sessions, history, budget, |calls| {
+        judged(self.label(), Order::Sessions, history, budget, |calls| {
             self.starting_at(history.initial())?.judge(calls)
         })
     }

@@ -11,8 +11,8 @@
 //!   tried to `remove`.
 //!
 //! [`counter`](super::counter) compares final counters with their adds. An update of unknown outcome may show or not,
-//! but in all replicas alike. Unknown if fewer than two processes have a final read. One pass, and one over the final
-//! reads.
+//! but in all replicas alike. Where the recorder marks final reads, no earlier one counts. Unknown if fewer than two
+//! processes have a final read, unless only one has tried to read. One pass, and one over the final reads.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -75,7 +75,10 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut updates = Updates::default();
     let _held = calls.run(&mut updates)?;
     let mut found = Findings::new(NAME, &KINDS, calls);
-    let mut finals: Vec<u32> = updates.last.values().copied().filter(|at| updates.quiet <= *at).collect();
+    let marked_ns = calls.history.final_reads_ns().unwrap_or(0);
+    let is_marked = |at: u32| calls.history.get(at as usize).time_ns() >= marked_ns;
+    let mut finals: Vec<u32> =
+        updates.last.values().copied().filter(|&at| updates.quiet <= at && is_marked(at)).collect();
     finals.sort_unstable_by_key(|&at| calls.call(at).acknowledged());
     let mut states = Vec::new();
     let mut held = Vec::new();
@@ -103,7 +106,11 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     }
     updates.lost(calls, &finals, &states, &mut found);
     let few = "processes have a read that began after the last update: let every process read at the end";
-    let undecided = (finals.len() < 2).then(|| format!("{} {few}", finals.len()));
+    let reads = calls.iter().filter(|read| Kind::of(read.f()) == Some(Kind::Read) && is_marked(read.at()));
+    let mut readers = reads.map(|read| read.invoke().process());
+    let has_one_reader = readers.next().is_some_and(|first| readers.all(|other| other == first));
+    let undecided =
+        (finals.len() < 2 - usize::from(has_one_reader)).then(|| format!("{} {few}", finals.len()));
     let summary = format!("{} final reads, {} of them different", finals.len(), found.count("divergence"));
     let verdict = found.verdict(summary, undecided);
     Ok(verdict.stat("final_reads", finals.len()).stat("updates", updates.count))
@@ -277,7 +284,8 @@ mod tests {
                 kinds.insert("lost-update");
             }
         }
-        if kinds.is_empty() && finals.len() < 2 {
+        let readers = BTreeSet::from_iter(ops.iter().filter(|op| op.f == "read").map(|op| op.process));
+        if kinds.is_empty() && finals.len() < readers.len().clamp(1, 2) {
             kinds.insert("unknown");
         }
         kinds

@@ -113,6 +113,13 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         build: |_| Box::new(ByKey(Bank::new())),
     },
     CheckerEntry {
+        name: "bank-overdrafts",
+        about: "transfers keep a bank's total; balances may be below 0",
+        order: Order::Any,
+        on: Object::Single,
+        build: |_| Box::new(ByKey(Bank::new().negative_balances().named("bank-overdrafts"))),
+    },
+    CheckerEntry {
         name: "long-fork",
         about: "no two readers disagree on which of two writes came first",
         order: Order::Sessions,

@@ -17,7 +17,8 @@ const SILENCE_MIN_NS: u64 = 3_000_000_000;
 
 /// An unknown verdict, with the reason, if the history holds too little to have shown a violation.
 pub(super) fn judge(history: &History) -> Option<Verdict> {
-    Tally::of(history).shortfall(history).map(|reason| Verdict::unknown("coverage", reason))
+    let reason = Tally::of(history).shortfall(history).or_else(|| super::recording::doubt(history));
+    reason.map(|reason| Verdict::unknown("coverage", reason))
 }
 
 /// Counts of the operations of clients.

@@ -3,9 +3,11 @@
 mod availability;
 mod coverage;
 mod crashes;
+pub(crate) mod live;
 mod messages;
 pub mod profile;
 mod promise;
+mod recording;
 #[cfg(test)]
 mod tests;
 
@@ -69,7 +71,7 @@ impl Judge {
             return Judge::new(checkers).promised(origin.model.as_deref()).map_err(|error| error.to_string());
         }
         let facts = Facts::of(history);
-        Ok(Judge::new(vec![(registry::fitting(&facts)?.build)(&facts)]))
+        Ok(Judge::new(registry::chosen(history, &facts)?))
     }
 
     /// Judges the history by a model of `squall list models`, or by another [`ModelName`].
@@ -149,6 +151,12 @@ impl Judge {
     #[doc(hidden)]
     pub fn messages_event(count: u64) -> Op {
         record(messages::NAME, json!({ "between_servers": count }))
+    }
+
+    /// Whether any of its checkers judges the order in real time.
+    #[doc(hidden)]
+    pub fn needs_real_time(&self) -> bool {
+        self.checkers.iter().any(|checker| models::properties(checker.as_ref()).real_time)
     }
 
     /// Whether any of its checkers can find a violation while the run goes on.

@@ -19,6 +19,7 @@ pub mod atomicity;
 pub mod causal;
 mod describer;
 pub mod eventual;
+mod mismatch;
 mod parse;
 pub mod regular;
 mod resolve;
@@ -28,6 +29,7 @@ pub mod session;
 pub(crate) mod tiny;
 
 pub(crate) use describer::Describer;
+pub(crate) use mismatch::with_own_mismatch;
 pub(crate) use resolve::{Kv, KvOp, Sessions, Source, resolve};
 
 use crate::implied::linearizability;

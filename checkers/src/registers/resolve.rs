@@ -177,6 +177,8 @@ pub(crate) struct Kv<'a> {
     sessions: Sessions,
     /// Writes of unknown outcome whose value nobody is known to have read. They may have taken effect all the same.
     pub(crate) ghosts: Vec<KvOp>,
+    /// A write, and a cas of the same session that should have found its value.
+    pub(super) own_mismatch: Option<[RawOp; 2]>,
     /// Why some reads say nothing, if some do: two writes of the same value.
     pub(crate) ambiguous: Option<String>,
 }
@@ -200,6 +202,7 @@ pub(crate) fn resolve<'a>(
 ) -> Result<Kv<'a>, Stop> {
     let mut registers = Registers::parse(history, budget)?;
     let mut raw = std::mem::take(&mut registers.ops);
+    let own_mismatch = super::mismatch::own_mismatch(history, &raw);
     if !trust_failures {
         for op in raw.iter_mut().filter(|op| op.outcome == Outcome::Failed) {
             op.outcome = Outcome::Unknown;
@@ -222,7 +225,7 @@ pub(crate) fn resolve<'a>(
     let ghosts: Vec<KvOp> =
         (0..raw.len()).filter(ghost).map(|id| resolved(&raw[id], Source::Nothing)).collect();
     registers.lease.resize(tables + (sessions.ops.capacity() + ghosts.capacity()) * after)?;
-    Ok(Kv { history, registers, sessions, ghosts, ambiguous })
+    Ok(Kv { history, registers, sessions, ghosts, ambiguous, own_mismatch })
 }
 
 /// Who wrote each version. A version is a key and a value.

@@ -1,7 +1,28 @@
 //! The checker that a history gets where nobody names one.
 
 use super::{CheckerEntry, Facts, named};
-use crate::history::PEEKS;
+use crate::history::{PEEKS, Raw};
+use crate::{Checker, History, Type};
+
+/// The checkers of a history for which nobody has named any: the [`fitting`] one, unless the history says more than
+/// its facts. Reads that are marked as final show a replicated object, whose earlier reads may be stale.
+///
+/// # Errors
+/// As [`fitting`].
+pub fn chosen(history: &History, facts: &Facts) -> Result<Vec<Box<dyn Checker>>, String> {
+    let has_final_reads = history.final_reads_ns().is_some() && !facts.keyed;
+    let only_empty_lists = || {
+        let mut oks = history.iter().filter(|event| event.is_client() && event.kind() == Type::Ok);
+        facts.fs.len() == 1 && facts.reads_lists && oks.all(|ok| ok.raw() == Raw::Text(b"[]"))
+    };
+    let names: &[&str] = match fitting(facts)?.name {
+        "set-full" if has_final_reads => &["set-full", "convergence"],
+        "linearizable-counter" if has_final_reads => &["pn-counter", "convergence"],
+        "linearizable-register" if history.initial().is_none() && only_empty_lists() => &["set-full"],
+        name => &[name],
+    };
+    Ok(names.iter().filter_map(|name| named(name)).map(|entry| (entry.build)(facts)).collect())
+}
 
 /// The checker that fits the operations of a history, or what its file says that they are on.
 ///

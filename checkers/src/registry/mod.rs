@@ -11,6 +11,8 @@ mod workloads;
 pub use crate::compat::{Begun, mind_initial, with_initial};
 pub use crate::entry::{CheckerEntry, Facts, Object, Order};
 pub use crate::models::{MODELS, ModelEntry, find_model};
+#[doc(hidden)]
+pub use fitting::chosen;
 pub use fitting::fitting;
 pub use initial::begin_with;
 pub use model_name::ModelName;

@@ -10,6 +10,7 @@ mod isolation;
 mod keys;
 mod large_collections;
 mod linear;
+mod live;
 mod mixed;
 mod planted;
 mod planted_domain;

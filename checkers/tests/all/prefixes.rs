@@ -181,7 +181,7 @@ fn checkers(facts: &Facts) -> Vec<Box<dyn Checker>> {
 }
 
 /// Whether a read returns a value, or a compare-and-set expects one, whose write is invoked later.
-fn reads_ahead(history: &History) -> bool {
+pub(crate) fn reads_ahead(history: &History) -> bool {
     let mut read: Vec<(Value, Value)> = Vec::new();
     for op in history.iter().map(|op| op.to_op()) {
         let is_keyed = if op.f == "cas" { op.value[1].is_array() } else { op.value.is_array() };

@@ -1,76 +1,120 @@
 //! Judges the history while the run goes on, so that the run can end at its first violation.
 
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::spawn;
 use std::time::{Duration, Instant};
 
-use squall_checkers::{Budget, History, Judge, Op};
+use squall_checkers::{Budget, Judge, LiveJudge, LiveVerdict, Op};
 use tokio::sync::watch;
 
 use crate::event::{Event, Sink};
 
-/// Shortest time from one look to the next.
+/// The shortest time between two checks.
 const EVERY: Duration = Duration::from_millis(250);
 
-/// A look takes at most one part in so many of the time: the cluster needs the processors.
-const SHARE: u32 = 5;
+/// The pause after a check is this many times as long as the check, because the cluster needs the processors.
+const PAUSE_FACTOR: u32 = 5;
 
-/// A look that takes longer is given up: the whole history is judged after the run in any case.
-const LOOK_MAX: Duration = Duration::from_secs(2);
+/// A check that takes longer is given up. The whole history is judged after the run in any case.
+const CHECK_MAX: Duration = Duration::from_secs(2);
 
-/// Hands the events of a run to a thread that judges the history so far, again and again.
-pub(crate) struct LiveCheck(Sender<Op>);
+/// Hands the events of a run to a thread that judges the recent ones several times a second.
+pub(crate) struct LiveCheck {
+    ops: Sender<Op>,
+    /// The time in the run at which the checks first fell behind.
+    fell_behind: Arc<OnceLock<Duration>>,
+}
 
 impl LiveCheck {
-    /// Judges by those of the checkers that can judge a beginning, until one finds a violation: then `found` turns
-    /// true. `None` if none of them can.
-    pub(crate) fn new(judge: &Arc<Judge>, found: watch::Sender<bool>) -> Option<LiveCheck> {
+    /// Judges by those of the checkers that can judge a prefix, until one finds a violation: then `found` turns true.
+    /// `None` if none of them can.
+    pub(crate) fn new(judge: &Arc<Judge>, workload: &str, found: watch::Sender<bool>) -> Option<LiveCheck> {
         if !judge.judges_live_prefixes() {
             return None;
         }
-        let (ops, receiver) = channel();
-        let judge = judge.clone();
+        let ((ops, receiver), fell_behind) = (channel(), Arc::new(OnceLock::new()));
+        let (judge, workload, behind) = (judge.clone(), workload.to_owned(), fell_behind.clone());
         // It ends by itself soon after the run.
         spawn(move || {
-            if watch_for_violation(&receiver, &judge) {
+            if watch_for_violation(&receiver, LiveJudge::new(&judge, &workload), CHECK_MAX, &behind) {
                 found.send_replace(true);
             }
         });
-        Some(LiveCheck(ops))
+        Some(LiveCheck { ops, fell_behind })
+    }
+
+    /// A warning for the user if the checks could not keep up with the run.
+    pub(crate) fn warning(&self) -> Option<String> {
+        Some(format!(
+            "The checks during the run fell behind after {} s, so a violation may not have ended it early. The \
+             verdict covers the whole history.",
+            self.fell_behind.get()?.as_secs()
+        ))
     }
 }
 
 impl Sink for LiveCheck {
     fn event(&mut self, event: Event<'_>) {
         if let Event::Op(op) = event {
-            // After the first violation nobody listens.
-            let _ = self.0.send(op.clone());
+            // The thread ends at the first violation.
+            let _ = self.ops.send(op.clone());
         }
     }
 }
 
 /// Returns whether there was a violation before the run was over.
-fn watch_for_violation(ops: &Receiver<Op>, judge: &Judge) -> bool {
-    let mut history = History::new();
-    let mut next_look = Instant::now() + EVERY;
-    let mut judged = 0;
+fn watch_for_violation(
+    ops: &Receiver<Op>,
+    mut live: LiveJudge<'_>,
+    check_max: Duration,
+    fell_behind: &OnceLock<Duration>,
+) -> bool {
+    let (mut next_check, mut now_ns) = (Instant::now() + EVERY, 0);
     loop {
-        match ops.recv_timeout(next_look.saturating_duration_since(Instant::now())) {
+        match ops.recv_timeout(next_check.saturating_duration_since(Instant::now())) {
             Ok(op) => {
-                history.push(&op);
-                continue;
+                now_ns = op.time_ns;
+                live.push(op);
+                // Under full load the channel may never be empty.
+                if !live.is_full() || Instant::now() < next_check {
+                    continue;
+                }
             }
             Err(RecvTimeoutError::Disconnected) => return false,
             Err(RecvTimeoutError::Timeout) => {}
         }
         let began = Instant::now();
-        if history.len() > judged {
-            judged = history.len();
-            if judge.finds_violation(&history, &Budget::default().time(LOOK_MAX)) {
-                return true;
-            }
+        match live.check(&Budget::default().time(check_max)) {
+            LiveVerdict::Violation => return true,
+            LiveVerdict::FellBehind => _ = fell_behind.set(Duration::from_nanos(now_ns)),
+            _ => {}
         }
-        next_look = Instant::now() + EVERY.max(began.elapsed() * SHARE);
+        next_check = Instant::now() + EVERY.max(began.elapsed() * PAUSE_FACTOR);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_checkers::{Process, registry};
+
+    use super::*;
+
+    #[test]
+    fn checks_that_run_out_of_time_give_a_warning() {
+        let judge = Judge::new(registry::of_workload("counter").unwrap());
+        let (ops, receiver) = channel();
+        let live_check = LiveCheck { ops, fell_behind: Arc::default() };
+        let (behind, live) = (live_check.fell_behind.clone(), LiveJudge::new(&judge, "counter"));
+        std::thread::scope(|scope| {
+            scope.spawn(move || watch_for_violation(&receiver, live, Duration::ZERO, &behind));
+            let live_check = live_check;
+            for process in (0..3000).take_while(|_| live_check.warning().is_none()) {
+                let add = Op::new("add").value(1).process(Process::Client(process)).at(7_000_000_000);
+                live_check.ops.send(add).unwrap();
+                std::thread::sleep(Duration::from_millis(20));
+            }
+            assert!(live_check.warning().unwrap().contains("fell behind after 7 s"));
+        });
     }
 }

@@ -171,10 +171,14 @@ pub(crate) async fn run(
     let mut recorder = Recorder::create(&run.history_path(), plan.config.origin())?;
     let log = open.log.insert(RunLog::create(&run.log_path())?);
     let mut ending = Ending::new(stop, network::switch_failure(cluster.clone()));
-    let mut live_check = if plan.keep_going { None } else { LiveCheck::new(&plan.judge, ending.now.clone()) };
+    let mut live_check = match plan.keep_going {
+        true => None,
+        false => LiveCheck::new(&plan.judge, &plan.workload.name, ending.now.clone()),
+    };
     let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
     let ended = stage.perform(plan, run, &cluster, client, &ending, &mut sinks).await;
+    stage.notes.extend(live_check.and_then(|live_check| live_check.warning()));
     stage.notes.extend(open.target.warnings());
     stage.notes.extend(network::warning(&cluster).await);
     let failure = ending.failure();

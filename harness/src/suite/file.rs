@@ -6,6 +6,7 @@ use anyhow::Result;
 use squall_checkers::Unknown;
 use squall_results::ANY_ANOMALY;
 use squall_targets::target::TargetOptions;
+use toml::de::{DeTable, DeValue};
 use toml::{Table, Value};
 
 use super::case::{Case, redacted};
@@ -71,6 +72,7 @@ pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
 
 fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
     let mut common: Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
+    refuse_hexadecimal_seeds(text)?;
     let tests = match common.remove("test") {
         None => vec![Table::new()],
         Some(Value::Array(tests)) => {
@@ -102,6 +104,26 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
     }
     make_distinct(&mut cases);
     Ok(cases.into_iter().zip(words).map(|(case, words)| Case { words, ..case }).collect())
+}
+
+/// The digits of a seed are hexadecimal as they stand. TOML would turn `0xbeef` into other digits.
+fn refuse_hexadecimal_seeds(text: &str) -> Result<(), String> {
+    fn find<'a>(table: &'a DeTable<'_>) -> Option<&'a str> {
+        table.iter().find_map(|(key, value)| {
+            let items = value.get_ref().as_array().map_or(std::slice::from_ref(value), |items| &items[..]);
+            items.iter().find_map(|item| match item.get_ref() {
+                DeValue::Table(test) if key.get_ref() == "test" => find(test),
+                DeValue::Integer(seed) if flag_of(key.get_ref()) == "seed" && seed.radix() != 10 => {
+                    Some(seed.as_str())
+                }
+                _ => None,
+            })
+        })
+    }
+    match DeTable::parse(text).ok().as_ref().and_then(|table| find(table.get_ref())) {
+        Some(digits) => Err(format!("a seed is hexadecimal without a prefix: write \"{digits}\", in quotes")),
+        None => Ok(()),
+    }
 }
 
 /// The tests of a table: one for each combination of what its lists hold.
@@ -356,6 +378,7 @@ mod tests {
             ("expect = [\"valid\", \"invalid\"]", "a [[test]] for each verdict"),
             ("results = \"o\"", "give --results to squall suite"),
             ("seed = 1\nseeds = [2]", "keep one"),
+            ("[[test]]\nseeds = [1, 0xbeef]", "write \"beef\", in quotes"),
             ("target = []", "target is an empty list"),
             ("target = \"etcd\"\noptions = \"a=b\"", "options is a table"),
             ("target = \"etcd\"\n[flags]\na = 1", "[options]"),

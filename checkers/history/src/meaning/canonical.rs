@@ -30,7 +30,9 @@ const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
 /// A habit's warning, and the edits that undo it.
 type Habit = (&'static str, fn(&History) -> Vec<Edit>);
 
-const HABITS: [Habit; 10] = [
+const HABITS: [Habit; 13] = [
+    ("functions in capitals, and `set` beside `get`, are read as the usual ones", other_spellings),
+    ("a list of balances is read as the accounts 0, 1, 2 and so on", listed_balances),
     ("a map with a key and a value is read as [key, value]", keys_in_maps),
     ("a cas of three values is read as [key, old, new]", flat_cas),
     ("a write that names only its key takes the value of its ok", named_writes),
@@ -38,6 +40,10 @@ const HABITS: [Habit; 10] = [
     (
         "reads return lists without their key, so a list that begins with the key is taken as it is",
         bare_lists,
+    ),
+    (
+        "writes are completed and read with another value than they were invoked with, so that counts",
+        stored_values,
     ),
     ("a cas to null takes the new value of its ok", chosen_by_cas),
     ("the empty string is read as a missing key, as in Porcupine's map", empty_strings),
@@ -132,6 +138,77 @@ fn says_false(ok: &OpRef<'_>) -> bool {
 fn ends_with(value: Raw<'_>, scalar: &[u8]) -> bool {
     let Raw::Text(text) = value else { return false };
     text[..text.len() - text.iter().rev().take_while(|&&byte| byte == b']').count()].ends_with(scalar)
+}
+
+/// `WRITE`, `Get`, `compareAndSet`, and the `set` of Redis and memcached.
+fn other_spellings(history: &History) -> Vec<Edit> {
+    const USUAL: [&str; 18] = [
+        "read", "write", "cas", "get", "put", "delete", "append", "add", "remove", "enqueue", "dequeue",
+        "push", "pop", "acquire", "release", "transfer", "txn", "inc",
+    ];
+    let has_get = history.labels().any(|label| label.f.eq_ignore_ascii_case("get"));
+    let usual = |f: &str| match &*f.to_ascii_lowercase().replace(['-', '_'], "") {
+        "set" if has_get => Some("put"),
+        "del" => Some("delete"),
+        "compareandset" | "compareandswap" => Some("cas"),
+        plain => USUAL.into_iter().find(|usual| *usual == plain && *usual != f),
+    };
+    let names: Vec<Option<&'static str>> = history.labels().map(|label| usual(label.f)).collect();
+    let events = history.iter().take(if names.iter().any(Option::is_some) { history.len() } else { 0 });
+    let edit = |event: OpRef<'_>| Some(Edit::Rename(event.index(), names[event.label()]?));
+    events.filter(|event| event.is_client()).filter_map(edit).collect()
+}
+
+/// A bank is read as `[10, 10, 10]`, as in the older tests of Jepsen.
+fn listed_balances(history: &History) -> Vec<Edit> {
+    if history.events(Type::Invoke, |f| f == "transfer").next().is_none() {
+        return Vec::new();
+    }
+    let edit = |read: OpRef<'_>| {
+        let balances = Some(read.raw().items()?).filter(|_| !history.is_keyed())?;
+        let balance = |(account, balance): (usize, Raw<'_>)| {
+            matches!(balance, Raw::Int(_) | Raw::Null).then(|| (account.to_string(), balance.to_value()))
+        };
+        Some(Edit::Value(
+            read.index(),
+            Value::Object(balances.enumerate().map(balance).collect::<Option<_>>()?),
+        ))
+    };
+    history.events(Type::Ok, reads).filter_map(edit).collect()
+}
+
+/// The server adds something to each value, such as a version, and the ok of the write has the result. A status or the
+/// previous value in that place is told apart by the reads, which then return what the writes were invoked with.
+fn stored_values(history: &History) -> Vec<Edit> {
+    /// The key, the argument and the result of an operation.
+    fn parts<'h>((ok, call): (OpRef<'h>, OpRef<'h>)) -> (Option<Raw<'h>>, Raw<'h>, Raw<'h>) {
+        let keyed = call.history().is_keyed();
+        let (key, input) = split_input(keyed, call.f(), call.raw());
+        let (late, output) = split_output(keyed, key, ok.raw());
+        (key.or(late), input, output)
+    }
+    let Some(first) = history.events(Type::Ok, writes).next() else { return Vec::new() };
+    let call = (0..first.index()).rev().map(|at| history.get(at)).find(|it| it.process() == first.process());
+    let is_changed = |(_, input, output): (_, Raw<'_>, Raw<'_>)| {
+        input != output && input != Raw::Null && output != Raw::Null && !output.is_transaction()
+    };
+    if call.is_none_or(|call| call.raw() == first.raw() || !is_changed(parts((first, call)))) {
+        return Vec::new();
+    }
+    let done = |f| history.paired(history.events(Type::Ok, f));
+    let seen: HashSet<_> = done(reads).map(parts).map(|(key, _, output)| (key, output)).collect();
+    let is_seen = |key, value| seen.contains(&(key, value));
+    if done(writes).map(parts).any(|(key, input, _)| is_seen(key, input))
+        || !done(writes).map(parts).any(|(key, _, output)| is_seen(key, output))
+    {
+        return Vec::new();
+    }
+    // Each write takes the value of its ok. That of any other write is not known.
+    let edit = |write: OpRef<'_>| {
+        let key = split_input(history.is_keyed(), write.f(), write.raw()).0;
+        Edit::Value(write.index(), key.map_or(Value::Null, |key| json!([key.to_value(), null])))
+    };
+    [Type::Invoke, Type::Info].into_iter().flat_map(|kind| history.events(kind, writes)).map(edit).collect()
 }
 
 /// `{"key": "x", "value": 1}`, and for a cas `{"key": "x", "from": 1, "to": 2}`, where reads ask for such a map too.

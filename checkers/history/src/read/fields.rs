@@ -14,9 +14,13 @@ pub(crate) struct Fields<'a> {
     /// Where the event begins in the text.
     pub(crate) at: usize,
     pub(crate) index: Option<u64>,
-    pub(crate) time_ns: Option<u64>,
-    /// Whether the time was a date.
-    pub(crate) dated: bool,
+    pub(crate) time: Option<Stamp>,
+    /// Whether the record is a whole operation, which began at `time` with the value `input`, and ended at `end`.
+    pub(crate) is_whole: bool,
+    pub(crate) input: PackedValue,
+    pub(crate) end: Option<Stamp>,
+    /// Whether the recorder marks it as a final read.
+    pub(crate) is_final: bool,
     pub(crate) process: Option<Process>,
     /// The process, where it has a name instead of a number.
     pub(crate) named: Option<Cow<'a, str>>,
@@ -35,8 +39,11 @@ impl<'a> Fields<'a> {
         Fields {
             at,
             index: None,
-            time_ns: None,
-            dated: false,
+            time: None,
+            is_whole: false,
+            input: PackedValue::NULL,
+            end: None,
+            is_final: false,
             process: None,
             named: None,
             kind: None,
@@ -48,6 +55,10 @@ impl<'a> Fields<'a> {
         }
     }
 
+    pub(super) fn mark_final(&mut self) {
+        (self.is_final, self.needs_parser) = (true, true);
+    }
+
     /// Takes the value of a field other than `value`; on failure says what that field holds.
     pub(crate) fn set(&mut self, field: Field, value: Value) -> Result<(), &'static str> {
         if value.is_null() {
@@ -57,14 +68,14 @@ impl<'a> Fields<'a> {
             // jepsen.history writes -1 for an event without an index.
             Field::Index if value == -1 => {}
             Field::Index => self.index = Some(value.as_u64().ok_or("an integer from 0")?),
-            Field::Time => (self.time_ns, self.dated) = (nanoseconds(&value)?, value.is_string()),
+            Field::Time => self.time = Stamp::of(&value)?,
             Field::Process => match (process(&value), value) {
                 (Some(process), _) => self.process = Some(process),
                 (None, Value::String(name)) if !name.is_empty() => self.named = Some(name.into()),
                 _ => return Err("an integer from 0 to 4294967294, a name, or nemesis"),
             },
             Field::Type => {
-                let kind = value.as_str().and_then(Type::from_name);
+                let kind = value.as_str().and_then(|name| Type::from_name(&name.to_ascii_lowercase()));
                 self.kind = Some(kind.ok_or("invoke, ok, fail or info")?);
             }
             Field::F => self.f = Some(Cow::Owned(text(value))),
@@ -83,22 +94,36 @@ fn text(value: Value) -> String {
     }
 }
 
-/// A time, unless it says that there is none: jepsen.history writes -1 for that.
-fn nanoseconds(value: &Value) -> Result<Option<u64>, &'static str> {
-    /// Jepsen computed times as doubles for a while; a smaller one is of seconds, or of milliseconds.
-    const DOUBLE_MIN: f64 = 1e5;
-    const WANTED: &str =
-        "nanoseconds, an integer from 0, or a date with a time (multiply seconds by 1000000000)";
-    match value {
-        Value::Number(n) if n.as_i64() == Some(-1) => Ok(None),
-        Value::Number(n) => {
-            let double =
-                n.as_f64().filter(|ns| *ns == 0.0 || (DOUBLE_MIN..1e18).contains(ns) && ns.fract() == 0.0);
-            n.as_u64().or(double.map(|ns| ns as u64)).map(Some).ok_or(WANTED)
-        }
-        // JSON of JavaScript and of Protocol Buffers has large integers in quotes.
-        Value::String(text) => text.parse().ok().or_else(|| date::nanoseconds(text)).map(Some).ok_or(WANTED),
-        _ => Err(WANTED),
+/// A time as a file gives it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Stamp {
+    /// In the unit of the file.
+    Number(u64),
+    Fraction(f64),
+    /// Nanoseconds since 1970.
+    Date(u64),
+}
+
+impl Stamp {
+    /// A time, unless it says that there is none: jepsen.history writes -1 for that.
+    pub(super) fn of(value: &Value) -> Result<Option<Stamp>, &'static str> {
+        let number = |number: f64| match number {
+            // Jepsen computed nanoseconds as doubles for a while.
+            0.0..1e19 if number.fract() == 0.0 => Some(Stamp::Number(number as u64)),
+            0.0..1e19 => Some(Stamp::Fraction(number)),
+            _ => None,
+        };
+        let stamp = match value {
+            Value::Null => return Ok(None),
+            Value::Number(n) if n.as_i64() == Some(-1) => return Ok(None),
+            Value::Number(n) => n.as_u64().map(Stamp::Number).or_else(|| number(n.as_f64()?)),
+            // JSON of JavaScript and of Protocol Buffers has large integers in quotes.
+            Value::String(text) => {
+                text.parse().ok().map(Stamp::Number).or_else(|| date::nanoseconds(text).map(Stamp::Date))
+            }
+            _ => None,
+        };
+        stamp.map(Some).ok_or("a number from 0, or a date with a time")
     }
 }
 

@@ -1,12 +1,13 @@
-//! Files of recorders that write both events of an operation when it ends.
+//! Files whose lines are not in the order of time.
 //!
-//! The order of lines counts unless the file refutes it: each completion directly follows its invocation, and the times
-//! of clients run backwards. Equal times refute nothing, since a coarse clock gives them to lines in their true order
-//! too.
+//! The order of lines counts unless the file refutes it, in one of two ways. A recorder may write both events of an
+//! operation when it ends: each completion directly follows its invocation, and the times of clients run backwards. Or
+//! the files of several clients were joined: the times run backwards where all processes change. Equal times refute
+//! nothing, since a coarse clock gives them to lines in their true order too.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::{History, Process, Type};
+use crate::{History, Process, Record, Type};
 
 /// The process of the nemesis in a record.
 const NEMESIS: u32 = u32::MAX;
@@ -19,6 +20,10 @@ pub(crate) struct FileOrder {
     /// A completion did not directly follow its invocation.
     interleaved: bool,
     backwards: bool,
+    /// The events at which the time ran backwards and a new process began.
+    joints: Vec<usize>,
+    /// The processes of the first events, and the number of those events.
+    known: (HashSet<u32>, usize),
 }
 
 impl FileOrder {
@@ -41,14 +46,47 @@ impl FileOrder {
     pub(crate) fn is_by_end(&self) -> bool {
         !self.interleaved && self.backwards
     }
+
+    /// Takes note of a client's event that is earlier than the last one of the history. Returns whether the file of
+    /// another client may begin with it.
+    #[cold]
+    pub(crate) fn note_joint(&mut self, process: u32, history: &History) -> bool {
+        let (known, events) = &mut self.known;
+        known.extend(history.records[*events..].iter().map(|record| record.process));
+        *events = history.len();
+        let is_new = !known.contains(&process);
+        self.joints.extend(is_new.then_some(history.len()));
+        is_new
+    }
+
+    /// The first event at which files were joined: no client has events on both sides of it.
+    pub(crate) fn first_joint(&self, history: &History) -> Option<usize> {
+        self.joints.first()?;
+        let clients = || history.records.iter().enumerate().filter(|(_, record)| record.process != NEMESIS);
+        let last: HashMap<u32, usize> = clients().map(|(at, record)| (record.process, at)).collect();
+        let mut reach = 0;
+        let joint = clients().find(|(at, record)| {
+            let is_joint = reach < *at && self.joints.binary_search(at).is_ok();
+            reach = reach.max(last[&record.process]);
+            is_joint
+        });
+        joint.map(|(at, _)| at)
+    }
+}
+
+/// Sorts operations, each of which stands whole in the history, by their beginnings.
+pub(crate) fn by_start(history: &mut History) {
+    let is_invocation = |record: &Record| history.labels.kind(record.label) == Type::Invoke;
+    let is_whole = |first: &Record, second: &Record| is_invocation(first) && !is_invocation(second);
+    let mut operations: Vec<&[Record]> = history.records.chunk_by(is_whole).collect();
+    operations.sort_by_key(|events| events[0].time_ns);
+    history.records = operations.concat();
 }
 
 /// Sorts events by time, and returns the warnings. Operations that touch at one time overlap. `None`, and no change, if
 /// the clock of a process was set back.
 pub(crate) fn by_time(history: &mut History) -> Option<Vec<String>> {
-    let sorted =
-        "events stand in the order in which operations ended; they were put in the order of their times";
-    let mut warnings = vec![sorted.to_owned()];
+    let mut warnings = Vec::new();
     let shared = shared_processes(history)?;
     if let Some(process) = shared.first() {
         let first = separate(history, &shared)?;

@@ -1,14 +1,17 @@
 //! Builds a history from parsed events, and collects the warnings.
 
 use std::borrow::Cow;
+use std::rc::Rc;
 
 use serde_json::Value;
 
 use super::fields::{Field, Fields};
-use super::file_order::{FileOrder, by_time};
+use super::file_order::{FileOrder, by_start, by_time};
+use super::options::{ReadOptions, Role};
 use super::process_names::Names;
 use super::repeated_keys;
-use super::synonyms::{Synonyms, Usage};
+use super::synonyms::{Event, Synonyms, Usage, Values};
+use super::times::Times;
 use crate::meaning::keying;
 use crate::meaning::validate::{Problem, Rules};
 use crate::store::value::PackedValue;
@@ -23,11 +26,12 @@ pub(crate) struct Loader {
     /// Where the text broke off, and what should have come.
     pub(crate) tear: Option<ReadError>,
     format: FileFormat,
+    pub(super) options: Rc<ReadOptions>,
     rules: Rules,
     lines: Lines,
     last_index: Option<u64>,
     renumbered: bool,
-    timed: bool,
+    times: Times,
     time_problem: Option<(Problem, usize)>,
     time_problems: usize,
     anonymous: Anonymous,
@@ -39,7 +43,12 @@ pub(crate) struct Loader {
     /// Whether an operation completed under another function than it was invoked with.
     renamed: bool,
     order: FileOrder,
-    dated: bool,
+    /// Whether a record was a whole operation.
+    has_whole_operations: bool,
+    /// Whether the file of another client may begin with the event that is appended.
+    is_at_joint: bool,
+    /// The first event that is marked as a final read.
+    first_final: Option<usize>,
     /// Whether an event of a client has no key beside the value.
     keyless: bool,
     /// The events at which keys beside the value begin and end, in turns.
@@ -57,8 +66,12 @@ struct Anonymous {
 }
 
 impl Loader {
-    pub(crate) fn new(format: FileFormat) -> Loader {
+    pub(crate) fn new(format: FileFormat, options: &ReadOptions) -> Loader {
+        let mut times = Times::new(options.unit_ns);
+        let of_times = options.roles.iter().filter(|(role, _)| role.field() == Field::Time);
+        of_times.for_each(|(_, name)| times.note_name(name));
         Loader {
+            options: Rc::new(options.clone()),
             history: History::new(),
             warnings: Vec::new(),
             torn: false,
@@ -68,7 +81,7 @@ impl Loader {
             lines: Lines::default(),
             last_index: None,
             renumbered: false,
-            timed: false,
+            times,
             time_problem: None,
             time_problems: 0,
             anonymous: Anonymous::default(),
@@ -77,7 +90,9 @@ impl Loader {
             uninvoked: None,
             renamed: false,
             order: FileOrder::default(),
-            dated: false,
+            has_whole_operations: false,
+            is_at_joint: false,
+            first_final: None,
             keyless: false,
             key_changes: Vec::new(),
             synonyms: Usage::default(),
@@ -98,7 +113,28 @@ impl Loader {
     }
 
     fn missing(&self, name: &str, fields: &Fields<'_>) -> Box<Misread> {
-        Misread::new(fields.at, format!("an operation with {}", self.key(name)), "one without")
+        let got = match self.synonyms.has_skipped() {
+            true => format!("one without; if it has another name, say --field {name}=NAME"),
+            false => "one without".to_owned(),
+        };
+        Misread::new(fields.at, format!("an operation with {}", self.key(name)), got)
+    }
+
+    /// The field that a name stands for in every event.
+    #[inline]
+    pub(crate) fn field(&self, name: &str) -> Option<Field> {
+        self.options.field_of(name)
+    }
+
+    /// To be called before an event is parsed.
+    pub(crate) fn begin_event(&mut self) {
+        self.synonyms.last.clear();
+    }
+
+    /// The field that a name stood for in the last event.
+    pub(super) fn field_in_last(&self, name: &str) -> Option<Field> {
+        let other = self.synonyms.last.iter().find(|(other, _)| other == name);
+        other.map(|(_, field)| *field).or_else(|| self.field(name))
     }
 
     /// The value of an event with the key that stands in a field beside it: `[key, value]`.
@@ -110,22 +146,28 @@ impl Loader {
         self.history.arena.encode(&value)
     }
 
-    /// Sets the value of an event from that and its key, which a field of another name may give. `named` has the bits
-    /// of the fields that it has under their own names.
+    /// Sets the value of an event from that and its key, and the fields that it has under other names. `named` has the
+    /// bits of those that it has under their own.
     pub(crate) fn set_value(
         &mut self,
         fields: &mut Fields<'_>,
-        (mut key, mut value): (Option<Value>, Value),
+        (key, value): (Option<Value>, Value),
         named: u32,
         synonyms: Synonyms,
     ) {
-        match fields.process {
-            Some(Process::Nemesis) => fields.needs_parser = !synonyms.is_empty(),
-            _ => {
-                synonyms.fill(fields, named, (&mut key, &mut value), (&mut self.synonyms, self.history.len()))
-            }
+        let mut values = Values { key, value, input: Value::Null };
+        if !synonyms.is_empty() {
+            let (index, has_invocations) = (self.history.len(), self.invoked);
+            let event = Event { fields, values: &mut values, named, index, has_invocations };
+            synonyms.fill(event, &self.options, &mut self.synonyms);
+            let of_times = self.synonyms.used.iter().filter(|used| used.role.field() == Field::Time);
+            of_times.take(usize::from(index == 0)).for_each(|used| self.times.note_name(&used.name));
         }
+        let Values { key, value, input } = values;
         fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
+        if fields.is_whole {
+            fields.input = self.value(key.clone(), input);
+        }
         fields.value = self.value(key, value);
     }
 
@@ -135,17 +177,61 @@ impl Loader {
         if index >= EVENTS_MAX {
             return Err(Misread::new(fields.at, format!("at most {EVENTS_MAX} events"), "one more"));
         }
+        let options = (!self.options.functions.is_empty()).then(|| self.options.clone());
+        let function = |f| options.as_ref().map_or(f, |options| options.function_of(f));
+        if fields.is_whole {
+            return self.push_whole(fields, function(self.f(fields)?), line);
+        }
         let kind = fields.kind.ok_or_else(|| self.missing("type", fields))?;
         let process = self.process(fields, kind)?;
-        let f = self.f(fields)?;
+        let f = function(self.f(fields)?);
+        if self.has_whole_operations && process != Process::Nemesis {
+            return Err(Misread::new(fields.at, "an operation with its start, as before", "one without"));
+        }
+        let time_ns = self.times.next(fields.time, &mut self.history);
+        self.note_joint(time_ns, process);
         self.check_index(fields, line)?;
-        let time_ns = self.time_ns(fields);
         if process != Process::Nemesis && self.is_uninvoked(fields, process, kind, f)? {
             self.uninvoked.get_or_insert(line);
             self.history.set_real_time(false);
             self.event(fields, (time_ns, process, Type::Invoke), f, line)?;
         }
         self.event(fields, (time_ns, process, kind), f, line)
+    }
+
+    /// Appends both events of a record that is a whole operation. Without a type, it is ok if it has an end and no
+    /// error.
+    fn push_whole(&mut self, fields: &Fields<'_>, f: &str, line: usize) -> Parse<()> {
+        if !self.has_whole_operations && self.history.iter().any(|event| event.is_client()) {
+            return Err(Misread::new(fields.at, "an operation without a start, as before", "one with"));
+        }
+        self.has_whole_operations = true;
+        let is_ok = fields.end.is_some() && fields.error.as_deref().is_none_or(str::is_empty);
+        let kind = fields.kind.unwrap_or(if is_ok { Type::Ok } else { Type::Info });
+        let process = self.process(fields, Type::Invoke)?;
+        let start_ns = self.times.next(fields.time, &mut self.history);
+        let invocation = Fields { value: fields.input, error: None, ..fields.clone() };
+        self.event(&invocation, (start_ns, process, Type::Invoke), f, line)?;
+        self.process(fields, kind)?;
+        let end_ns = self.times.next(fields.end, &mut self.history);
+        if self.history.records.last().is_some_and(|start| end_ns < start.time_ns) {
+            return Err(Misread::new(
+                fields.at,
+                "an operation that ends after its start",
+                "one that ends before",
+            ));
+        }
+        self.event(fields, (end_ns, process, kind), f, line)
+    }
+
+    /// Where the file of another client may begin, times and indices begin again.
+    #[inline]
+    fn note_joint(&mut self, time_ns: u64, process: Process) {
+        self.is_at_joint = self.history.records.last().is_some_and(|last| time_ns < last.time_ns)
+            && matches!(process, Process::Client(id) if self.order.note_joint(id, &self.history));
+        if self.is_at_joint {
+            self.last_index = None;
+        }
     }
 
     fn event(
@@ -168,6 +254,9 @@ impl Loader {
             }
         }
         self.lines.push(index, line);
+        if fields.is_final {
+            self.first_final.get_or_insert(index);
+        }
         let error = fields.error.as_deref().filter(|_| kind != Type::Invoke || !self.is_alone());
         let label = self.history.labels.intern(kind, f, || Cow::Owned(f.to_owned()), error);
         self.history.push_record(time_ns, process, label, fields.value);
@@ -282,17 +371,6 @@ impl Loader {
         Ok(())
     }
 
-    /// The time; where there is none, that of the event before, or the position in a history without any times.
-    fn time_ns(&mut self, fields: &Fields<'_>) -> u64 {
-        self.dated |= fields.dated;
-        self.timed |= fields.time_ns.is_some();
-        match (fields.time_ns, self.history.records.last()) {
-            (Some(time_ns), _) => time_ns,
-            (None, Some(last)) if self.timed => last.time_ns,
-            (None, _) => self.history.len() as u64,
-        }
-    }
-
     /// Other tools take the time before they take the place in the history, so only in our own format is a time that
     /// runs backwards an error.
     #[cold]
@@ -316,7 +394,8 @@ impl Loader {
                 "\"invoke\"".into(),
             ),
             Problem::TimeBackwards { index, time_ns, before_ns }
-                if self.format == FileFormat::Jsonl && !self.order.may_be_by_end() =>
+                if self.format == FileFormat::Jsonl
+                    && !(self.order.may_be_by_end() || self.is_at_joint || self.synonyms.has_times()) =>
             {
                 misread(
                     format!(
@@ -338,16 +417,19 @@ impl Loader {
     /// Warns of the fields that were read under another name, and takes back the values of those that mean something
     /// else.
     fn finish_synonyms(&mut self) {
-        let (right, wrong) = std::mem::take(&mut self.synonyms).finish();
-        for used in right {
-            let (name, usual) = (self.key(&used.name), self.key(used.field.name()));
-            self.warnings.push(match used.field {
-                Field::Time => format!(
-                    "{name} is skipped, so the order of the lines is that of time; nanoseconds go \
-                    into {usual}"
-                ),
-                _ => format!("{name} is read as {usual} where that is missing"),
-            });
+        let (right, wrong, skipped) = std::mem::take(&mut self.synonyms).finish();
+        self.history.about.skipped = skipped.into();
+        for used in right.iter().filter(|used| !self.options.names(&used.name)) {
+            let usual = match used.role {
+                Role::Start => "start",
+                Role::End => "end",
+                role => role.field().name(),
+            };
+            // `Process` is no other name, and `time_ns` is that of squall's own tables.
+            if !used.name.eq_ignore_ascii_case(usual) && used.name != "time_ns" {
+                let (name, usual) = (self.key(&used.name), self.key(usual));
+                self.warnings.push(format!("{name} is read as {usual} where that is missing"));
+            }
         }
         // A completion without an invocation stands behind the one that was put before it. The last event may be torn.
         let (shift, events) = (usize::from(self.is_alone() && !self.invoked), self.history.len());
@@ -360,7 +442,30 @@ impl Loader {
         }
     }
 
-    /// Says what is to be said of the whole.
+    /// Sorts the events by time if the file refutes the order of its lines.
+    fn finish_order(&mut self) {
+        let why = if self.has_whole_operations {
+            by_start(&mut self.history);
+            None
+        } else if let Some(joint) = self.order.first_joint(&self.history) {
+            Some(format!(
+                "line {}: the file of another client begins; events were put in the order of their times, which is \
+                 right if the clients' clocks agree",
+                self.lines.of(joint)
+            ))
+        } else if self.order.is_by_end() {
+            let why = "events stand in the order in which operations ended; they were put in the order of their times";
+            Some(why.to_owned())
+        } else {
+            return;
+        };
+        if let Some(warnings) = by_time(&mut self.history) {
+            self.time_problem = None;
+            self.warnings.extend(why.into_iter().chain(warnings));
+        }
+    }
+
+    /// Completes the history and its warnings.
     pub(crate) fn finish(&mut self) {
         self.finish_synonyms();
         if !self.key_changes.is_empty() {
@@ -388,16 +493,12 @@ impl Loader {
             self.warnings
                 .push(format!("{which} have no invocations, so that it is not known which ran at once"));
         }
-        if self.order.is_by_end()
-            && let Some(warnings) = by_time(&mut self.history)
-        {
-            self.time_problem = None;
-            self.warnings.extend(warnings);
+        let is_indexed = self.last_index.is_some() || self.history.about.is_excerpt;
+        self.warnings.extend(self.times.finish(is_indexed, &mut self.history));
+        if let Some(first) = self.first_final.and_then(|at| self.history.records.get(at)) {
+            self.history.about.final_reads_ns = Some(first.time_ns);
         }
-        if self.dated {
-            let first = self.history.records.iter().map(|record| record.time_ns).min().unwrap_or(0);
-            self.history.records.iter_mut().for_each(|record| record.time_ns -= first);
-        }
+        self.finish_order();
         if let Some((problem, line)) = self.time_problem.take() {
             let more = match self.time_problems - 1 {
                 0 => String::new(),

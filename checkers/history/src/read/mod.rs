@@ -6,12 +6,14 @@ pub(crate) mod formats;
 pub(crate) mod frames;
 pub(crate) mod lines;
 pub(crate) mod loader;
+mod options;
 pub(crate) mod process_names;
 pub(crate) mod repeated_keys;
 pub(crate) mod sessions;
 pub(crate) mod shape;
 pub(crate) mod spans;
 pub(crate) mod synonyms;
+mod times;
 pub(crate) mod utf16;
 
 use std::fs::File;
@@ -34,6 +36,7 @@ use formats::{csv, dbcop, dbcop_json, detect, edn_file, etcd_report, jepsen_test
 use frames::Frames;
 use lines::read_lines;
 use loader::Loader;
+pub use options::ReadOptions;
 
 /// What the beginning of a text must show to tell its format.
 const HEAD_BYTES: usize = 4096;
@@ -87,7 +90,13 @@ pub fn read_file(path: impl AsRef<Path>) -> Result<Parsed, ReadError> {
 }
 
 /// As [`read_from`], in the format given or, if none is, the one that the content shows.
-pub fn read_in(mut source: impl Read, name: &str, format: Option<FileFormat>) -> Result<Parsed, ReadError> {
+pub fn read_in(source: impl Read, name: &str, format: Option<FileFormat>) -> Result<Parsed, ReadError> {
+    read_with(source, name, &ReadOptions::default().format(format))
+}
+
+/// As [`read_from`], with what the user states about the file.
+pub fn read_with(mut source: impl Read, name: &str, options: &ReadOptions) -> Result<Parsed, ReadError> {
+    let format = options.format;
     let mut magic = Vec::new();
     (&mut source).take(XZ.len() as u64).read_to_end(&mut magic).map_err(|e| unreadable(name, &e))?;
     let (is_gzip, is_xz) = (magic.starts_with(GZIP), magic == XZ);
@@ -110,7 +119,9 @@ pub fn read_in(mut source: impl Read, name: &str, format: Option<FileFormat>) ->
     if format.is_none() {
         detect::blank_preamble(&mut head);
     }
-    let format = match format.or_else(|| FileFormat::detect(&head)) {
+    let first_line = head.trim_ascii_start().split(|&byte| byte == b'\n').next().unwrap_or_default();
+    let as_table = || csv::separator_with(first_line, options).map(|_| FileFormat::Csv);
+    let format = match format.or_else(|| FileFormat::detect(&head)).or_else(as_table) {
         Some(format) => format,
         None => {
             let names = FileFormat::ALL.iter().map(|format| format.name()).collect::<Vec<_>>().join(", ");
@@ -118,11 +129,13 @@ pub fn read_in(mut source: impl Read, name: &str, format: Option<FileFormat>) ->
             return Err(misread.locate(name, &head, 1));
         }
     };
-    let mut loader = Loader::new(format);
+    let mut loader = Loader::new(format, options);
     let of_etcd = format == FileFormat::Jsonl && etcd_report::is_report(&head);
     let text = head.as_slice().chain(&mut frames);
     if of_etcd {
         whole(text, name, etcd_report::read, &mut loader)?
+    } else if format == FileFormat::Jsonl && json_op::spans_lines(&head) {
+        whole(text, name, json_op::sequence, &mut loader)?
     } else {
         stream(format, text, name, &mut loader)?
     }

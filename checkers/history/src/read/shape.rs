@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use super::fields::{Field, Fields};
+use super::fields::{Field, Fields, Stamp};
 use super::loader::Loader;
 use crate::store::value::Arena;
 use crate::syntax::cursor::Cursor;
@@ -79,10 +79,12 @@ impl Shapes {
             arena.truncate(before);
         }
         let begin = c.at;
+        loader.begin_event();
         let fields = parse(c, loader)?;
         if self.known.len() < SHAPES_MAX
             && !fields.needs_parser
-            && let Some(shape) = Shape::of(&c.text[begin..c.at], self.language)
+            && let Some(shape) =
+                Shape::of(&c.text[begin..c.at], self.language, |name| loader.field_in_last(name))
             && !self.known.contains(&shape)
         {
             self.last = self.known.len();
@@ -94,7 +96,7 @@ impl Shapes {
 
 impl Shape {
     /// That of an event which was read; `None` if it has a value that is not plain.
-    fn of(event: &[u8], language: Language) -> Option<Shape> {
+    fn of(event: &[u8], language: Language, field_of: impl Fn(&str) -> Option<Field>) -> Option<Shape> {
         let (quote, keyword) = match language {
             Language::Json => (b'"', false),
             Language::Edn => (b':', true),
@@ -110,7 +112,7 @@ impl Shape {
                 return (at + 1 == event.len() && (has_value || !shape.keyed)).then_some(shape);
             }
             let title = event[at..].strip_prefix(&[quote]).and_then(plain::name)?;
-            let field = Field::from_name(str::from_utf8(title).ok()?);
+            let field = field_of(str::from_utf8(title).ok()?);
             at += 1 + title.len();
             // The name is whole: `:value?` is another field than `:value`.
             event[at..].strip_prefix(if keyword { b" " } else { b"\"" })?;
@@ -197,7 +199,10 @@ impl Shape {
                 },
                 Field::Index | Field::Time => {
                     let (n, len) = natural(rest)?;
-                    *(if field == Field::Time { &mut fields.time_ns } else { &mut fields.index }) = Some(n);
+                    match field {
+                        Field::Time => fields.time = Some(Stamp::Number(n)),
+                        _ => fields.index = Some(n),
+                    }
                     len
                 }
                 Field::Type => {
@@ -278,6 +283,7 @@ mod tests {
             r#"{"type":"ok","f":"write","process":1,"key":"a","value":7}"#,
             r#"{"type":"ok","f":"write","value":[7,8],"node":"n2","process":"c 1","key":"a","try":[1]}"#,
             r#"{"time":1767225600123456789,"type":"ok","f":"write","process":1,"key":1,"node":3,"value":7}"#,
+            r#"{"ts":5,"client":1,"type":"ok","op":"write","value":7}"#,
             r#"{"type":"ok","f":"write","process":1,"key":null,"value":7,"error":null}"#,
         ];
         let edn = [
@@ -293,7 +299,8 @@ mod tests {
             json.map(|text| (text, Language::Json)).into_iter().chain(edn.map(|text| (text, Language::Edn)));
         for (event, language) in cases {
             let text = format!("{event}\n{event}                ");
-            let (mut loader, mut shapes) = (Loader::new(FileFormat::Jsonl), Shapes::new(language));
+            let (mut loader, mut shapes) =
+                (Loader::new(FileFormat::Jsonl, &Default::default()), Shapes::new(language));
             let mut c = Cursor::new(text.as_bytes());
             let parse = if language == Language::Json { json_op::op } else { edn_op::op };
             let first = shapes.read(&mut c, &mut loader, parse).unwrap();
@@ -311,8 +318,18 @@ mod tests {
     /// The key was lost, so that a delete was one of another key.
     #[test]
     fn a_key_needs_a_value_beside_it() {
-        assert!(Shape::of(br#"{"process":0,"type":"ok","f":"delete","key":"b"}"#, Language::Json).is_none());
-        assert!(Shape::of(b"{:process 0, :type :ok, :f :delete, :key \"b\"}", Language::Edn).is_none());
+        assert!(
+            Shape::of(
+                br#"{"process":0,"type":"ok","f":"delete","key":"b"}"#,
+                Language::Json,
+                Field::from_name
+            )
+            .is_none()
+        );
+        assert!(
+            Shape::of(b"{:process 0, :type :ok, :f :delete, :key \"b\"}", Language::Edn, Field::from_name)
+                .is_none()
+        );
     }
 
     #[test]
@@ -326,7 +343,7 @@ mod tests {
             r#"{"process":0,"type":"ok","f":"c\u0061s","value":[1,2]}"#,
             r#"{"process":0,"type":"ok","f":"cas","value":[1,2],"error":"x"}"#,
         ];
-        let shape = Shape::of(known.as_bytes(), Language::Json).unwrap();
+        let shape = Shape::of(known.as_bytes(), Language::Json, Field::from_name).unwrap();
         for event in others {
             let text = format!("{event}                ");
             let read = shape.read(&Cursor::new(text.as_bytes()), Language::Json, &mut Arena::default());

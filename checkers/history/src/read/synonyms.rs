@@ -1,117 +1,246 @@
-//! Other names that recorders give to the value, the key and the time of an event.
+//! Fields that recorders name differently, and those that are skipped.
 
 use serde_json::Value;
 
-use super::fields::{Field, Fields};
-use crate::Type;
+use super::fields::{Field, Fields, Stamp};
+use super::options::{ReadOptions, Role};
 use crate::meaning::keying::takes_no_argument;
+use crate::{Process, Type};
 
-/// The meaning of a field of another name. Of two that a completion has, the later one counts.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Role {
-    Key,
-    Time,
-    Argument,
-    Value,
-    Result,
+/// At most this many skipped fields are remembered.
+const SKIPPED_MAX: usize = 32;
+
+/// The fields of one event that do not have the name of a [`Field`].
+#[derive(Default)]
+pub(crate) struct Synonyms(Vec<(String, Value)>);
+
+/// The key and the value of an event, and for a whole operation in one record the value of its invocation.
+#[derive(Default)]
+pub(super) struct Values {
+    pub(super) key: Option<Value>,
+    pub(super) value: Value,
+    pub(super) input: Value,
 }
 
-const NAMES: [(Role, &[&str]); 5] = [
-    (Role::Key, &["k", "key", "register"]),
-    (Role::Time, &["t", "ts", "time", "time_ns", "time_ms", "timestamp"]),
-    (Role::Argument, &["input", "arg", "args"]),
-    (Role::Value, &["val", "value"]),
-    (Role::Result, &["output", "result", "ret", "return", "response"]),
-];
-
-impl Role {
-    fn field(self) -> Field {
-        match self {
-            Role::Key => Field::Key,
-            Role::Time => Field::Time,
-            _ => Field::Value,
-        }
-    }
-}
-
-/// The fields of one event that would be skipped, and may stand for one that it lacks. Case does not matter.
+/// How the events of a file have used other names so far.
 #[derive(Default)]
-pub(crate) struct Synonyms(Vec<(Role, String, Value)>);
-
-/// The other names that the events of a file have used so far.
-#[derive(Default)]
-pub(crate) struct Usage {
+pub(super) struct Usage {
     /// Names that stood beside the usual one, and so mean something else.
     unrelated: Vec<String>,
-    used: Vec<Used>,
+    pub(super) used: Vec<Used>,
+    /// The fields of clients' events that were not read.
+    skipped: Vec<String>,
+    /// The names in the last event that stand for the same field in every event of its shape.
+    pub(super) last: Vec<(String, Field)>,
 }
 
 /// A name that stood for a field.
-pub(crate) struct Used {
-    pub(crate) name: String,
-    pub(crate) field: Field,
+pub(super) struct Used {
+    pub(super) name: String,
+    pub(super) role: Role,
     /// The events that took their value from it.
-    pub(crate) events: Vec<usize>,
+    pub(super) events: Vec<usize>,
 }
 
 impl Usage {
-    fn note(&mut self, name: String, field: Field, event: usize) {
+    fn note(&mut self, name: String, role: Role, event: Option<usize>) {
         let at = self.used.iter().position(|used| used.name == name).unwrap_or(self.used.len());
         if at == self.used.len() {
-            self.used.push(Used { name, field, events: Vec::new() });
+            self.used.push(Used { name, role, events: Vec::new() });
         }
-        self.used[at].events.extend((field == Field::Value).then_some(event));
+        self.used[at].events.extend(event.filter(|_| role.field() == Field::Value));
     }
 
-    /// The names that stood for a field rightly, and those of values that a later event showed to mean something else.
-    pub(crate) fn finish(self) -> (Vec<Used>, Vec<Used>) {
-        self.used
-            .into_iter()
-            .partition(|used| used.field != Field::Value || !self.unrelated.contains(&used.name))
+    fn skip(&mut self, name: String) {
+        if self.skipped.len() < SKIPPED_MAX && !self.skipped.contains(&name) {
+            self.skipped.push(name);
+        }
+    }
+
+    pub(super) fn has_skipped(&self) -> bool {
+        !self.skipped.is_empty()
+    }
+
+    /// Whether times were taken from a field of another name.
+    pub(super) fn has_times(&self) -> bool {
+        self.used.iter().any(|used| used.role.field() == Field::Time)
+    }
+
+    /// The names that stood for a field rightly, those of values that a later event showed to mean something else, and
+    /// the skipped fields.
+    pub(super) fn finish(self) -> (Vec<Used>, Vec<Used>, Vec<String>) {
+        let is_right =
+            |used: &Used| used.role.field() != Field::Value || !self.unrelated.contains(&used.name);
+        let (right, wrong) = self.used.into_iter().partition(is_right);
+        (right, wrong, self.skipped)
     }
 }
+
+/// One event while its other fields are resolved.
+pub(super) struct Event<'e, 'a> {
+    pub(super) fields: &'e mut Fields<'a>,
+    pub(super) values: &'e mut Values,
+    /// The bits of the fields that it has under their own names.
+    pub(super) named: u32,
+    /// Its position in the history.
+    pub(super) index: usize,
+    /// Whether a record was an invocation, so that no record is a whole operation.
+    pub(super) has_invocations: bool,
+}
+
+type Found = (Role, String, Value);
 
 impl Synonyms {
     /// Notes a field of an unknown name.
     pub(crate) fn note(&mut self, name: &str, value: Value) {
-        let role = NAMES.iter().find(|(_, names)| names.iter().any(|known| known.eq_ignore_ascii_case(name)));
-        self.0.extend(role.map(|&(role, _)| (role, name.to_owned(), value)));
+        self.0.push((name.to_owned(), value));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Fills in the key and the value of an event of a client. `named` has the bits of the fields that it has under
-    /// their own names.
-    pub(crate) fn fill(
-        mut self,
-        fields: &mut Fields<'_>,
-        named: u32,
-        (key, value): (&mut Option<Value>, &mut Value),
-        (usage, event): (&mut Usage, usize),
-    ) {
-        self.0.retain(|(role, name, _)| {
-            if named & role.field().bit() != 0 && !usage.unrelated.contains(name) {
+    /// Fills in the fields that an event lacks.
+    pub(super) fn fill(self, mut event: Event<'_, '_>, options: &ReadOptions, usage: &mut Usage) {
+        let (mut found, mut skipped) = (Vec::new(), Vec::new());
+        for (name, value) in self.unnested(&mut event, options) {
+            match options.role_of(&name).or_else(|| nested_role(&name, options)) {
+                Some(role) => found.push((role, name, value)),
+                None if name.starts_with("final") && value == true => event.fields.mark_final(),
+                None => skipped.push(name),
+            }
+        }
+        // Porcupine calls the time of a completion `Return`.
+        if found.iter().any(|(role, name, _)| *role == Role::Start && name.eq_ignore_ascii_case("call")) {
+            let returns = found.iter_mut().filter(|(_, name, _)| name.eq_ignore_ascii_case("return"));
+            returns.for_each(|(role, ..)| *role = Role::End);
+        }
+        found.sort_by_key(|(role, ..)| *role);
+        let values = found.split_off(found.partition_point(|(role, ..)| *role < Role::Key));
+        for one in found {
+            skipped.extend(event.take_field(one, usage));
+        }
+        if event.fields.process == Some(Process::Nemesis) {
+            event.fields.needs_parser |= !values.is_empty() || !skipped.is_empty();
+            return;
+        }
+        skipped.extend(event.take_values(values, options, usage));
+        skipped.into_iter().for_each(|name| usage.skip(name));
+    }
+
+    /// The fields, where objects are replaced by their entries if the user has named one of those, or if the function
+    /// stands in the input, as with Porcupine.
+    fn unnested(self, event: &mut Event<'_, '_>, options: &ReadOptions) -> Vec<(String, Value)> {
+        let is_call = |(name, value): &(String, Value)| {
+            let mut entries = value.as_object().into_iter().flatten();
+            options.role_of(name) == Some(Role::Input)
+                && entries.any(|(entry, _)| options.role_of(entry) == Some(Role::F))
+        };
+        let has_f = event.named & Field::F.bit() != 0
+            || self.0.iter().any(|(name, _)| options.role_of(name) == Some(Role::F));
+        let is_nested = !has_f && self.0.iter().any(is_call);
+        let mut all = Vec::with_capacity(self.0.len());
+        for (name, value) in self.0 {
+            let is_named = |(_, own): &(Role, String)| {
+                own.strip_prefix(name.as_str()).is_some_and(|rest| rest.starts_with('.'))
+            };
+            let is_split = options.roles.iter().any(is_named)
+                || (is_nested && matches!(options.role_of(&name), Some(Role::Input | Role::Output)));
+            event.fields.needs_parser |= is_split;
+            match value {
+                Value::Object(entries) if is_split => {
+                    all.extend(entries.into_iter().map(|(entry, value)| (format!("{name}.{entry}"), value)));
+                }
+                value => all.push((name, value)),
+            }
+        }
+        all
+    }
+}
+
+/// The role of an entry of an input or an output, such as `Input.key`.
+fn nested_role(name: &str, options: &ReadOptions) -> Option<Role> {
+    let (outer, inner) = name.split_once('.')?;
+    match (options.role_of(outer)?, options.role_of(inner)?) {
+        (outer @ (Role::Input | Role::Output), Role::Value) => Some(outer),
+        (Role::Input, inner @ (Role::F | Role::Key)) => Some(inner),
+        _ => None,
+    }
+}
+
+impl Event<'_, '_> {
+    /// Takes a field other than the key and the value. Returns its name if it is skipped.
+    fn take_field(&mut self, (role, name, value): Found, usage: &mut Usage) -> Option<String> {
+        let (fields, field) = (&mut *self.fields, role.field());
+        let is_client = fields.process != Some(Process::Nemesis);
+        let may_be_whole = !self.has_invocations && fields.kind != Some(Type::Invoke);
+        let is_taken = match role {
+            Role::Start if may_be_whole && Stamp::of(&value).is_ok_and(|start| start.is_some()) => {
+                (fields.is_whole, fields.needs_parser) = (is_client, true);
+                fields.set(field, value).is_ok()
+            }
+            Role::End if fields.is_whole => Stamp::of(&value).map(|end| fields.end = end).is_ok(),
+            Role::Start | Role::End => false,
+            _ if self.named & field.bit() != 0 => false,
+            _ => {
+                let is_taken = fields.set(field, value).is_ok();
+                // The next event may have a value that fits.
+                fields.needs_parser |= !is_taken;
+                usage.last.extend(is_taken.then(|| (name.clone(), field)));
+                is_taken
+            }
+        };
+        if !is_taken {
+            return Some(name);
+        }
+        self.named |= field.bit();
+        usage.note(name, role, None);
+        None
+    }
+
+    /// Takes the key and the value. Returns the names of the fields that are skipped.
+    fn take_values(&mut self, found: Vec<Found>, options: &ReadOptions, usage: &mut Usage) -> Vec<String> {
+        let (fields, values) = (&mut *self.fields, &mut *self.values);
+        let f = options.function_of(fields.f.as_deref().unwrap_or_default()).to_ascii_lowercase();
+        let is_end = fields.kind != Some(Type::Invoke);
+        let returns = is_end && takes_no_argument(&f);
+        let names_object = matches!(&*f, "delete" | "acquire" | "release");
+        if fields.is_whole && (!returns || names_object) {
+            values.input = values.value.clone();
+        }
+        let mut skipped = Vec::new();
+        for (role, name, found) in found {
+            // A record may have all fields always, with null for those that say nothing.
+            let is_only_result =
+                role == Role::Output && values.value.is_null() && (returns || found.is_null());
+            let is_beside = self.named & role.field().bit() != 0 && !is_only_result && !options.names(&name);
+            if is_beside && !usage.unrelated.contains(&name) {
                 usage.unrelated.push(name.clone());
             }
-            !usage.unrelated.contains(name)
-        });
-        fields.needs_parser = self.0.iter().any(|(role, ..)| *role != Role::Time);
-        let is_end = fields.kind != Some(Type::Invoke);
-        let returns = is_end && fields.f.as_deref().is_some_and(takes_no_argument);
-        self.0.sort_by_key(|(role, ..)| *role);
-        for (role, name, found) in self.0 {
-            match role {
-                Role::Key => *key = Some(found),
-                Role::Time => {}
-                // The completion of a read may repeat its argument, and leave out a result of null.
-                Role::Argument if returns => continue,
-                // A struct with all fields has null for those that say nothing.
-                _ if found.is_null() && !returns => continue,
-                _ => *value = found,
+            if usage.unrelated.contains(&name) {
+                skipped.push(name);
+                continue;
             }
-            usage.note(name, role.field(), event);
+            fields.needs_parser = true;
+            match role {
+                Role::Key => values.key = Some(found),
+                Role::Input if fields.is_whole && returns => {
+                    values.input = if values.key.is_some() { Value::Null } else { found };
+                }
+                // The completion of a read may repeat its argument, and leave out a result of null.
+                Role::Input if returns => continue,
+                _ if found.is_null() && !returns => continue,
+                // The output of a write is a status.
+                Role::Output
+                    if fields.is_whole && matches!(&*f, "write" | "put" | "set" | "append" | "add") => {}
+                Role::Output => values.value = found,
+                _ if fields.is_whole && (!returns || names_object) => {
+                    (values.input, values.value) = (found.clone(), found);
+                }
+                _ => values.value = found,
+            }
+            usage.note(name, role, Some(self.index).filter(|_| !fields.is_whole));
         }
+        skipped
     }
 }

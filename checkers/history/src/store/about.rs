@@ -26,6 +26,10 @@ pub(crate) struct About {
     pub(crate) initial: Value,
     /// The format of the file that it was read from.
     pub(crate) format: Option<crate::FileFormat>,
+    /// The fields of that file that were not read.
+    pub(crate) skipped: std::sync::Arc<[String]>,
+    /// The time of the first read that is marked as final.
+    pub(crate) final_reads_ns: Option<u64>,
     /// The run that recorded it.
     pub(crate) origin: Option<Origin>,
     /// Whether it holds only some events of that run, as a witness does.

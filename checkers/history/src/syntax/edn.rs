@@ -14,6 +14,8 @@ enum Frame {
     /// A list, vector or set, and what closes it.
     Seq(Vec<Value>, u8),
     Map(Map<String, Value>, Option<String>),
+    /// The prefix of the keys of the map that follows, as in `#:db{:code 1}`.
+    Namespace(String),
     Tag,
     Discard,
 }
@@ -45,7 +47,7 @@ pub(crate) fn value(c: &mut Cursor<'_>, depth_max: usize) -> Parse<Value> {
                 Some(key) => drop(map.insert(key, done)),
                 None => *key = Some(printed(done)),
             },
-            Some(Frame::Discard) => drop(stack.pop()),
+            Some(Frame::Discard | Frame::Namespace(_)) => drop(stack.pop()),
         }
     }
 }
@@ -111,6 +113,15 @@ fn open(c: &mut Cursor<'_>) -> Parse<Opened> {
             c.at += 1;
             return Ok(Opened::Frame(Frame::Seq(Vec::new(), b'}')));
         }
+        (_, Some(b':')) => {
+            c.at += 1;
+            let namespace = text(c)?.to_owned();
+            skip_blank(c);
+            if c.peek() != Some(b'{') {
+                return Err(c.misread("a map after its namespace"));
+            }
+            Frame::Namespace(namespace)
+        }
         (_, Some(b'_')) => {
             c.at += 1;
             return Ok(Opened::Frame(Frame::Discard));
@@ -124,7 +135,14 @@ fn open(c: &mut Cursor<'_>) -> Parse<Opened> {
 fn close(c: &mut Cursor<'_>, stack: &mut Vec<Frame>) -> Parse<Value> {
     let done = match (stack.pop(), c.peek()) {
         (Some(Frame::Seq(items, close)), Some(found)) if close == found => Value::Array(items),
-        (Some(Frame::Map(map, None)), Some(b'}')) => Value::Object(map),
+        (Some(Frame::Map(map, None)), Some(b'}')) => {
+            match stack.pop_if(|it| matches!(it, Frame::Namespace(_))) {
+                Some(Frame::Namespace(namespace)) => {
+                    map.into_iter().map(|(key, value)| (qualified(&namespace, key), value)).collect()
+                }
+                _ => Value::Object(map),
+            }
+        }
         (Some(Frame::Seq(_, close)), _) => {
             return Err(c.misread(format!("a value or \"{}\"", char::from(close))));
         }
@@ -134,6 +152,15 @@ fn close(c: &mut Cursor<'_>, stack: &mut Vec<Frame>) -> Parse<Value> {
     };
     c.at += 1;
     Ok(done)
+}
+
+/// A key of a map with a namespace. Numbers and keys with a namespace of their own keep their names.
+fn qualified(namespace: &str, key: String) -> String {
+    match key.strip_prefix("_/") {
+        Some(plain) => plain.to_owned(),
+        None if key.contains('/') || key.parse::<f64>().is_ok() => key,
+        None => format!("{namespace}/{key}"),
+    }
 }
 
 /// A key as text.

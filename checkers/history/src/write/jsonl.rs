@@ -132,6 +132,9 @@ fn write_header(history: &History, out: &mut Vec<u8>) {
     if let Some(origin) = history.origin() {
         header.insert("run".into(), serde_json::json!(origin));
     }
+    if let Some(time_ns) = history.final_reads_ns() {
+        header.insert("final_reads_ns".into(), time_ns.into());
+    }
     if history.about.is_excerpt {
         header.insert("excerpt".into(), true.into());
     }

@@ -112,12 +112,16 @@ impl SetFull {
         let mut undecided = None;
         for set in &mut sets.list {
             held.push(set.read_all(calls, self.independent)?);
-            tally.judge(calls, set);
+            let stable = tally.judge(calls, set);
             if self.linearizable && set.may_be_out_of_order {
                 order::judge(calls, set, self.independent, &mut tally.found)?;
             }
             // Whatever a later read returns, a set that is linearizable so far is that.
-            let is_read = if self.linearizable { !set.reads.is_empty() } else { set.read_after_last_add() };
+            let is_read = match self.linearizable {
+                true => !set.reads.is_empty(),
+                // A run ends with final reads. Other recorders may stop at any time.
+                false => set.read_after_last_add() || (stable > 0 && !calls.history.is_of_run()),
+            };
             if !is_read {
                 let of = set.key.as_ref().map_or_else(String::new, |key| format!(" of key {key}"));
                 let why = format!("no ok read{of} began after the last acknowledged add; add a final read");
@@ -126,6 +130,10 @@ impl SetFull {
         }
         if sets.list.is_empty() {
             undecided = Some("no ok read began after the last acknowledged add; add a final read".into());
+        }
+        let count = |what| tally.counts.get(what).copied().unwrap_or(0);
+        if !self.linearizable && count("stable") == 0 && count("never_read") > 0 {
+            undecided.get_or_insert_with(|| "no add was acknowledged, and no element was read".into());
         }
         Ok(tally.verdict(undecided))
     }
@@ -184,7 +192,8 @@ struct Counts {
 }
 
 impl Tally<'_> {
-    fn judge(&mut self, calls: &Calls<'_>, set: &mut Set) {
+    /// Judges one set, and returns the number of its stable elements.
+    fn judge(&mut self, calls: &Calls<'_>, set: &mut Set) -> usize {
         let mut counts = Counts::default();
         let mut out_of_order = true;
         for (id, element) in set.elements.iter().enumerate() {
@@ -250,6 +259,7 @@ impl Tally<'_> {
         ] {
             *self.counts.entry(what).or_default() += count;
         }
+        counts.stable
     }
 
     fn verdict(mut self, undecided: Option<String>) -> Verdict {

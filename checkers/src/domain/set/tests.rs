@@ -66,7 +66,7 @@ fn an_element_of_unknown_outcome_is_lost_once_it_was_read_and_recovered_if_it_st
     let kept = [("add", json!(1), Type::Info), ("read", json!([1]), OK)];
     assert_eq!(check(&kept).stats["recovered"], json!(1));
     let never = [("add", json!(1), Type::Info), ("read", json!([]), OK)];
-    assert_eq!((check(&never).valid, &check(&never).stats["never_read"]), (Valid::True, &json!(1)));
+    assert_eq!((check(&never).valid, &check(&never).stats["never_read"]), (Valid::Unknown, &json!(1)));
 }
 
 #[test]
@@ -95,8 +95,11 @@ fn phantoms_duplicates_and_failed_adds_that_show() {
 }
 
 #[test]
-fn without_a_read_after_the_last_add_nothing_is_known() {
-    let verdict = check(&[("add", json!(1), OK), ("read", json!([1]), OK), ("add", json!(2), OK)]);
+fn a_run_needs_a_read_after_its_last_add() {
+    let mut history = history(&[("add", json!(1), OK), ("read", json!([1]), OK), ("add", json!(2), OK)]);
+    assert_eq!(SetFull::new().check(&history).valid, Valid::True);
+    history.set_origin(crate::history::Origin { workload: "set".into(), model: None });
+    let verdict = SetFull::new().check(&history);
     assert_eq!(verdict.valid, Valid::Unknown);
     assert!(verdict.reason.unwrap().contains("no ok read"));
     assert_eq!(check(&[("add", json!(1), OK), ("read", Value::Null, Type::Fail)]).valid, Valid::Unknown);
@@ -189,7 +192,11 @@ fn kinds(ops: &[Whole], linearizable: bool) -> BTreeSet<&'static str> {
     let last_add =
         ops.iter().filter(|op| op.f == "add" && op.ok() && !linearizable).map(|op| op.complete).max();
     let last_read = reads.iter().map(|(op, _)| op.invoke).max();
-    if kinds.is_empty() && last_read.is_none_or(|read| last_add.is_some_and(|add| read < add)) {
+    let is_read = last_read.is_some_and(|read| last_add.is_none_or(|add| add < read));
+    let is_seen = reads.iter().any(|(_, list)| !list.is_empty());
+    let is_tried = ops.iter().any(|op| op.f == "add" && op.kind != Type::Fail);
+    let is_decided = if linearizable { is_read } else { is_seen || (is_read && !is_tried) };
+    if kinds.is_empty() && !is_decided {
         kinds.insert("unknown");
     }
     kinds

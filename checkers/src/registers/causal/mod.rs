@@ -303,7 +303,7 @@ impl Checker for Causal {
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         registers::judge(self, history, budget, |kv| {
             let findings = self.examine(kv, budget).map_err(Stop::from)?;
-            Ok(self.verdict(kv, findings, budget))
+            Ok(registers::with_own_mismatch(self.verdict(kv, findings, budget), kv))
         })
     }
 }

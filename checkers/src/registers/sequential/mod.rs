@@ -24,7 +24,7 @@ use crate::entry::{self, CheckerEntry};
 use crate::history::text::count;
 use crate::objects::linear::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use crate::objects::linear::meter::Limit;
-use crate::registers::{self, Describer, Kv, Sessions, Source};
+use crate::registers::{self, Describer, Kv, KvOp, Sessions, Source};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
@@ -33,6 +33,9 @@ const STEPS_MAX: u64 = 50_000_000;
 
 /// Operations times sessions from which a witness is still cut.
 const CUT_MAX: usize = 2_000_000;
+
+/// The lengths of the stretches of operations that are judged before the whole history.
+const STRETCHES: [usize; 2] = [512, 8192];
 
 /// The ready-made checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[CheckerEntry {
@@ -85,8 +88,7 @@ impl Sequential {
     }
 
     fn decide(self, kv: &Sessions, budget: &Budget) -> Result<Outcome, Spent> {
-        let unreadable = |source| matches!(source, Source::ThinAir | Source::Aborted(_));
-        if kv.ops.iter().any(|op| unreadable(op.source)) {
+        if kv.ops.iter().any(is_unreadable) {
             return Ok(Outcome { found: Found::None, placed: 0, steps: 0 });
         }
         if linearizable(kv, budget)? {
@@ -103,7 +105,37 @@ impl Sequential {
         Ok(Outcome { found, placed: search.most, steps: order.steps + search.steps })
     }
 
-    fn explain(self, kv: &Kv, budget: &Budget) -> Anomaly {
+    /// A stretch of the history whose constraints are cyclic by themselves, in the order of events. Most violations are
+    /// that local, and the stretches around the others are linearizable, which is quick to see.
+    fn refuted_stretch(kv: &Kv, budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+        let mut lengths = STRETCHES.into_iter().filter(|length| 4 * length <= kv.ops.len()).peekable();
+        if lengths.peek().is_none() || kv.ops.iter().any(is_unreadable) || linearizable(kv, budget)? {
+            return Ok(None);
+        }
+        let by_event = kv.by_event();
+        for length in lengths {
+            let mut unordered = 0;
+            for start in (0..by_event.len()).step_by(length / 2) {
+                let stretch = &by_event[start..by_event.len().min(start + length)];
+                let cut = kv.cut(&kv.with_sources(stretch));
+                if linearizable(&cut, budget)? {
+                    continue;
+                }
+                if Order::new(&cut, budget)?.is_none() {
+                    return Ok(Some(stretch.to_vec()));
+                }
+                // Stale reads are the rule in this history, so the stretches would cost as much as the whole.
+                unordered += cut.ops.len();
+                if unordered > by_event.len() / 2 {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// The anomaly, with a small witness among `ops`, which have no order and stand in the order of events.
+    fn explain(self, kv: &Kv, mut ops: Vec<u32>, budget: &Budget) -> Anomaly {
         let describer = Describer { kv, within: None };
         if let Some(anomaly) = describer.unwritten_read() {
             return anomaly;
@@ -115,14 +147,10 @@ impl Sequential {
                 self.decide(&cut, budget).is_ok_and(|outcome| outcome.found == Found::None)
             }
         };
-        let mut ops: Vec<u32> = (0..kv.ops.len() as u32).collect();
         let can_be_cut = ops.len().saturating_mul(kv.sessions()) <= CUT_MAX;
-        // In the order of events, so that the first operations that fail are found.
-        let cut = can_be_cut.then(|| minimal(&kv.by_event(), fails)).filter(|_| budget.ask().is_ok());
+        let cut = can_be_cut.then(|| minimal(&ops, fails)).filter(|_| budget.ask().is_ok());
         let small = cut.is_some();
-        if let Some(cut) = cut {
-            ops = kv.with_sources(&cut);
-        }
+        ops = kv.with_sources(&cut.unwrap_or(ops));
         let names: Vec<String> = ops.iter().take(20).map(|&op| describer.name(op)).collect();
         let sentence = if small {
             format!("no one order that respects each process fits {}", names.join("; "))
@@ -141,6 +169,11 @@ impl Sequential {
         }
         anomaly
     }
+}
+
+/// Whether it read a value that no successful write wrote.
+fn is_unreadable(op: &KvOp) -> bool {
+    matches!(op.source, Source::ThinAir | Source::Aborted(_))
 }
 
 /// Whether the operations on each key have an order that respects that of their events, which that of each session is
@@ -184,13 +217,17 @@ impl Checker for Sequential {
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         registers::judge(self, history, budget, |kv| {
-            let outcome = self.decide(kv, budget)?;
+            let stretch = Sequential::refuted_stretch(kv, budget)?;
+            let outcome = match stretch {
+                Some(_) => Outcome { found: Found::None, placed: 0, steps: 0 },
+                None => self.decide(kv, budget)?,
+            };
             let n = kv.ops.len();
             // Reads of several writes lose their doubt only where the history is linearizable.
             let implied = kv.ambiguous.is_none() && kv.ops.iter().any(|op| op.source == Source::Several);
             let verdict = match (if implied { Found::Order } else { outcome.found }, &kv.ambiguous) {
                 (Found::None, _) => {
-                    let anomaly = self.explain(kv, budget);
+                    let anomaly = self.explain(kv, stretch.unwrap_or_else(|| kv.by_event()), budget);
                     Verdict::invalid(self.name(), anomaly.sentence.clone(), vec![anomaly])
                 }
                 (_, Some(reason)) => Verdict::unknown(self.name(), reason),
@@ -206,6 +243,7 @@ impl Checker for Sequential {
                     ),
                 ),
             };
+            let verdict = registers::with_own_mismatch(verdict, kv);
             Ok(verdict.stat("operations", n).stat("sessions", kv.sessions()).stat("steps", outcome.steps))
         })
     }

@@ -109,8 +109,23 @@ fn a_witness_is_not_shrunk_once_the_budget_is_spent() {
     let (plenty, spent) =
         (crate::Budget::default(), crate::Budget::default().time(std::time::Duration::ZERO));
     let kv = crate::registers::resolve(&history, true, &plenty).ok().unwrap();
-    let explained = |budget| crate::Sequential::default().explain(&kv, budget);
+    let explained = |budget| crate::Sequential::default().explain(&kv, kv.by_event(), budget);
     let (small, whole) = (explained(&plenty), explained(&spent));
     assert!(whole.sentence.ends_with("fits the 5 operations"), "{}", whole.sentence);
     assert!(small.witness.len() < whole.witness.len(), "{small:?}");
+}
+
+/// Shrinking began with the whole history, and gave no answer at 10^5 operations.
+#[test]
+fn a_local_violation_in_a_long_history_is_found_without_ordering_the_whole() {
+    let mut clients = squall_testkit::histories::endless::Endless::new("register", 1);
+    let mut events: Vec<Op> = (0..600).flat_map(|_| clients.round()).collect();
+    for (f, value) in [("write", 1), ("write", 2), ("read", 1)] {
+        let op = Op::new(f).value(json!([-1, value]));
+        events.extend([op.clone().value(json!([-1, (f == "write").then_some(value)])), op.kind(Type::Ok)]);
+    }
+    events.extend((0..600).flat_map(|_| clients.round()));
+    let verdict = Sequential::default().check(&events.into_iter().collect());
+    assert_eq!((verdict.valid, verdict.stats["steps"].as_u64()), (Valid::False, Some(0)));
+    assert_eq!(verdict.anomalies[0].witness.len(), 3);
 }

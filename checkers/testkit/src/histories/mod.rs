@@ -2,6 +2,7 @@
 
 mod arbitrary;
 pub mod collections;
+pub mod endless;
 pub mod foreign;
 pub mod isolated;
 pub mod registers;

@@ -27,7 +27,9 @@ fn a_value_or_a_key_may_have_another_name() {
                 json.replace("{\"", "{:").replace(",\"", " :").replace("\":", " ").replace("null", "nil");
             for text in [json, edn] {
                 is(valid, "", &text);
-                assert!(matches!(&parsed(&text).warnings[..], [one] if one.contains(other)), "{text}");
+                let warnings = parsed(&text).warnings;
+                let is_named = matches!(&warnings[..], [one] if one.contains(other));
+                assert!(if other == "Value" { warnings.is_empty() } else { is_named }, "{text}");
             }
         }
     }
@@ -63,7 +65,7 @@ fn neither_an_argument_nor_a_status_is_the_result_of_a_read() {
 #[test]
 fn a_time_of_another_name_has_a_warning() {
     let text = timed("0 invoke read null 1;0 ok read null 2");
-    assert!(parsed(&text.replace("time", "timestamp")).warnings[0].starts_with("\"timestamp\" is skipped"));
+    assert!(parsed(&text.replace("time", "timestamp")).warnings[0].starts_with("\"timestamp\" is read as"));
     let quoted = timed(r#"0 invoke read null "1767225600000000000";0 ok read null "1767225600000000007""#);
     assert_eq!(parsed(&quoted).history.end_ns(), 7);
 }

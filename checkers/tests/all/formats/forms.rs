@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use serde_json::{Value, json};
-use squall_checkers::history::read;
+use squall_checkers::history::{ReadOptions, read, read_with};
 use squall_checkers::registry::{Facts, find_model, fitting};
 use squall_checkers::{Valid, Verdict};
 use squall_testkit::Random;
@@ -178,6 +178,50 @@ fn columns(events: &[Event<'_>], [open, between, close]: [&str; 3]) -> String {
     text
 }
 
+/// The objects with other names for some fields.
+fn renamed(objects: &[Value], names: &[(&str, &str)]) -> Vec<Value> {
+    let rename = |(name, value): (&String, &Value)| {
+        let other = names.iter().find(|(usual, _)| usual == name);
+        (other.map_or(name.as_str(), |(_, other)| other).to_owned(), value.clone())
+    };
+    objects.iter().map(|object| object.as_object().unwrap().iter().map(rename).collect()).collect()
+}
+
+/// The objects with another value in one field.
+fn changed(objects: &[Value], field: &str, change: impl Fn(&Value) -> Value) -> Vec<Value> {
+    let mut objects = objects.to_vec();
+    objects.iter_mut().for_each(|object| object[field] = change(&object[field]));
+    objects
+}
+
+/// One object for each operation, with its start and its end.
+fn whole_operations(by_end: &[Event<'_>], fields: impl Fn(&Call, u64, u64) -> Value) -> Vec<Value> {
+    by_end.chunks(2).map(|pair| fields(pair[0].0, pair[0].2, pair[1].2)).collect()
+}
+
+/// Porcupine's `Operation` as Go writes it. It has no outcome, so this form adds one.
+fn porcupine(call: &Call, start: u64, end: u64) -> Value {
+    let input = json!({"Op": f(call), "Key": call.key, "Value": known(call, false)});
+    let output = json!({"Value": if call.writes { Value::Null } else { known(call, true) }});
+    json!({
+        "ClientId": call.process, "Input": input, "Call": start, "Output": output, "Return": end, "Status": call.end
+    })
+}
+
+fn with_start_and_end(call: &Call, start: u64, end: u64) -> Value {
+    let (process, value) = (call.process, known(call, true));
+    json!({
+        "process": process, "type": call.end, "f": f(call), "key": call.key, "value": value, "start": start, "end": end
+    })
+}
+
+fn csv_with_spaces(events: &[Event<'_>]) -> String {
+    let row = |&(call, ends, _): &Event<'_>| {
+        format!("{}, {}, {}, {}, {}\n", call.process, kind(call, ends), f(call), call.key, known(call, ends))
+    };
+    events.iter().map(row).fold("Process, Type, F, Key, Value\n".to_owned(), |text, row| text + &row)
+}
+
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
@@ -195,6 +239,15 @@ fn forms(calls: &[Call]) -> Vec<(&'static str, Vec<u8>)> {
     let own = |fields: Fields| objects(&events, fields, number);
     let named = objects(&events, inside, |process| json!(format!("client-{process}")));
     let plain = own(inside);
+    let capitals = |name: &Value| json!(name.as_str().unwrap().to_uppercase());
+    let since_1970 = |per_second: u64| {
+        // Events are numbered instead, so that even seconds keep them apart.
+        let rank = |time: &Value| events.iter().position(|event| *time == event.2).unwrap() as u64;
+        changed(&plain, "time", |time| json!(1_790_000_000 * per_second + rank(time)))
+    };
+    let mut by_process = events.clone();
+    by_process.sort_by_key(|(call, ..)| call.process);
+    let other_names = [("process", "client_id"), ("type", "Status"), ("f", "op"), ("time", "timestamp")];
     let texts = [
         ("JSON lines", lines(&plain)),
         ("a JSON array", json!(plain).to_string()),
@@ -220,6 +273,17 @@ fn forms(calls: &[Call]) -> Vec<(&'static str, Vec<u8>)> {
         ("named processes", lines(&named)),
         ("written at the end, JSON", lines(&objects(&by_end, inside, number))),
         ("written at the end, EDN", edn_lines(&objects(&by_end, inside, number))),
+        ("other names", lines(&renamed(&plain, &other_names))),
+        ("capitals", lines(&changed(&changed(&plain, "type", capitals), "f", capitals))),
+        ("printed by jq", plain.iter().fold(String::new(), |text, object| text + &format!("{object:#}\n"))),
+        ("CSV with spaces", csv_with_spaces(&events)),
+        ("seconds since 1970", lines(&since_1970(1))),
+        ("milliseconds since 1970", lines(&since_1970(1000))),
+        ("seconds with a point", lines(&changed(&plain, "time", |time| json!(time.as_f64().unwrap() / 1e9)))),
+        ("files of clients, joined", lines(&objects(&by_process, inside, number))),
+        ("a line for each operation", lines(&whole_operations(&by_end, with_start_and_end))),
+        ("Porcupine's operations", json!(whole_operations(&by_end, porcupine)).to_string()),
+        ("names that the user states", lines(&stated(&own(beside)))),
         ("transactions", lines(&own(txn))),
         ("transactions by other names", edn_lines(&own(txn_by_other_names))),
     ];
@@ -227,10 +291,27 @@ fn forms(calls: &[Call]) -> Vec<(&'static str, Vec<u8>)> {
     texts.into_iter().map(|(name, text)| (name, text.into_bytes())).chain(packed).collect()
 }
 
+/// The objects with names that only [`options_for`] explains.
+fn stated(objects: &[Value]) -> Vec<Value> {
+    let fetching = changed(objects, "f", |f| if f == "read" { json!("fetch") } else { f.clone() });
+    renamed(&fetching, &[("key", "path"), ("value", "payload")])
+}
+
+fn options_for(text: &str) -> ReadOptions {
+    let options = ReadOptions::default();
+    match text.contains("payload") {
+        true => {
+            options.field("key", "path").unwrap().field("value", "payload").unwrap().function("fetch", "read")
+        }
+        false => options,
+    }
+}
+
 /// The verdicts of the model that fits and of a weak one.
 fn judge(text: &[u8]) -> [Verdict; 2] {
+    let shown = String::from_utf8_lossy(text);
     let history =
-        read(text, "h").unwrap_or_else(|error| panic!("{error}\n{}", String::from_utf8_lossy(text))).history;
+        read_with(text, "h", &options_for(&shown)).unwrap_or_else(|error| panic!("{error}\n{shown}")).history;
     let facts = Facts::of(&history);
     let weak = find_model("serializable").unwrap().checker(&facts);
     [fitting(&facts), weak].map(|entry| (entry.unwrap().build)(&facts).check(&history))
@@ -316,18 +397,5 @@ fn each_form_means_what_it_says() {
         );
         let verdict = (entry.build)(&facts).check(&history);
         assert_eq!(verdict.valid, expected, "{name}: {verdict:#?}");
-    }
-}
-
-#[test]
-fn times_are_nanoseconds_or_refused() {
-    let at = |time: &str| format!("{{\"process\":0,\"type\":\"invoke\",\"f\":\"read\",\"time\":{time}}}\n");
-    let read_at = |time: &str| read(at(time).as_bytes(), "h").map(|parsed| parsed.history.get(0).time_ns());
-    for (time, expected) in [("5", 5), ("2.5E9", 2_500_000_000), ("-1", 0), ("\"2026-01-31T00:00:00Z\"", 0)] {
-        assert_eq!(read_at(time).unwrap(), expected, "{time}");
-    }
-    for time in ["0.004", "4.0", "-7", "\"noon\""] {
-        let error = read_at(time).unwrap_err().to_string();
-        assert!(error.contains("multiply seconds by 1000000000"), "{error}");
     }
 }

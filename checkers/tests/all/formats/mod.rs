@@ -6,5 +6,6 @@ mod forms;
 mod fuzz;
 mod malformed;
 mod meanings;
+mod never_silent;
 mod recorders;
 mod round_trip;

@@ -10,7 +10,7 @@ use squall_checkers::Value;
 use squall_checkers::history::FileFormat;
 
 use super::environment::EnvironmentArgs;
-use super::values::{parse_format, parse_listen, parse_size, parse_value};
+use super::values::{parse_format, parse_listen, parse_pair, parse_size, parse_value};
 use crate::spec::values::parse_duration;
 
 /// `squall check`.
@@ -36,6 +36,16 @@ pub(crate) struct CheckArgs {
     /// Format of the files; by default recognised by their content (`squall explain formats`).
     #[arg(long, value_name = "NAME", value_parser = parse_format)]
     pub(crate) format: Option<FileFormat>,
+    /// Take a field of squall from a field of the file, as in `value=payload` or `f=request.op`. The fields are
+    /// process, type, f, key, value, input, output, error, index, time, start and end.
+    #[arg(long, value_name = "FIELD=NAME,..", value_delimiter = ',', value_parser = parse_pair)]
+    pub(crate) field: Vec<(String, String)>,
+    /// Read a function of the file as one that squall knows, as in `fetch=read`.
+    #[arg(long, value_name = "NAME=FUNCTION,..", value_delimiter = ',', value_parser = parse_pair)]
+    pub(crate) function: Vec<(String, String)>,
+    /// Unit of the times in the files. By default nanoseconds, unless they are dates in another unit.
+    #[arg(long, value_name = "UNIT")]
+    pub(crate) time_unit: Option<TimeUnit>,
     /// Time limit for each history, such as 10s; what is undecided by then is unknown.
     #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
     pub(crate) time_cap: Duration,
@@ -56,6 +66,15 @@ pub(crate) struct CheckArgs {
     /// verdict to standard error.
     #[arg(long, value_name = "FILE")]
     pub(crate) witness: Option<PathBuf>,
+}
+
+/// The unit of the times in a history file, with its length in nanoseconds.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum TimeUnit {
+    S = 1_000_000_000,
+    Ms = 1_000_000,
+    Us = 1_000,
+    Ns = 1,
 }
 
 /// `squall doctor`.

@@ -35,6 +35,13 @@ pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
         .ok_or_else(|| "give a port, or an address with a port: 127.0.0.1:8089".to_owned())
 }
 
+/// Two names with `=` between them. The second may be empty.
+pub(super) fn parse_pair(text: &str) -> Result<(String, String), String> {
+    let pair = text.split_once('=').filter(|(first, _)| !first.is_empty());
+    let (first, second) = pair.ok_or("write two names with = between them")?;
+    Ok((first.to_owned(), second.to_owned()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

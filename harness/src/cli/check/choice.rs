@@ -1,11 +1,12 @@
 //! Which checkers judge a history.
 
-use squall_checkers::Judge;
 use squall_checkers::history::Origin;
 use squall_checkers::registry::{self, CheckerEntry, Facts, ModelName};
+use squall_checkers::{History, Judge};
 use squall_results::RunConfig;
 use squall_workloads::workload::Options;
 
+use super::sources::Named;
 use crate::Squall;
 use crate::cli::BadArgument;
 use crate::cli::args::CheckArgs;
@@ -63,11 +64,26 @@ impl<'a> Choice<'a> {
         Ok(Chosen { judge: judge.map_err(|error| BadArgument(error.to_string()))?, why: Some(why) })
     }
 
+    /// The judge that the folder of a run of Jepsen or Maelstrom names, unless the user has named one.
+    pub(super) fn of_folder(&self, named: &Named, facts: &Facts) -> Option<Chosen> {
+        let of_model = |name: &String| Some((ModelName::find(name).ok()?.checker(facts).ok()?.build)(facts));
+        let (checkers, what) = match (&named.models[..], named.workload) {
+            _ if !self.is_open() => return None,
+            (models @ [_, ..], _) if facts.transactions() => {
+                (models.iter().map(of_model).collect::<Option<_>>()?, format!("model {}", models.join(", ")))
+            }
+            (_, workload) => (registry::of_workload(workload?)?, format!("workload {}", workload?)),
+        };
+        Some(Chosen { judge: Judge::new(checkers), why: Some(format!("for {what}, which the folder names")) })
+    }
+
     /// The judge for a history of these operations.
-    pub(super) fn of_operations(&self, facts: &Facts) -> Result<Chosen, BadArgument> {
+    pub(super) fn of_operations(&self, history: &History, facts: &Facts) -> Result<Chosen, BadArgument> {
         let (mut checkers, mut why) = (Vec::new(), None);
         if self.is_open() {
-            checkers.push((registry::fitting(facts).map_err(BadArgument)?.build)(facts));
+            let unfit =
+                |why| BadArgument(format!("{why}; --function NAME=read and the like rename functions"));
+            checkers = registry::chosen(history, facts).map_err(unfit)?;
             why = Some("chosen by the operations; -c CHECKER or --model MODEL asks for another".to_owned());
         }
         for entry in &self.checkers {

@@ -1,7 +1,7 @@
 //! Warnings where another reading of an external history may give another verdict.
 
 use squall_checkers::history::{FileFormat, Kind, OpRef, Raw, adds, split_input};
-use squall_checkers::{History, Judge, Type, Verdict};
+use squall_checkers::{History, Judge, Type, Valid, Verdict};
 
 /// The warnings that go with this verdict.
 pub(super) fn hints(history: &History, format: FileFormat, judge: &Judge, verdict: &Verdict) -> Vec<String> {
@@ -10,8 +10,22 @@ pub(super) fn hints(history: &History, format: FileFormat, judge: &Judge, verdic
         names(history, verdict),
         nil_read(history, format, judge, verdict),
         equal_times(history, verdict),
+        overdraft(verdict),
+        unjudged_mismatches(history, judge, verdict),
     ];
     hints.into_iter().flatten().map(str::to_owned).collect()
+}
+
+fn overdraft(verdict: &Verdict) -> Option<&'static str> {
+    let is_negative = verdict.all_anomalies().iter().any(|anomaly| anomaly.kind == "negative-balance");
+    is_negative.then_some("if this bank allows balances below 0: -c bank-overdrafts")
+}
+
+fn unjudged_mismatches(history: &History, judge: &Judge, verdict: &Verdict) -> Option<&'static str> {
+    let is_weak = !judge.needs_real_time();
+    (verdict.valid == Valid::True && is_weak && history.iter().any(|event| event.is_mismatch())).then_some(
+        "a cas that found another value does not say which, so only linearizability judges every such refusal",
+    )
 }
 
 fn guessed_keys(history: &History) -> Option<&'static str> {

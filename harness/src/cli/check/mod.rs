@@ -4,21 +4,22 @@ mod choice;
 mod hints;
 mod interrupt;
 mod profile;
+mod sources;
 mod table;
 pub(crate) mod witness;
 
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
 use serde_json::json;
-use squall_checkers::history::text::count;
-use squall_checkers::history::{self, FileFormat, Parsed};
+use squall_checkers::history::text::{count, printable};
+use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
 use squall_checkers::parallel::{in_parallel, threads};
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Budget, History, Judge, Profile, Spent, Valid, Value, Verdict};
@@ -26,6 +27,7 @@ use squall_results::{Figures, Report, Run, RunConfig, RunData, Store, Totals};
 
 use self::choice::{Choice, Chosen};
 use self::interrupt::Interrupt;
+use self::sources::{Named, etcd_report, jepsen_history, one_after_the_other};
 use self::witness::{Place, is_history};
 use super::args::CheckArgs;
 use super::test::BROKEN;
@@ -48,6 +50,7 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
         args,
         store,
         choice: Choice::new(squall, args)?,
+        read_options: sources::read_options(args)?,
         interrupt: Interrupt::listen()?,
         memory_bytes: args.memory_cap.map(|bytes| bytes / threads(args.histories.len())),
     };
@@ -113,6 +116,7 @@ struct Checking<'a> {
     args: &'a CheckArgs,
     store: &'a Store,
     choice: Choice<'a>,
+    read_options: ReadOptions,
     interrupt: Interrupt,
     memory_bytes: Option<usize>,
 }
@@ -164,20 +168,20 @@ impl Judged {
 impl Checking<'_> {
     fn history(&self, name: &str) -> Result<Judged> {
         if name == "-" {
-            return self.read("standard input", || Ok(std::io::stdin()));
+            return self.read("standard input", &Named::default(), || Ok(std::io::stdin()));
         }
         // A pipe is a file, too.
         if Path::new(name).exists() && !Path::new(name).is_dir() {
             let path = name.to_owned();
-            return self.read(name, || File::open(path));
+            return self.read(name, &Named::default(), || File::open(path));
         }
         let folder = Path::new(name);
         if let Some(path) = jepsen_history(folder) {
-            return self.read(&path.display().to_string(), || File::open(path));
+            return self.read(&path.display().to_string(), &Named::of(folder), || File::open(path));
         }
         match etcd_report(folder) {
             files if files.is_empty() => self.run(name),
-            files => self.read(name, move || one_after_the_other(&files)),
+            files => self.read(name, &Named::default(), move || one_after_the_other(&files)),
         }
     }
 
@@ -185,11 +189,12 @@ impl Checking<'_> {
     fn read<R: Read>(
         &self,
         name: &str,
+        named: &Named,
         open: impl FnOnce() -> io::Result<R> + Send + 'static,
     ) -> Result<Judged> {
         let begun = Instant::now();
-        match self.parse(name, self.args.format, begun, open)? {
-            Ok(parsed) => self.foreign(parsed, name, begun),
+        match self.parse(name, self.read_options.clone(), begun, open)? {
+            Ok(parsed) => self.foreign(parsed, name, named, begun),
             Err(spent) => Ok(Judged::unread(name, spent)),
         }
     }
@@ -198,7 +203,7 @@ impl Checking<'_> {
     fn parse<R: Read>(
         &self,
         name: &str,
-        format: Option<FileFormat>,
+        options: ReadOptions,
         begun: Instant,
         open: impl FnOnce() -> io::Result<R> + Send + 'static,
     ) -> Result<Result<Parsed, Spent>> {
@@ -209,7 +214,7 @@ impl Checking<'_> {
         std::thread::spawn(move || {
             let parsed = match open() {
                 Ok(source) => {
-                    history::read_in(WhileAwaited(source, awaited), &path, format).map_err(Error::from)
+                    history::read_with(WhileAwaited(source, awaited), &path, &options).map_err(Error::from)
                 }
                 Err(error) => Err(BadArgument(format!("{path} cannot be read: {error}")).into()),
             };
@@ -243,7 +248,7 @@ impl Checking<'_> {
         self.interrupt.watch(budget.time_since(begun, self.args.time_cap))
     }
 
-    fn foreign(&self, mut parsed: Parsed, name: &str, begun: Instant) -> Result<Judged> {
+    fn foreign(&self, mut parsed: Parsed, name: &str, named: &Named, begun: Instant) -> Result<Judged> {
         let (format, mut history) = (parsed.file_format(), parsed.history);
         if !history.iter().any(|op| op.is_client()) {
             let why = match parsed.warnings.last().filter(|_| parsed.torn) {
@@ -268,7 +273,10 @@ impl Checking<'_> {
         let facts = Facts::of(&history);
         let chosen = match history.origin().filter(|_| is_as_recorded && self.choice.is_open()) {
             Some(origin) => self.choice.of_run(origin, config.as_ref())?,
-            None => self.choice.of_operations(&facts)?,
+            None => match self.choice.of_folder(named, &facts) {
+                Some(chosen) => chosen,
+                None => self.choice.of_operations(&history, &facts)?,
+            },
         };
         let Chosen { judge, why } = chosen;
         let names: Vec<&str> = judge.checkers().iter().map(|checker| checker.name()).collect();
@@ -327,7 +335,9 @@ impl Checking<'_> {
         }
         if self.args.memory_cap.is_some() {
             let path = run.history_path();
-            match self.parse(&path.display().to_string(), None, begun, || File::open(path))? {
+            match self
+                .parse(&path.display().to_string(), ReadOptions::default(), begun, || File::open(path))?
+            {
                 Ok(parsed) => data.set_history(parsed),
                 Err(spent) => return Ok(Judged::unread(run.id(), spent)),
             }
@@ -351,7 +361,7 @@ impl Checking<'_> {
         }
         let chosen = match own {
             true => self.choice.of_run(&data.config.origin(), Some(&data.config))?,
-            false => self.choice.of_operations(&Facts::of(&data.history))?,
+            false => self.choice.of_operations(&data.history, &Facts::of(&data.history))?,
         };
         let budget = self.budget(begun);
         let (mut verdict, profile) = self.judge(&chosen.judge, &mut data.history, &budget)?;
@@ -403,28 +413,6 @@ fn run_of_file(file: &Path) -> Option<(Run, RunConfig)> {
     Some((run, config))
 }
 
-/// The history in the folder of a run of Jepsen's: the file that tells most.
-fn jepsen_history(folder: &Path) -> Option<PathBuf> {
-    const NAMES: [&str; 5] = ["history.edn", "history.txt", "test.jepsen", "jepsen.log", "history.json"];
-    let mut files = NAMES.iter().map(|name| folder.join(name));
-    files.find(|file| file.is_file())
-}
-
-/// What each client did, in the folder of a report of etcd's robustness tests.
-fn etcd_report(folder: &Path) -> Vec<PathBuf> {
-    let clients = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let clients = clients.filter(|entry| entry.file_name().to_string_lossy().starts_with("client-"));
-    let mut files: Vec<PathBuf> = clients.map(|entry| entry.path().join("operations.json")).collect();
-    files.retain(|file| file.is_file());
-    files.sort();
-    files
-}
-
-fn one_after_the_other(files: &[PathBuf]) -> io::Result<io::Cursor<Vec<u8>>> {
-    let texts = files.iter().map(std::fs::read).collect::<io::Result<Vec<_>>>()?;
-    Ok(io::Cursor::new(texts.concat()))
-}
-
 /// The run of this name, or in this folder.
 fn find(store: &Store, wanted: &str) -> Result<Run> {
     // A bare name is one of a run, unless there is a folder of that name here.
@@ -466,6 +454,10 @@ fn text_of(judged: &Judged) -> Result<String> {
     let mut said = text(&judged.data, judged.report.clone())?;
     if let Some(format) = judged.format {
         writeln!(said, "format   {format}, {}", understood(&judged.data.history, judged.of_transactions))?;
+    }
+    if let skipped @ [_, ..] = judged.data.history.skipped_fields() {
+        let names = printable(&skipped.join(", ")).into_owned();
+        writeln!(said, "skipped  {names}; to read such a field: --field key=NAME, or value=NAME and so on")?;
     }
     if let Some(why) = &judged.why {
         writeln!(said, "checker  {why}")?;
@@ -509,7 +501,8 @@ fn document_of(judged: &Judged) -> Result<Value> {
         return Ok(profile::document(judged, profile));
     }
     let format = judged.format.map(|format| format.name().to_owned());
+    let checkers = judged.checkers().into_iter().map(String::from).collect();
     let check =
-        Some(CheckDetails { format, checkers: judged.checkers().into_iter().map(String::from).collect() });
+        Some(CheckDetails { format, checkers, skipped: judged.data.history.skipped_fields().to_vec() });
     Ok(serde_json::to_value(TestOutcome { check, ..TestOutcome::of(&judged.data, judged.report.clone())? })?)
 }

@@ -356,3 +356,34 @@ fn the_history_of_a_run_names_its_workload_and_promise() {
     let said = folder.squall("check h.jsonl").code(0);
     assert!(said.line("checker").contains("pram"), "{said:#?}");
 }
+
+#[test]
+fn skipped_fields_are_named_and_flags_read_them() {
+    let folder = Folder::new();
+    let stale = format!("{WRITTEN}{}", READ.replace('3', "4"));
+    folder.write("own.jsonl", stale.replace("value", "payload").replace("read", "fetch"));
+    refused(&folder, "check own.jsonl", &["--function"]);
+    let said = folder.squall("check own.jsonl --function fetch=read").code(2);
+    assert!(
+        said.stdout.contains("skipped  payload") && said.stdout.contains("--field value=payload"),
+        "{said:#?}"
+    );
+    let said = folder.squall("check own.jsonl --function fetch=read --field value=payload").code(1);
+    assert!(!said.stdout.contains("skipped"), "{said:#?}");
+    refused(&folder, "check own.jsonl --field payload=value", &["squall's name comes first"]);
+}
+
+/// A stale read breaks linearizability, which the operations suggest, but not what the workload promises.
+#[test]
+fn a_folder_of_maelstrom_is_judged_by_the_workload_that_it_names() {
+    let folder = Folder::new();
+    let history = "[0 :invoke :add 1] [0 :ok :add 1] [1 :invoke :read nil] [1 :ok :read 0]
+                   [1 :invoke :read nil] [1 :ok :read 1]";
+    for run in ["store/g-counter/latest", "store/other/latest"] {
+        std::fs::create_dir_all(folder.path().join(run)).unwrap();
+        folder.write(&format!("{run}/history.edn"), history);
+    }
+    let said = folder.squall("check store/g-counter/latest").code(0);
+    assert!(said.stdout.contains("workload g-counter, which the folder names"), "{said:#?}");
+    folder.squall("check store/other/latest").code(1);
+}

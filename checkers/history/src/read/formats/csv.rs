@@ -1,8 +1,7 @@
 //! A table with a row for each event under a header, as `squall export --to csv` and spreadsheets write it.
 //!
-//! Columns are known by their names, in any order: `process`, `type`, `f`, `value`, `key`, `time` or `time_ns`,
-//! `index`, `error`. Others are skipped. Values are JSON; text that is none stands for itself, except for `None`,
-//! `True` and the like.
+//! Columns are known by their names, in any order, as the fields of JSON are. Values are JSON; text that is none stands
+//! for itself, except for `None`, `True` and the like.
 
 use std::borrow::Cow;
 
@@ -10,6 +9,7 @@ use serde_json::Value;
 
 use crate::read::fields::{Field, Fields};
 use crate::read::loader::Loader;
+use crate::read::options::{ReadOptions, Role};
 use crate::read::synonyms::Synonyms;
 use crate::syntax::cursor::{Cursor, DEPTH_MAX};
 use crate::syntax::error::{LineCounter, Parse};
@@ -21,37 +21,36 @@ const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
 
 /// The separator of a table whose header this line is, if it is one of events.
 pub(crate) fn separator(line: &[u8]) -> Option<u8> {
-    SEPARATORS.into_iter().find(|&separator| {
-        let is = |name: &str| {
-            line.split(|&byte| byte == separator)
-                .any(|cell| column(&String::from_utf8_lossy(cell)) == Field::from_name(name))
-        };
-        is("type") && is("f")
-    })
+    separator_with(line, &ReadOptions::default())
 }
 
-/// What a column holds, by its name.
-fn column(name: &str) -> Option<Field> {
-    match name.trim().trim_matches('"') {
-        "time_ns" => Some(Field::Time),
-        name => Field::from_name(name),
-    }
+/// The same, where the user may have named the columns.
+pub(crate) fn separator_with(line: &[u8], options: &ReadOptions) -> Option<u8> {
+    SEPARATORS.into_iter().find(|&separator| {
+        let has = |role| {
+            let mut cells = line.split(|&byte| byte == separator).map(String::from_utf8_lossy);
+            cells.any(|cell| options.role_of(cell.trim().trim_matches('"')) == Some(role))
+        };
+        has(Role::F) && (has(Role::Type) || has(Role::Start))
+    })
 }
 
 /// Reads the whole text.
 pub(crate) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     while c.eat(b' ') || c.eat(b'\r') || c.eat(b'\n') {}
     let header = c.rest().split(|&byte| byte == b'\n').next().unwrap_or_default();
-    let Some(separator) = separator(header) else {
+    let Some(separator) = separator_with(header, &loader.options) else {
         return Err(c.misread("a header with the columns type and f, such as process,type,f,value"));
     };
-    let names = row(c, separator)?;
-    let columns: Vec<Option<Field>> = names.iter().map(|name| column(name)).collect();
+    // A header with a space after each separator shows that such spaces belong to no cell.
+    let is_padded = header.windows(2).any(|pair| pair == [separator, b' ']);
+    let names = row(c, separator, true)?;
+    let columns: Vec<Option<Field>> = names.iter().map(|name| loader.field(name)).collect();
     let named = columns.iter().flatten().fold(0, |bits, field| bits | field.bit());
     let mut lines = LineCounter::new();
     while !c.rest().is_empty() {
         let at = c.at;
-        let cells = row(c, separator)?;
+        let cells = row(c, separator, is_padded)?;
         if cells.iter().all(|cell| cell.trim().is_empty()) {
             continue;
         }
@@ -59,12 +58,13 @@ pub(crate) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
             return Err(c.misread_since(at, format!("a row of {} cells, as in the header", columns.len())));
         }
         let mut fields = Fields::new(at);
+        loader.begin_event();
         let (mut key, mut value, mut synonyms) = (None, Value::Null, Synonyms::default());
         for ((column, name), cell) in
             columns.iter().zip(&names).zip(cells).filter(|(_, cell)| !cell.is_empty())
         {
             match column {
-                None => synonyms.note(name.trim(), read_value(&cell)),
+                None => synonyms.note(name, read_value(&cell)),
                 Some(Field::Key) => key = Some(read_value(&cell)),
                 Some(Field::Value) => value = read_value(&cell),
                 Some(field) => {
@@ -84,10 +84,11 @@ pub(crate) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
 }
 
 /// The cells up to the end of the line, or of the text. In quotes a cell may hold anything, with quotes doubled.
-fn row<'a>(c: &mut Cursor<'a>, separator: u8) -> Parse<Vec<Cow<'a, str>>> {
+fn row<'a>(c: &mut Cursor<'a>, separator: u8, is_padded: bool) -> Parse<Vec<Cow<'a, str>>> {
     let mut cells = Vec::new();
     loop {
-        cells.push(if c.eat(b'"') { quoted(c)? } else { plain(c, separator) });
+        while is_padded && c.eat(b' ') {}
+        cells.push(if c.eat(b'"') { quoted(c)? } else { plain(c, separator, is_padded) });
         if c.eat(separator) {
             continue;
         }
@@ -99,12 +100,13 @@ fn row<'a>(c: &mut Cursor<'a>, separator: u8) -> Parse<Vec<Cow<'a, str>>> {
     }
 }
 
-fn plain<'a>(c: &mut Cursor<'a>, separator: u8) -> Cow<'a, str> {
+fn plain<'a>(c: &mut Cursor<'a>, separator: u8, is_padded: bool) -> Cow<'a, str> {
     let rest = c.rest();
     let end = rest.iter().position(|&byte| byte == separator || byte == b'\n').unwrap_or(rest.len());
     c.at += end;
     let cell = rest[..end].strip_suffix(b"\r").filter(|_| rest.get(end) != Some(&separator));
-    String::from_utf8_lossy(cell.unwrap_or(&rest[..end]))
+    let cell = cell.unwrap_or(&rest[..end]);
+    String::from_utf8_lossy(if is_padded { cell.trim_ascii_end() } else { cell })
 }
 
 /// The rest of a cell whose first quote has been read.

@@ -72,7 +72,9 @@ fn is_dbcop_text(text: &[u8]) -> bool {
 
 fn is_dbcop_key(text: &[u8]) -> bool {
     let key = text[1..].split(|&b| b == b'"').next().unwrap_or_default();
-    dbcop_json::KEYS.iter().any(|known| known.as_bytes() == key)
+    // An operation in one record may begin with its `start` or `end`, too.
+    let is_operation = matches!(key, b"start" | b"end") && !contains(text, "\"events\"");
+    !is_operation && dbcop_json::KEYS.iter().any(|known| known.as_bytes() == key)
 }
 
 /// Steps over white space, commas and comments.
@@ -169,10 +171,14 @@ fn is_title(line: &[u8]) -> bool {
 /// Whether a line is a JSON object without any field of an operation or of the header, such as
 /// `{"type":"meta","seed":1}`.
 fn is_no_event(line: &[u8]) -> bool {
-    const KNOWN: [&str; 7] = ["process", "f", "value", "history", "keyed", "initial", "real_time"];
+    const OF_HEADER: [&str; 4] = ["history", "keyed", "initial", "real_time"];
     let Ok(Value::Object(object)) = serde_json::from_slice(line) else { return false };
-    let has_type = object.get("type").and_then(Value::as_str).and_then(Type::from_name).is_some();
-    let is_known = |name: &String| KNOWN.iter().any(|known| known.eq_ignore_ascii_case(name));
+    let is_type = |value: &Value| value.as_str().and_then(Type::from_name).is_some();
+    let has_type = object.get("type").is_some_and(is_type) || object.values().any(|value| value == "invoke");
+    let is_known = |name: &String| {
+        let mut known = OF_HEADER.iter().chain(&["process", "f", "value"]);
+        known.any(|known| known.eq_ignore_ascii_case(name))
+    };
     !has_type && !object.is_empty() && !object.keys().any(is_known)
 }
 

@@ -150,7 +150,7 @@ mod tests {
             (format!("{events} [5 :invoke :read]\n [5 :invoke :read]"), Err(11)),
         ] {
             let read = |chunk| {
-                let mut loader = Loader::new(FileFormat::Edn);
+                let mut loader = Loader::new(FileFormat::Edn, &Default::default());
                 in_chunks(text.as_bytes(), chunk, "h", &mut loader).map_err(|e| (e.line, e.to_string()))?;
                 Ok::<Vec<_>, (usize, String)>(loader.history.iter().map(|event| event.to_op()).collect())
             };

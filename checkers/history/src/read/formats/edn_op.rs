@@ -49,7 +49,7 @@ fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
             Some(b':') => Cow::Borrowed(edn::keyword(c)?),
             _ => Cow::Owned(edn::value(c, DEPTH_MAX)?.as_str().unwrap_or_default().to_owned()),
         };
-        let field = Field::from_name(&name);
+        let field = loader.field(&name);
         if let Some(bit) = field.map(Field::bit) {
             if seen & bit != 0 {
                 return Err(c.misread_since(start, "each key once"));

@@ -13,15 +13,16 @@ use serde_json::{Value, json};
 
 use crate::read::loader::Loader;
 use crate::read::spans;
-use crate::syntax::cursor::{Cursor, DEPTH_MAX};
+use crate::syntax::cursor::{Cursor, DEPTH_MAX, contains};
 use crate::syntax::error::Parse;
 use crate::syntax::json;
 use crate::{Process, Type};
 
-/// Whether a text begins with such an operation.
+/// Whether a text begins with such an operation. Those of other users of Porcupine have no `Type` of request.
 pub(crate) fn is_report(text: &[u8]) -> bool {
     let first = text.trim_ascii_start().strip_prefix(b"{");
     first.is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\"ClientId\""))
+        && contains(text, "\"Type\"")
 }
 
 /// Reads operations to the end of the text, and puts their events in the order of their times.

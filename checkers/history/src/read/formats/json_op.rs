@@ -1,4 +1,6 @@
-//! An event as a JSON object, and a JSON array of them.
+//! An event as a JSON object, and arrays and sequences of them.
+
+use serde_json::Value;
 
 use crate::read::fields::{Field, Fields};
 use crate::read::loader::Loader;
@@ -21,7 +23,7 @@ pub(crate) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
     loop {
         let start = c.at;
         let name = json::string(c, "a key in quotes")?;
-        let field = Field::from_name(&name);
+        let field = loader.field(&name);
         if let Some(bit) = field.map(Field::bit) {
             if seen & bit != 0 {
                 return Err(c.misread_since(start, "each key once"));
@@ -55,6 +57,32 @@ fn other(c: &mut Cursor<'_>, field: Field, fields: &mut Fields<'_>, loader: &Loa
     let start = c.at;
     let value = json::value(c, DEPTH_MAX)?;
     fields.set(field, value).map_err(|holds| c.misread_since(start, loader.wrong(field.name(), holds)))
+}
+
+/// Whether the first object of a text goes over several lines, as `jq` prints it.
+pub(crate) fn spans_lines(text: &[u8]) -> bool {
+    let mut c = Cursor::new(text.trim_ascii_start());
+    json::value(&mut c, DEPTH_MAX).is_ok() && c.text[..c.at].contains(&b'\n')
+        || c.text.starts_with(b"{\n")
+        || c.text.starts_with(b"{\r\n")
+}
+
+/// Reads objects that follow each other to the end of the text.
+pub(crate) fn sequence(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+    let mut lines = LineCounter::new();
+    c.skip_space();
+    if json::value(&mut c.clone(), DEPTH_MAX)?["history"].is_object() {
+        header(c, loader)?;
+    }
+    loop {
+        c.skip_space();
+        if c.rest().is_empty() {
+            return Ok(());
+        }
+        loader.begin_event();
+        let fields = op(c, loader)?;
+        loader.push(&fields, lines.line(c.text, fields.at))?;
+    }
 }
 
 /// Reads a JSON array of objects: the whole text, or what an object has under `history`.
@@ -98,6 +126,34 @@ fn events(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
                 c.expect(b']', "\",\" or \"]\"")?;
                 break;
             }
+        }
+    }
+    Ok(())
+}
+
+/// Reads the object that describes the whole history.
+pub(super) fn header(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+    let start = c.at;
+    let header = json::value(c, DEPTH_MAX)?;
+    let wrong = || {
+        c.misread_since(
+            start,
+            "{\"history\":{\"real_time\":BOOLEAN,\"object\":STRING,\"keyed\":BOOLEAN,\
+             \"initial\":VALUE,\"run\":{\"workload\":STRING}}}",
+        )
+    };
+    for (key, value) in header["history"].as_object().ok_or_else(wrong)? {
+        match (key.as_str(), value) {
+            ("real_time", Value::Bool(known)) => loader.history.set_real_time(*known),
+            ("keyed", Value::Bool(keyed)) => loader.history.set_keyed(*keyed),
+            ("excerpt", Value::Bool(is_excerpt)) => loader.history.about.is_excerpt = *is_excerpt,
+            ("final_reads_ns", time) if time.is_u64() => loader.history.about.final_reads_ns = time.as_u64(),
+            ("object", Value::String(object)) => loader.history.set_object(object.as_str()),
+            ("initial", initial) => loader.history.set_initial(initial.clone()),
+            ("run", run) => {
+                loader.history.about.origin = serde_json::from_value(run.clone()).map_err(|_| wrong())?;
+            }
+            _ => return Err(wrong()),
         }
     }
     Ok(())

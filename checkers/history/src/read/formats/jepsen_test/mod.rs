@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::jepsen_blocks::{Block, Blocks, Kind, u32_at, u64_at};
 use crate::read::fields::{Field, Fields};
 use crate::read::loader::Loader;
+use crate::read::synonyms::Synonyms;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Misread, Parse, ReadError};
 use crate::syntax::fressian::{Fressian, NEW_STRUCT};
@@ -179,9 +180,13 @@ fn fields(op: Value, at: usize, loader: &mut Loader) -> Parse<Fields<'static>> {
     };
     let mut fields = Fields::new(at);
     let (mut key, mut value) = (None, Value::Null);
+    let (mut named, mut synonyms) = (0, Synonyms::default());
+    loader.begin_event();
     for (name, found) in op {
-        match Field::from_name(&name) {
-            None => {}
+        let field = loader.field(&name);
+        named |= field.map_or(0, Field::bit);
+        match field {
+            None => synonyms.note(&name, found),
             Some(Field::Value) => value = found,
             Some(Field::Key) => key = Some(found),
             Some(field) => fields.set(field, found.clone()).map_err(|holds| {
@@ -193,8 +198,7 @@ fn fields(op: Value, at: usize, loader: &mut Loader) -> Parse<Fields<'static>> {
             })?,
         }
     }
-    fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
-    fields.value = loader.value(key, value);
+    loader.set_value(&mut fields, (key, value), named, synonyms);
     Ok(fields)
 }
 

@@ -1,0 +1,106 @@
+//! Judges a history while it is recorded, in bounded memory where the workload allows that.
+
+mod ranges;
+mod window;
+
+use self::window::{Scope, Window};
+use super::Judge;
+use crate::{Budget, Op};
+
+/// The size from which a window is cut down. It holds some 30,000 events of registers.
+const WINDOW_BYTES: usize = 1 << 20;
+
+/// After so many checks in a row that ran out of their budget, the events so far are given up.
+const OVERRUNS_MAX: u32 = 3;
+
+/// Looks for a violation in the recent events of a run.
+///
+/// A violation among some of the keys of a history is a violation of the whole history. So a key that has been judged
+/// and is no longer used can be dropped, and a check in the eighth hour costs as much as one in the first minute. The
+/// converse does not hold: only the check after the run sees an anomaly that involves a dropped key.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct LiveJudge<'a> {
+    judge: &'a Judge,
+    /// `None` once the checks have been given up for good.
+    window: Option<Window>,
+    window_bytes: usize,
+    /// The size of the window after it was last cut down.
+    kept_bytes: usize,
+    has_new_events: bool,
+    overruns: u32,
+}
+
+/// The result of [`LiveJudge::check`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LiveVerdict {
+    /// No violation was found.
+    NothingFound,
+    /// The whole history will be invalid.
+    Violation,
+    /// The checks took too long, and some events are left to the check after the run.
+    FellBehind,
+}
+
+impl<'a> LiveJudge<'a> {
+    /// Judges a run of the workload with this name.
+    pub fn new(judge: &'a Judge, workload: &str) -> LiveJudge<'a> {
+        LiveJudge {
+            judge,
+            window: Some(Window::new(Scope::of_workload(workload))),
+            window_bytes: WINDOW_BYTES,
+            kept_bytes: 0,
+            has_new_events: false,
+            overruns: 0,
+        }
+    }
+
+    /// Sets the size from which old events are dropped.
+    pub fn window_bytes(self, window_bytes: usize) -> LiveJudge<'a> {
+        LiveJudge { window_bytes, ..self }
+    }
+
+    /// Takes the next event.
+    pub fn push(&mut self, op: Op) {
+        if let Some(window) = &mut self.window {
+            window.push(op);
+            self.has_new_events = true;
+        }
+    }
+
+    /// The bytes of the events that it holds.
+    pub fn memory_bytes(&self) -> usize {
+        self.window.as_ref().map_or(0, |window| window.history.memory_bytes())
+    }
+
+    /// Whether the next check can drop events.
+    pub fn is_full(&self) -> bool {
+        self.window.as_ref().is_some_and(Window::can_shrink)
+            && self.memory_bytes() >= self.window_bytes.max(2 * self.kept_bytes)
+    }
+
+    /// Judges the events that it holds, and then drops the old ones.
+    pub fn check(&mut self, budget: &Budget) -> LiveVerdict {
+        let is_full = self.is_full();
+        let Some(window) = self.window.as_mut().filter(|_| self.has_new_events) else {
+            return LiveVerdict::NothingFound;
+        };
+        self.has_new_events = false;
+        if window.has_lost_element || self.judge.finds_violation(&window.history, budget) {
+            return LiveVerdict::Violation;
+        }
+        self.overruns = if budget.ask().is_err() { self.overruns + 1 } else { 0 };
+        if self.overruns == OVERRUNS_MAX {
+            window.drop_everything();
+            self.window.take_if(|window| !window.can_shrink());
+            (self.overruns, self.kept_bytes) = (0, 0);
+            return LiveVerdict::FellBehind;
+        }
+        if is_full && self.overruns == 0 {
+            window.drop_old_events();
+            self.kept_bytes = self.memory_bytes();
+        }
+        LiveVerdict::NothingFound
+    }
+}

@@ -1,0 +1,77 @@
+//! Signs that a file does not hold what its clients saw, so that a valid verdict would mean nothing.
+
+use crate::history::text::list;
+use crate::history::{Does, OpRef, Raw, Scan, split_output};
+use crate::{History, Type};
+
+/// The reason to doubt a history that is not one of a run. A run checks each answer when it records it.
+pub(super) fn doubt(history: &History) -> Option<String> {
+    if history.is_of_run() {
+        None
+    } else {
+        missing_values(history).or_else(|| other_steps(history.canonical()))
+    }
+}
+
+/// No event has a value, and some field was skipped.
+fn missing_values(history: &History) -> Option<String> {
+    let skipped = history.skipped_fields();
+    let first = skipped.first()?;
+    let mut events =
+        history.iter().filter(|event| event.is_client() && !["acquire", "release"].contains(&event.f()));
+    let is_null =
+        |event: OpRef<'_>| split_output(history.keys_are_stated(), None, event.raw()).1 == Raw::Null;
+    (is_null(events.next()?) && events.all(is_null)).then(|| {
+        let names = list(skipped.iter().map(|name| format!("\"{name}\"")));
+        format!(
+            "no event has a value, and {names} was skipped; if that holds the values: --field value={first}"
+        )
+    })
+}
+
+/// An acknowledged transaction lacks a step that it was invoked with.
+fn other_steps(history: &History) -> Option<String> {
+    let invocations = || history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
+    invocations().take(1).find(|first| first.f() == "txn" || first.raw().is_transaction())?;
+    let pairs = history.pairs();
+    invocations().find_map(|invocation| {
+        let ok = history.get(pairs.of(invocation.index())?);
+        if ok.kind() != Type::Ok || only_fills_in_reads(invocation.raw(), ok.raw()) {
+            return None;
+        }
+        let mut done: Vec<_> = steps(ok.raw()).collect();
+        let is_missing =
+            |step| done.iter().position(|other| *other == step).map(|at| done.swap_remove(at)).is_none();
+        steps(invocation.raw()).any(is_missing).then(|| {
+            format!(
+                "{} completes a transaction as {}, which lacks a step of its invocation, {}",
+                ok.name(),
+                ok.value(),
+                invocation.value()
+            )
+        })
+    })
+}
+
+/// Whether the texts are the same, except that the second has values where the first has null. It is the usual case,
+/// and much quicker to test than the steps.
+fn only_fills_in_reads(asked: Raw<'_>, done: Raw<'_>) -> bool {
+    let (Raw::Text(asked), Raw::Text(done)) = (asked, done) else { return false };
+    let (mut done, mut from) = (Scan::new(done), 0);
+    for at in (0..asked.len()).filter(|&at| asked[at] == b'n' && asked[at..].starts_with(b"null]")) {
+        if !done.eat_text(&asked[from..at]) || done.item().is_none() {
+            return false;
+        }
+        from = at + "null".len();
+    }
+    done.eat_text(&asked[from..]) && done.is_done()
+}
+
+/// The kind and the key of each step on a register or a list.
+fn steps(transaction: Raw<'_>) -> impl Iterator<Item = (Does, Raw<'_>)> {
+    transaction.items().into_iter().flatten().filter_map(|step| {
+        let Raw::Text(text) = step else { return None };
+        let mut scan = Scan::new(text);
+        scan.begin_mop().zip(scan.item())
+    })
+}

@@ -1,0 +1,153 @@
+//! A file is read for what it says, or the verdict says what was not understood.
+
+use serde_json::{Value, json};
+use squall_checkers::history::{Parsed, ReadOptions, read_with};
+use squall_checkers::{Budget, Judge, Valid, Verdict};
+
+fn parse(text: &str, options: &ReadOptions) -> Parsed {
+    read_with(text.as_bytes(), "h", options).unwrap_or_else(|error| panic!("{error}\n{text}"))
+}
+
+/// The verdict of this model, or of the checkers that the operations suggest.
+fn verdict(text: &str, model: Option<&str>) -> Verdict {
+    let history = parse(text, &ReadOptions::default()).history;
+    let judge = model.map_or_else(|| Judge::of(&history), |model| Judge::of_model(&history, model));
+    judge.unwrap().judge(&history, &Budget::default())
+}
+
+/// The two lines of an acknowledged operation, with its argument and its result under `field`.
+fn under(field: &str, process: u32, f: &str, [argument, result]: [Value; 2]) -> String {
+    let line = |kind, value| json!({"process": process, "type": kind, "f": f, field: value});
+    format!("{}\n{}\n", line("invoke", argument), line("ok", result))
+}
+
+fn write(process: u32, f: &str, value: Value) -> String {
+    under("value", process, f, [value.clone(), value])
+}
+
+fn read(process: u32, value: Value) -> String {
+    under("value", process, "read", [Value::Null, value])
+}
+
+fn final_read(process: u32, value: Value) -> String {
+    read(process, value).replace('{', "{\"final?\":true,")
+}
+
+#[test]
+fn values_under_an_unknown_field_are_unknown_until_the_field_is_named() {
+    let text = under("v", 0, "write", [json!(1), json!(1)]) + &under("v", 1, "read", [Value::Null, json!(2)]);
+    let unnamed = verdict(&text, None);
+    assert_eq!(unnamed.valid, Valid::Unknown);
+    assert!(format!("{unnamed:?}").contains("--field value=v"), "{unnamed:#?}");
+    assert_eq!(parse(&text, &ReadOptions::default()).history.skipped_fields(), ["v"]);
+
+    let history = parse(&text, &ReadOptions::default().field("value", "v").unwrap()).history;
+    assert!(history.skipped_fields().is_empty());
+    assert_eq!(squall_checkers::check(&history).valid, Valid::False);
+}
+
+#[test]
+fn a_stated_field_replaces_the_usual_one_and_may_be_nested() {
+    let text = r#"{"process":0,"type":"invoke","value":"noise","request":{"verb":"store","body":7}}"#;
+    let options =
+        ReadOptions::default().field("f", "request.verb").unwrap().field("value", "request.body").unwrap();
+    let history = parse(text, &options.function("store", "write")).history;
+    assert_eq!((history.get(0).f(), history.get(0).value()), ("write", json!(7)));
+    assert_eq!(history.skipped_fields(), ["value"]);
+}
+
+#[test]
+fn a_transaction_that_loses_a_step_is_unknown() {
+    let invoked = json!([["append", 1, 1], ["r", 2, null]]);
+    let completed_as = |done: Value| verdict(&under("value", 0, "txn", [invoked.clone(), done]), None).valid;
+    assert_eq!(completed_as(json!([["append", 1, 1], ["r", 2, []]])), Valid::True);
+    assert_eq!(completed_as(json!([["r", 2, []], ["append", 1, 1]])), Valid::True);
+    assert_eq!(completed_as(json!([["append", 1, 1]])), Valid::Unknown);
+    assert_eq!(completed_as(json!([["append", 1, 1], ["append", 2, 5]])), Valid::Unknown);
+}
+
+#[test]
+fn marked_final_reads_must_have_everything_and_earlier_ones_need_not() {
+    let adds = write(0, "add", json!(1)) + &write(0, "add", json!(2)) + &read(1, json!([1]));
+    let ending_with =
+        |last: Value| verdict(&(adds.clone() + &final_read(0, json!([1, 2])) + &final_read(1, last)), None);
+    assert_eq!(ending_with(json!([1, 2])).valid, Valid::True);
+    assert_eq!(ending_with(json!([1])).valid, Valid::False);
+}
+
+#[test]
+fn a_session_must_find_its_own_write_with_a_cas() {
+    let cas = write(0, "cas", json!([1, 2]))
+        .replace("\"type\":\"ok\"", "\"type\":\"fail\",\"error\":\"cas-mismatch\"");
+    let alone = write(0, "write", json!(1)) + &cas;
+    for model in ["sequential", "causal"] {
+        assert_eq!(verdict(&alone, Some(model)).valid, Valid::False, "{model}");
+        assert_eq!(
+            verdict(&(write(1, "write", json!(3)) + &alone), Some(model)).valid,
+            Valid::True,
+            "{model}"
+        );
+    }
+}
+
+#[test]
+fn a_single_reader_is_enough_and_an_add_after_the_last_read_does_no_harm() {
+    let one_reader = write(0, "add", json!(1)) + &read(1, json!([1]));
+    assert_eq!(verdict(&one_reader, Some("convergence")).valid, Valid::True);
+    assert_eq!(verdict(&(one_reader + &write(0, "add", json!(2))), Some("set-full")).valid, Valid::True);
+}
+
+#[test]
+fn a_bank_may_allow_overdrafts_and_list_its_balances() {
+    let transfer = write(0, "transfer", json!({"from": 0, "to": 1, "amount": 15}));
+    let bank = |last: Value| read(1, json!([10, 10])) + &transfer + &read(1, last);
+    assert_eq!(verdict(&bank(json!([-5, 25])), Some("bank")).valid, Valid::False);
+    assert_eq!(verdict(&bank(json!([-5, 25])), Some("bank-overdrafts")).valid, Valid::True);
+    assert_eq!(verdict(&bank(json!([-5, 20])), Some("bank-overdrafts")).valid, Valid::False);
+}
+
+#[test]
+fn reads_may_return_what_the_server_stored_for_a_write() {
+    let stored = |value: &str| under("value", 0, "write", [json!(value), json!(format!("{value}@v"))]);
+    let ending_with = |last: &str| verdict(&(stored("a") + &stored("b") + &read(1, json!(last))), None).valid;
+    assert_eq!((ending_with("b@v"), ending_with("a@v")), (Valid::True, Valid::False));
+}
+
+#[test]
+fn the_keys_of_a_map_with_a_namespace_get_its_prefix() {
+    let text = "{:process 0, :type :invoke, :f :write, :value #:db{:code 1, :other/code 2, :_/plain 3}}";
+    let value = parse(text, &ReadOptions::default()).history.get(0).value();
+    assert_eq!(value, json!({"db/code": 1, "other/code": 2, "plain": 3}));
+}
+
+#[test]
+fn times_get_their_unit_from_the_user_the_name_or_the_date() {
+    let text = |name: &str, [start, end]: [&str; 2]| {
+        let line =
+            |kind, time| format!("{{\"process\":0,\"type\":\"{kind}\",\"f\":\"read\",\"{name}\":{time}}}\n");
+        line("invoke", start) + &line("ok", end)
+    };
+    let inferred = ReadOptions::default();
+    let cases = [
+        ("time", ["5", "7"], &inferred, 2),
+        ("time", ["1E9", "2.5E9"], &inferred, 1_500_000_000),
+        ("time", ["0.004", "1"], &inferred, 996_000_000),
+        ("time", ["1", "1.5"], &inferred, 500_000_000),
+        ("time", ["1790000000", "1790000002"], &inferred, 2_000_000_000),
+        ("time", ["1790000000000", "1790000000002"], &inferred, 2_000_000),
+        ("time", ["1790000000000000000", "1790000000000000002"], &inferred, 2),
+        ("time", ["\"2026-01-31T00:00:00Z\"", "\"2026-01-31T00:00:01Z\""], &inferred, 1_000_000_000),
+        ("time_ms", ["5", "7"], &inferred, 2_000_000),
+        ("time", ["5", "7"], &ReadOptions::default().time_unit_ns(1000), 2000),
+    ];
+    for (name, times, options, lasts_ns) in cases {
+        let history = parse(&text(name, times), options).history;
+        assert_eq!(history.get(1).time_ns() - history.get(0).time_ns(), lasts_ns, "{name} {times:?}");
+    }
+    let warnings = parse(&text("time", ["0.5", "1.5"]), &inferred).warnings;
+    assert_eq!(warnings, ["times are read as seconds; --time-unit states another unit"]);
+    for time in ["-7", "\"noon\""] {
+        let error = read_with(text("time", [time, "1"]).as_bytes(), "h", &inferred).unwrap_err().to_string();
+        assert!(error.contains("a number from 0, or a date with a time"), "{error}");
+    }
+}
