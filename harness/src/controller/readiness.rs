@@ -25,10 +25,10 @@ use super::secrets::hidden;
 use super::write_probe::Operations;
 use crate::exit::NothingRan;
 
-/// How often it is asked whether it has.
+/// The longest time between two checks whether the cluster has settled.
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
-/// The shortest time between two checks of a phase with `until = "settled"`.
+/// The shortest time between two such checks.
 const SETTLED_EVERY: Duration = Duration::from_millis(20);
 
 /// After so long without an answer the user is told which nodes are waited for.
@@ -265,7 +265,7 @@ impl RecoveryWait {
             operations.give_up();
         }
         if recovery.silent.is_empty()
-            && let Some(why) = self.settle().await
+            && let Some(why) = self.settle(self.within, true).await
         {
             // A node that has ended meanwhile is the reason, and may have an excuse such as damaged files.
             self.bury(&mut recovery).await;
@@ -278,24 +278,23 @@ impl RecoveryWait {
         Some(FinalRecovery { recovery, expected: Some(expected) })
     }
 
-    /// Waits until the cluster has settled: nodes answer while a failover is still to come, and what that loses would
-    /// be read before. Returns what is still under way at the end of the time.
-    async fn settle(&mut self) -> Option<String> {
+    /// Waits until the target has settled and, if it `must_stay` so, for its quiet time. Nodes answer while a failover
+    /// is still to come, and what that loses would be read before. Returns what is still under way after `within`.
+    async fn settle(&mut self, within: Duration, must_stay: bool) -> Option<String> {
         let target = self.target.clone();
         let settling = target.settling()?;
-        let deadline = Instant::now() + self.within;
-        let mut since = None;
+        let quiet = if must_stay { settling.quiet() } else { Duration::ZERO };
+        let (began, mut since) = (Instant::now(), None);
         loop {
+            let asked = Instant::now();
             match settling.settled(&self.cluster).await {
-                Ok(()) if since.get_or_insert_with(Instant::now).elapsed() >= settling.quiet() => {
-                    return None;
-                }
+                Ok(()) if since.get_or_insert_with(Instant::now).elapsed() >= quiet => return None,
                 Ok(()) => {}
-                Err(error) if Instant::now() > deadline => return Some(format!("{error:#}")),
+                Err(error) if began.elapsed() > within => return Some(format!("{error:#}")),
                 Err(_) => since = None,
             }
             tokio::select! {
-                () = sleep(ASK_EVERY) => {}
+                () = sleep((5 * asked.elapsed()).clamp(SETTLED_EVERY, ASK_EVERY)) => {}
                 _ = self.stop.wait_for(|&stop| stop) => return None,
             }
         }
@@ -393,25 +392,12 @@ pub(crate) struct NemesisClient {
 impl NemesisClient {
     /// Waits until a write has succeeded and the target calls itself settled, or until the run is told to stop.
     async fn until_settled(&mut self) {
-        let RecoveryWait { target, cluster, stop, .. } = &mut self.recovery_wait;
         let writes = self.operations.writes();
-        let settled = async {
-            // A workload that has never written may never do so.
-            while writes > 0 && self.operations.writes() == writes {
-                sleep(SETTLED_EVERY).await;
-            }
-            while let Some(settling) = target.settling() {
-                let began = Instant::now();
-                if settling.settled(cluster).await.is_ok() {
-                    break;
-                }
-                sleep((5 * began.elapsed()).clamp(SETTLED_EVERY, ASK_EVERY)).await;
-            }
-        };
-        tokio::select! {
-            () = settled => {}
-            _ = stop.wait_for(|&stop| stop) => {}
+        // A workload that has never written may never do so.
+        while writes > 0 && self.operations.writes() == writes && !*self.recovery_wait.stop.borrow() {
+            sleep(SETTLED_EVERY).await;
         }
+        self.recovery_wait.settle(Duration::MAX, false).await;
     }
 }
 
