@@ -177,8 +177,9 @@ fn listed_balances(history: &History) -> Vec<Edit> {
     history.events(Type::Ok, reads).filter_map(edit).collect()
 }
 
-/// The server adds something to each value, such as a version, and the ok of the write has the result. A status or the
-/// previous value in that place is told apart by the reads, which then return what the writes were invoked with.
+/// The server adds something to each value, such as a version, and the ok of the write has the result. Every result
+/// must contain its argument: a store that answers all requests with the same value is broken. squall's own clients
+/// never record this.
 fn stored_values(history: &History) -> Vec<Edit> {
     /// The key, the argument and the result of an operation.
     fn parts<'h>((ok, call): (OpRef<'h>, OpRef<'h>)) -> (Option<Raw<'h>>, Raw<'h>, Raw<'h>) {
@@ -189,13 +190,19 @@ fn stored_values(history: &History) -> Vec<Edit> {
     }
     let Some(first) = history.events(Type::Ok, writes).next() else { return Vec::new() };
     let call = (0..first.index()).rev().map(|at| history.get(at)).find(|it| it.process() == first.process());
-    let is_changed = |(_, input, output): (_, Raw<'_>, Raw<'_>)| {
-        input != output && input != Raw::Null && output != Raw::Null && !output.is_transaction()
+    let is_extended = |(_, input, output): (_, Raw<'_>, Raw<'_>)| {
+        input != output
+            && input != Raw::Null
+            && !output.is_transaction()
+            && contains(&output.to_value(), &input.to_value())
     };
-    if call.is_none_or(|call| call.raw() == first.raw() || !is_changed(parts((first, call)))) {
+    let done = |f| history.paired(history.events(Type::Ok, f));
+    if history.is_of_run()
+        || call.is_none_or(|call| !is_extended(parts((first, call))))
+        || !done(writes).map(parts).all(is_extended)
+    {
         return Vec::new();
     }
-    let done = |f| history.paired(history.events(Type::Ok, f));
     let seen: HashSet<_> = done(reads).map(parts).map(|(key, _, output)| (key, output)).collect();
     let is_seen = |key, value| seen.contains(&(key, value));
     if done(writes).map(parts).any(|(key, input, _)| is_seen(key, input))
@@ -209,6 +216,21 @@ fn stored_values(history: &History) -> Vec<Edit> {
         Edit::Value(write.index(), key.map_or(Value::Null, |key| json!([key.to_value(), null])))
     };
     [Type::Invoke, Type::Info].into_iter().flat_map(|kind| history.events(kind, writes)).map(edit).collect()
+}
+
+/// Whether a result has all of an argument: as a part of its text, among its entries, or as one item.
+fn contains(result: &Value, argument: &Value) -> bool {
+    match (result, argument) {
+        (Value::String(result), Value::String(argument)) => result.contains(argument),
+        (Value::Object(result), Value::Object(entries))
+            if entries.iter().all(|(name, value)| result.get(name) == Some(value)) =>
+        {
+            true
+        }
+        (Value::Object(result), _) => result.values().any(|item| item == argument),
+        (Value::Array(result), _) => result.contains(argument),
+        _ => false,
+    }
 }
 
 /// `{"key": "x", "value": 1}`, and for a cas `{"key": "x", "from": 1, "to": 2}`, where reads ask for such a map too.

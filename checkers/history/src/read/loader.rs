@@ -13,6 +13,7 @@ use super::repeated_keys;
 use super::synonyms::{Event, Synonyms, Usage, Values};
 use super::times::Times;
 use crate::meaning::keying;
+use crate::meaning::refusal::Refusal;
 use crate::meaning::validate::{Problem, Rules};
 use crate::store::value::PackedValue;
 use crate::syntax::error::{Misread, Parse, ReadError};
@@ -200,14 +201,19 @@ impl Loader {
     }
 
     /// Appends both events of a record that is a whole operation. Without a type, it is ok if it has an end and no
-    /// error.
+    /// error, and failed if its error is a refusal.
     fn push_whole(&mut self, fields: &Fields<'_>, f: &str, line: usize) -> Parse<()> {
         if !self.has_whole_operations && self.history.iter().any(|event| event.is_client()) {
             return Err(Misread::new(fields.at, "an operation without a start, as before", "one with"));
         }
         self.has_whole_operations = true;
-        let is_ok = fields.end.is_some() && fields.error.as_deref().is_none_or(str::is_empty);
-        let kind = fields.kind.unwrap_or(if is_ok { Type::Ok } else { Type::Info });
+        let is_none = |error: &str| ["", "false", "0"].iter().any(|none| error.eq_ignore_ascii_case(none));
+        let kind =
+            fields.kind.unwrap_or_else(|| match fields.error.as_deref().filter(|error| !is_none(error)) {
+                None if fields.end.is_some() => Type::Ok,
+                Some(error) if Refusal::of(error).is_some() => Type::Fail,
+                _ => Type::Info,
+            });
         let process = self.process(fields, Type::Invoke)?;
         let start_ns = self.times.next(fields.time, &mut self.history);
         let invocation = Fields { value: fields.input, error: None, ..fields.clone() };
@@ -242,6 +248,13 @@ impl Loader {
         line: usize,
     ) -> Parse<()> {
         let index = self.history.len();
+        if time_ns == u64::MAX && self.options.unit_ns.is_some() {
+            return Err(Misread::new(
+                fields.at,
+                "a time of less than 584 years",
+                "more; try a smaller --time-unit",
+            ));
+        }
         let open = self.rules.open(process);
         self.order.note(time_ns, process, kind);
         for problem in self.rules.event(index, time_ns, process, kind) {

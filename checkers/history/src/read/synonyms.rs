@@ -106,7 +106,7 @@ impl Synonyms {
         for (name, value) in self.unnested(&mut event, options) {
             match options.role_of(&name).or_else(|| nested_role(&name, options)) {
                 Some(role) => found.push((role, name, value)),
-                None if name.starts_with("final") && value == true => event.fields.mark_final(),
+                None if matches!(&*name, "final" | "final?") && value == true => event.fields.mark_final(),
                 None => skipped.push(name),
             }
         }
@@ -117,8 +117,13 @@ impl Synonyms {
         }
         found.sort_by_key(|(role, ..)| *role);
         let values = found.split_off(found.partition_point(|(role, ..)| *role < Role::Key));
+        let has_outcome = found.iter().any(|(role, _, value)| *role == Role::Type && !value.is_null());
         for one in found {
             skipped.extend(event.take_field(one, usage));
+        }
+        // An outcome that is not understood, such as "timeout", must not pass for ok.
+        if event.fields.is_whole && has_outcome {
+            event.fields.kind.get_or_insert(Type::Info);
         }
         if event.fields.process == Some(Process::Nemesis) {
             event.fields.needs_parser |= !values.is_empty() || !skipped.is_empty();
@@ -211,8 +216,9 @@ impl Event<'_, '_> {
         let mut skipped = Vec::new();
         for (role, name, found) in found {
             // A record may have all fields always, with null for those that say nothing.
-            let is_only_result =
-                role == Role::Output && values.value.is_null() && (returns || found.is_null());
+            let is_in_place = values.value.is_null() && (returns || found.is_null());
+            // In a whole operation with an argument, the value is that argument.
+            let is_only_result = role == Role::Output && (is_in_place || (fields.is_whole && !returns));
             let is_beside = self.named & role.field().bit() != 0 && !is_only_result && !options.names(&name);
             if is_beside && !usage.unrelated.contains(&name) {
                 usage.unrelated.push(name.clone());

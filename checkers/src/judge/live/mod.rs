@@ -87,7 +87,11 @@ impl<'a> LiveJudge<'a> {
             return LiveVerdict::NothingFound;
         };
         self.has_new_events = false;
-        if window.has_lost_element || self.judge.finds_violation(&window.history, budget) {
+        // A weaker promise than that of the checker `set` allows a stale read.
+        let needs_fresh_reads = || self.judge.checkers().iter().any(|checker| checker.name() == "set");
+        if (window.has_lost_element && needs_fresh_reads())
+            || self.judge.finds_violation(&window.history, budget)
+        {
             return LiveVerdict::Violation;
         }
         self.overruns = if budget.ask().is_err() { self.overruns + 1 } else { 0 };

@@ -151,3 +151,35 @@ fn times_get_their_unit_from_the_user_the_name_or_the_date() {
         assert!(error.contains("a number from 0, or a date with a time"), "{error}");
     }
 }
+
+#[test]
+fn a_store_that_gives_every_request_the_same_answer_is_invalid() {
+    for answer in [json!(-1), json!("OK")] {
+        let stored = |value| under("value", 0, "write", [json!(value), answer.clone()]);
+        assert_eq!(verdict(&(stored(1) + &stored(2) + &read(1, answer.clone())), None).valid, Valid::False);
+    }
+}
+
+#[test]
+fn the_outcome_of_a_whole_operation_follows_from_its_other_fields() {
+    let cases = [
+        (r#""error":false"#, r#""f":"read""#, Valid::False),
+        (r#""status":"timeout""#, r#""f":"read""#, Valid::True),
+        (r#""result":"ok""#, r#""f":"read","result":1"#, Valid::True),
+        (r#""error":"""#, r#""f":"cas","value":[1,2],"error":"cas-mismatch""#, Valid::False),
+    ];
+    for (of_write, next, valid) in cases {
+        let write = format!(r#"{{"process":0,"f":"write","value":1,"start":1,"end":2,{of_write}}}"#);
+        let text = format!("{write}\n{{\"process\":1,\"start\":3,\"end\":4,{next}}}\n");
+        assert_eq!(verdict(&text, None).valid, valid, "{text}");
+    }
+}
+
+#[test]
+fn a_time_that_overflows_is_refused_and_a_field_like_final_is_skipped() {
+    let text = r#"{"process":0,"f":"read","start":1700000000000,"end":1700000000001,"finalized":true}"#;
+    let in_seconds = ReadOptions::default().time_unit_ns(1_000_000_000);
+    let error = read_with(format!("{text}\n").as_bytes(), "h", &in_seconds).unwrap_err().to_string();
+    assert!(error.contains("--time-unit"), "{error}");
+    assert_eq!(parse(text, &ReadOptions::default()).history.skipped_fields(), ["finalized"]);
+}

@@ -11,6 +11,7 @@ pub(super) fn hints(history: &History, format: FileFormat, judge: &Judge, verdic
         nil_read(history, format, judge, verdict),
         equal_times(history, verdict),
         overdraft(verdict),
+        unknown_function(history, verdict),
         unjudged_mismatches(history, judge, verdict),
     ];
     hints.into_iter().flatten().map(str::to_owned).collect()
@@ -19,6 +20,12 @@ pub(super) fn hints(history: &History, format: FileFormat, judge: &Judge, verdic
 fn overdraft(verdict: &Verdict) -> Option<&'static str> {
     let is_negative = verdict.all_anomalies().iter().any(|anomaly| anomaly.kind == "negative-balance");
     is_negative.then_some("if this bank allows balances below 0: -c bank-overdrafts")
+}
+
+fn unknown_function(history: &History, verdict: &Verdict) -> Option<&'static str> {
+    let is_named = || history.labels().any(|label| verdict.summary.contains(&format!("`{}`", label.f)));
+    (verdict.valid == Valid::Unknown && is_named())
+        .then_some("to rename a function: --function NAME=read, and so on")
 }
 
 fn unjudged_mismatches(history: &History, judge: &Judge, verdict: &Verdict) -> Option<&'static str> {

@@ -362,7 +362,8 @@ fn skipped_fields_are_named_and_flags_read_them() {
     let folder = Folder::new();
     let stale = format!("{WRITTEN}{}", READ.replace('3', "4"));
     folder.write("own.jsonl", stale.replace("value", "payload").replace("read", "fetch"));
-    refused(&folder, "check own.jsonl", &["--function"]);
+    let said = folder.squall("check own.jsonl").code(2);
+    assert!(format!("{}{}", said.stdout, said.stderr).contains("--function NAME=read"), "{said:#?}");
     let said = folder.squall("check own.jsonl --function fetch=read").code(2);
     assert!(
         said.stdout.contains("skipped  payload") && said.stdout.contains("--field value=payload"),
