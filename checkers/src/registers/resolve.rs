@@ -7,7 +7,7 @@ use std::ops::Deref;
 use super::parse::{Outcome, RawOp, Registers};
 use super::{NONE, Stop};
 use crate::intern::FastBuild;
-use crate::{Budget, History};
+use crate::{Budget, History, Type};
 
 /// What an operation read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,7 +202,7 @@ pub(crate) fn resolve<'a>(
 ) -> Result<Kv<'a>, Stop> {
     let mut registers = Registers::parse(history, budget)?;
     let mut raw = std::mem::take(&mut registers.ops);
-    let own_mismatch = super::mismatch::own_mismatch(history, &raw);
+    let own_mismatch = own_mismatch(history, &raw);
     if !trust_failures {
         for op in raw.iter_mut().filter(|op| op.outcome == Outcome::Failed) {
             op.outcome = Outcome::Unknown;
@@ -425,4 +425,30 @@ fn describe_ambiguity(
             history.event_names(at(writers[0]), at(writers[1]))
         ),
     }
+}
+
+/// The first cas that did not find the last write of its own session, although no other session writes to its key: that
+/// write and the cas.
+fn own_mismatch(history: &History, ops: &[RawOp]) -> Option<[RawOp; 2]> {
+    history.labels().find(|label| label.f == "cas" && label.kind == Type::Fail)?;
+    let writes = |op: &&RawOp| op.writes != NONE && op.outcome != Outcome::Failed;
+    let keys = ops.iter().map(|op| op.key as usize + 1).max()?;
+    // By key: the only session that writes to it, or `NONE`.
+    let mut writers: Vec<Option<u32>> = vec![None; keys];
+    for op in ops.iter().filter(writes) {
+        let writer = writers[op.key as usize].get_or_insert(op.session);
+        *writer = if *writer == op.session { op.session } else { NONE };
+    }
+    let mut last: Vec<Option<&RawOp>> = vec![None; keys];
+    for op in ops.iter().filter(|op| writers[op.key as usize] == Some(op.session)) {
+        if writes(&op) {
+            last[op.key as usize] = Some(op);
+        } else if op.outcome == Outcome::Failed
+            && history.get(op.complete as usize).is_mismatch()
+            && let Some(write) = last[op.key as usize].filter(|write| write.writes == op.reads)
+        {
+            return Some([*write, *op]);
+        }
+    }
+    None
 }

@@ -194,7 +194,7 @@ fn stored_values(history: &History) -> Vec<Edit> {
         input != output
             && input != Raw::Null
             && !output.is_transaction()
-            && contains(&output.to_value(), &input.to_value())
+            && includes(&output.to_value(), &input.to_value())
     };
     let done = |f| history.paired(history.events(Type::Ok, f));
     if history.is_of_run()
@@ -219,7 +219,7 @@ fn stored_values(history: &History) -> Vec<Edit> {
 }
 
 /// Whether a result has all of an argument: as a part of its text, among its entries, or as one item.
-fn contains(result: &Value, argument: &Value) -> bool {
+fn includes(result: &Value, argument: &Value) -> bool {
     match (result, argument) {
         (Value::String(result), Value::String(argument)) => result.contains(argument),
         (Value::Object(result), Value::Object(entries))

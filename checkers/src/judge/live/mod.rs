@@ -5,7 +5,7 @@ mod window;
 
 use self::window::{Scope, Window};
 use super::Judge;
-use crate::{Budget, Op};
+use crate::{Budget, History, Op, Process, Type, Value};
 
 /// The size from which a window is cut down. It holds some 30,000 events of registers.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -87,9 +87,7 @@ impl<'a> LiveJudge<'a> {
             return LiveVerdict::NothingFound;
         };
         self.has_new_events = false;
-        // A weaker promise than that of the checker `set` allows a stale read.
-        let needs_fresh_reads = || self.judge.checkers().iter().any(|checker| checker.name() == "set");
-        if (window.has_lost_element && needs_fresh_reads())
+        if (window.has_lost_element && forbids_stale_sets(self.judge))
             || self.judge.finds_violation(&window.history, budget)
         {
             return LiveVerdict::Violation;
@@ -107,4 +105,13 @@ impl<'a> LiveJudge<'a> {
         }
         LiveVerdict::NothingFound
     }
+}
+
+/// Whether a read of a set must have every element that was added before. A run may promise less.
+fn forbids_stale_sets(judge: &Judge) -> bool {
+    let add = Op::new("add").process(Process::Client(0)).value(Value::from(1));
+    let read = Op::new("read").process(Process::Client(1));
+    let empty = read.clone().kind(Type::Ok).value(Value::Array(Vec::new()));
+    let stale: History = [add.clone(), add.kind(Type::Ok), read, empty].into_iter().collect();
+    judge.finds_violation(&stale, &Budget::default())
 }
