@@ -1,4 +1,4 @@
-//! What a user states about a file that the reader would otherwise infer.
+//! The options with which a user describes a file, where the reader would otherwise infer.
 
 use super::fields::Field;
 use crate::{FileFormat, Unknown};

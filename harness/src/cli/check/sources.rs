@@ -39,7 +39,7 @@ pub(super) fn jepsen_history(folder: &Path) -> Option<PathBuf> {
     files.find(|file| file.is_file())
 }
 
-/// What the folder of a run of Jepsen or Maelstrom says about the run.
+/// The workload and the models that the folder of a run of Jepsen or Maelstrom names.
 #[derive(Default)]
 pub(super) struct Named {
     /// A workload of Maelstrom. Those of Jepsen's tests share names with ours, but not their meaning.
@@ -70,7 +70,7 @@ impl Named {
     }
 }
 
-/// What each client did, in the folder of a report of etcd's robustness tests.
+/// The files of operations, one for each client, in the folder of a report of etcd's robustness tests.
 pub(super) fn etcd_report(folder: &Path) -> Vec<PathBuf> {
     let clients = fs::read_dir(folder).into_iter().flatten().flatten();
     let clients = clients.filter(|entry| entry.file_name().to_string_lossy().starts_with("client-"));
