@@ -9,7 +9,7 @@ use super::solver::{Found, Solver};
 use crate::{Budget, Spent};
 
 /// Steps of the first try at a search, before the other way is tried.
-const FIRST_TRY: u64 = 20_000_000;
+pub(super) const FIRST_TRY: u64 = 20_000_000;
 /// Events that the search by frontiers may try.
 const FRONTIERS: u64 = 200_000;
 

@@ -56,6 +56,7 @@ mod order;
 mod problem;
 mod reads;
 mod solver;
+mod timed;
 mod witness;
 
 #[cfg(test)]
@@ -220,9 +221,13 @@ impl Polygraph {
         reads.draft.real_time = self.real_time;
         let own = if self.real_time { reads.draft.merge_sessions() } else { Vec::new() };
         let _lease = budget.lease(Problem::bytes(&reads.draft) + own.len() * size_of::<u32>())?;
-        let problem = Problem::new(&reads.draft, budget)?;
+        let mut problem = Problem::new(&reads.draft, budget)?;
         drop(reads);
-        let decision = decide(&problem, self.model, self.work_cap, budget)?;
+        let shortcut = match self.may_use_times(txns) {
+            true => timed::decide_by_times(&mut problem, self.model, self.work_cap, budget)?,
+            false => None,
+        };
+        let decision = shortcut.map_or_else(|| decide(&problem, self.model, self.work_cap, budget), Ok)?;
         let decided = match &decision.answer {
             Answer::Fails(core) if self.real_time => {
                 let few = self.failing(problem.in_sessions(core, &own, budget), budget);
@@ -234,8 +239,16 @@ impl Polygraph {
         Ok(Outcome { misreads, decided: Some(decided) })
     }
 
-    /// The decision without sessions, where with them there is no order: if there is none of the few transactions that
-    /// show that, there is none of all.
+    /// Whether the shortcut of [`timed`] is worth a try. Replicas of parallel snapshot isolation lag by design.
+    fn may_use_times(&self, txns: &Txns) -> bool {
+        !self.real_time
+            && self.model != PolygraphModel::ParallelSnapshotIsolation
+            && txns.history.has_real_time()
+            && txns.list.len() >= timed::TRANSACTIONS_MIN
+    }
+
+    /// The decision without sessions, for a problem that has no order with them. `core` is tried first: if these few
+    /// transactions have no order even without sessions, the whole history has none.
     fn free(&self, problem: &Problem, core: &[u32], budget: &Budget) -> Result<(Problem, Decision), Spent> {
         let apart = |problem: &Problem, core: &[u32]| self.failing(problem.apart(core, budget), budget);
         if let Some(decided) = apart(problem, core) {

@@ -12,7 +12,7 @@
 
 mod violations;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use super::PolygraphModel;
 use super::known::{Known, Layout};
@@ -71,6 +71,8 @@ pub(super) struct Solver<'a> {
     /// For each literal the clauses that watch it.
     watches: Vec<Vec<u32>>,
     cycles: Vec<Cycle>,
+    /// The memory of `clauses` and `cycles`.
+    learned_bytes: usize,
     pub(super) decisions: u64,
     steps: u64,
 }
@@ -119,6 +121,7 @@ impl<'a> Solver<'a> {
             clauses: Vec::new(),
             watches: Vec::new(),
             cycles: Vec::new(),
+            learned_bytes: 0,
             decisions: 0,
             steps: 0,
         })
@@ -174,10 +177,7 @@ impl<'a> Solver<'a> {
 
     /// Bytes beyond those at first.
     fn grown(&self) -> usize {
-        let literals: usize = self.clauses.iter().map(Vec::capacity).sum();
-        let cycles: usize = self.cycles.iter().map(Vec::capacity).sum();
-        80 * self.pairs.len() + 4 * literals + 40 * self.clauses.len() + 12 * cycles + 40 * self.order.edges()
-            - 40 * self.known.edges.len()
+        80 * self.pairs.len() + self.learned_bytes + 40 * (self.order.edges() - self.known.edges.len())
     }
 
     /// The literal that `a` comes before `b`.
@@ -256,9 +256,7 @@ impl<'a> Solver<'a> {
         while let Some(&literal) = self.trail.get(self.head) {
             self.head += 1;
             if let Err(cycle) = self.enact(literal) {
-                let clause = clause(&cycle);
-                self.cycles.push(cycle);
-                return Some(clause);
+                return Some(self.rule_out(cycle));
             }
             if let Some(conflict) = self.watch(literal ^ 1) {
                 return Some(conflict);
@@ -329,12 +327,12 @@ impl<'a> Solver<'a> {
             return false;
         }
         self.backtrack(level);
-        let (mut learned, mut seen) = (vec![NONE], vec![false; self.pairs.len()]);
+        let (mut learned, mut seen) = (vec![NONE], HashSet::<u32, FastBuild>::default());
         let (mut open, mut at, mut clause) = (0, self.trail.len(), conflict);
         loop {
             for &literal in &clause {
                 let var = (literal / 2) as usize;
-                if !std::mem::replace(&mut seen[var], true) && self.levels[var] > 0 {
+                if seen.insert(literal / 2) && self.levels[var] > 0 {
                     if self.levels[var] == level { open += 1 } else { learned.push(literal) }
                 }
             }
@@ -342,7 +340,7 @@ impl<'a> Solver<'a> {
             let literal = loop {
                 at -= 1;
                 let literal = self.trail[at];
-                if seen[(literal / 2) as usize] {
+                if seen.contains(&(literal / 2)) {
                     break literal;
                 }
             };
@@ -373,16 +371,24 @@ impl<'a> Solver<'a> {
         let number = self.clauses.len() as u32;
         self.watches[clause[0] as usize].push(number);
         self.watches[clause[1] as usize].push(number);
+        self.learned_bytes += 40 + 4 * clause.capacity();
         self.clauses.push(clause);
         number
+    }
+
+    /// Keeps a cycle for the explanation, and returns the clause that forbids it.
+    fn rule_out(&mut self, cycle: Cycle) -> Vec<u32> {
+        let clause = clause(&cycle);
+        self.learned_bytes += 12 * cycle.capacity();
+        self.cycles.push(cycle);
+        clause
     }
 
     /// Starts again with all of these cycles ruled out. False if there is nothing left.
     fn learn_all(&mut self, cycles: Vec<Cycle>) -> bool {
         self.backtrack(0);
         for cycle in cycles {
-            let mut clause = clause(&cycle);
-            self.cycles.push(cycle);
+            let mut clause = self.rule_out(cycle);
             if clause.iter().any(|&literal| self.value(literal) == Some(true)) {
                 continue;
             }

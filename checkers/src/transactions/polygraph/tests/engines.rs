@@ -110,3 +110,41 @@ fn without_sessions_each_transaction_has_its_own() {
     println!("{rounds} histories, of which {held:?} held without sessions and with them");
     assert!(held[0] > held[1] + rounds / 50 && invalid.into_inner() > rounds / 50);
 }
+
+#[test]
+fn the_shortcut_by_times_agrees_with_the_search() {
+    let (budget, models) = (Budget::default(), [MODELS[1], MODELS[2], MODELS[4]]);
+    let (proved, refuted) = (AtomicU64::new(0), AtomicU64::new(0));
+    let rounds = cases(100_000);
+    each(rounds, 3, |rng| {
+        let count = size(rng);
+        let txns = if rng.below(2) == 0 { nearly(rng, count, Mops::Any) } else { random(rng, 6) };
+        let history = oracle::record(&txns);
+        let parsed = Txns::parse(&history, Shape::Registers, &budget).unwrap();
+        let reads = collect(&parsed, false, &budget).unwrap();
+        let mut problem = Problem::new(&reads.draft, &budget).unwrap();
+        models.map(|model| {
+            let holds = |problem: &Problem| {
+                decide(problem, model, u64::MAX, &budget).unwrap().answer == Answer::Holds
+            };
+            let expected = holds(&problem);
+            match timed::decide_by_times(&mut problem, model, u64::MAX, &budget).unwrap().map(|it| it.answer)
+            {
+                Some(Answer::Fails(core)) => {
+                    assert!(
+                        !expected && !holds(&problem.only(&core, &budget).unwrap()),
+                        "{model:?} {txns:#?}"
+                    );
+                    refuted.fetch_add(1, Ordering::Relaxed);
+                }
+                Some(answer) => {
+                    assert!(expected && answer == Answer::Holds, "{model:?} {txns:#?}");
+                    proved.fetch_add(1, Ordering::Relaxed);
+                }
+                None => {}
+            }
+            expected
+        })
+    });
+    assert!(proved.into_inner() > rounds as u64 / 10 && refuted.into_inner() > rounds as u64 / 10);
+}
