@@ -32,6 +32,10 @@ use crate::generator::{GeneratorExt as _, any, forever, from_fn};
 /// Mean time between reads during the run.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
+/// After this many seconds, the time between reads grows with the run. All reads together then return about this many
+/// times the elements of the set, so that the history grows linearly.
+const FREQUENT_READS_S: u64 = 30;
+
 /// The share of reads in `set-reads` while the set is small.
 const READ_SHARE: f64 = 0.4;
 
@@ -40,7 +44,14 @@ const READ_ELEMENTS: f64 = 100.0;
 
 /// Adds of unique integers, with reads; op set `set`.
 pub fn set(options: &Options) -> Workload {
-    let read = forever(Op::new("read")).stagger(READ_INTERVAL);
+    let mut due_ns = 0;
+    let read = forever(Op::new("read")).stagger(READ_INTERVAL).filter(move |read| {
+        let is_due = read.time_ns >= due_ns;
+        if is_due && read.time_ns > FREQUENT_READS_S * 1_000_000_000 {
+            due_ns = read.time_ns + read.time_ns / FREQUENT_READS_S;
+        }
+        is_due
+    });
     Workload::new("set", any([counting("add").boxed(), read.boxed()]))
         .finally(last(options, Op::new("read")))
         .built_in()
@@ -146,6 +157,15 @@ mod tests {
             reads(0),
             reads(4600)
         );
+    }
+
+    #[test]
+    fn the_reads_of_a_long_run_return_a_bounded_multiple_of_the_set() {
+        let main = clients(set(&test_options(2, 3, 100)).generator.rate(5.0).limit(20_000));
+        let schedule = Simulation::new(2).run(main).unwrap();
+        let reads = schedule.invocations().enumerate().filter(|(_, op)| op.f == "read");
+        let (count, elements) = reads.fold((0, 0), |(count, elements), (at, _)| (count + 1, elements + at));
+        assert!(count > 100 && elements < 35 * 20_000, "{count} reads of {elements} elements");
     }
 
     #[test]
