@@ -1,6 +1,6 @@
 //! Judges the history while the run goes on, so that the run can end at its first violation.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::spawn;
 use std::time::{Duration, Instant};
@@ -8,16 +8,17 @@ use std::time::{Duration, Instant};
 use squall_checkers::{Budget, Judge, LiveJudge, LiveVerdict, Op};
 use tokio::sync::watch;
 
+use super::event_queue::receive_until;
 use crate::event::{Event, Sink};
 
 /// The shortest time between two checks.
-const EVERY: Duration = Duration::from_millis(250);
+pub(crate) const EVERY: Duration = Duration::from_millis(250);
 
 /// The pause after a check is this many times as long as the check, because the cluster needs the processors.
-const PAUSE_FACTOR: u32 = 5;
+pub(crate) const PAUSE_FACTOR: u32 = 5;
 
 /// A check that takes longer is given up. The whole history is judged after the run in any case.
-const CHECK_MAX: Duration = Duration::from_secs(2);
+pub(crate) const CHECK_MAX: Duration = Duration::from_secs(2);
 
 /// Hands the events of a run to a thread that judges the recent ones several times a second.
 pub(crate) struct LiveCheck {
@@ -72,17 +73,14 @@ fn watch_for_violation(
 ) -> bool {
     let (mut next_check, mut now_ns) = (Instant::now() + EVERY, 0);
     loop {
-        match ops.recv_timeout(next_check.saturating_duration_since(Instant::now())) {
-            Ok(op) => {
-                now_ns = op.time_ns;
-                live.push(op);
-                // Under full load the channel may never be empty.
-                if !live.is_full() || Instant::now() < next_check {
-                    continue;
-                }
-            }
-            Err(RecvTimeoutError::Disconnected) => return false,
-            Err(RecvTimeoutError::Timeout) => {}
+        let goes_on = receive_until(ops, next_check, |op| {
+            now_ns = op.time_ns;
+            live.push(op);
+            // Under full load the channel may never be empty.
+            !live.is_full() || Instant::now() < next_check
+        });
+        if !goes_on {
+            return false;
         }
         let began = Instant::now();
         match live.check(&Budget::default().time(check_max)) {

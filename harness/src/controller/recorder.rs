@@ -1,53 +1,73 @@
 //! Writes the history to disk as it happens, on a thread of its own.
 
 use std::fs::File;
-use std::path::Path;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
-use squall_checkers::history::{JsonlWriter, Origin};
+use anyhow::{Context as _, Result, ensure};
+use squall_checkers::history::{JsonlWriter, Origin, read_file};
 use squall_checkers::{History, Op};
 
+use super::event_queue::receive_until;
 use crate::event::{Event, Sink};
 
 /// A crash loses at most the operations of this long.
 const FLUSH_EVERY: Duration = Duration::from_secs(1);
 
-/// Keeps the history in memory and in `history.jsonl.zst`.
+/// Events that are on disk are dropped from memory once they take this much, and are read back after the run.
+const KEPT_BYTES_MAX: usize = 8 << 20;
+
+/// Writes the history to `history.jsonl.zst`.
 pub(crate) struct Recorder {
     ops: Sender<Op>,
-    thread: JoinHandle<(History, JsonlWriter<File>, std::io::Result<()>)>,
+    thread: JoinHandle<Recording>,
+    path: PathBuf,
 }
 
-/// What was recorded.
+/// The result of a recording.
 pub(crate) struct Recorded {
     /// The whole history.
     pub(crate) history: History,
-    /// Whether it is on disk too. Failing to record never changes a verdict, but it is said.
+    /// Whether the history is on disk too. A failure to write it is reported, but never changes a verdict.
     pub(crate) on_disk: Result<()>,
+}
+
+struct Recording {
+    /// The events after the first `dropped`.
+    recent: History,
+    dropped: usize,
+    writer: JsonlWriter<File>,
+    on_disk: io::Result<()>,
 }
 
 impl Recorder {
     /// Starts recording to a file that must not exist yet.
     pub(crate) fn create(path: &Path, origin: Origin) -> Result<Recorder> {
+        Recorder::keeping(KEPT_BYTES_MAX, path, origin)
+    }
+
+    fn keeping(bytes_max: usize, path: &Path, origin: Origin) -> Result<Recorder> {
         let file = File::create_new(path).with_context(|| format!("cannot create {}", path.display()))?;
         let writer = JsonlWriter::of_run(file, origin.clone())?;
-        let mut history = History::new();
-        history.set_origin(origin);
+        let mut recent = History::new();
+        recent.set_origin(origin);
+        let recording = Recording { recent, dropped: 0, writer, on_disk: Ok(()) };
         let (ops, receiver) = channel();
         let thread = std::thread::Builder::new()
             .name("recorder".to_owned())
-            .spawn(move || record(&receiver, history, writer))?;
-        Ok(Recorder { ops, thread })
+            .spawn(move || recording.record(&receiver, bytes_max))?;
+        Ok(Recorder { ops, thread, path: path.to_owned() })
     }
 
-    /// Ends the recording and returns the history. That of a run that was cut off ends with an event which says so.
+    /// Ends the recording and returns the history. If the run was cut off, a last event says so.
     pub(crate) fn finish(self, is_cut_off: bool) -> Result<Recorded> {
         drop(self.ops);
-        let (mut history, mut writer, mut on_disk) =
+        let Recording { recent, dropped, mut writer, mut on_disk } =
             self.thread.join().map_err(|_| anyhow::anyhow!("the recorder panicked"))?;
+        let mut history = if dropped == 0 { recent } else { read_back(&self.path, dropped, &recent)? };
         if is_cut_off && let Some(mark) = history.mark_cut_off() {
             on_disk = on_disk.and_then(|()| writer.push(&mark)).and_then(|()| writer.flush());
         }
@@ -64,26 +84,62 @@ impl Sink for Recorder {
     }
 }
 
-fn record(
-    ops: &Receiver<Op>,
-    mut history: History,
-    mut writer: JsonlWriter<File>,
-) -> (History, JsonlWriter<File>, std::io::Result<()>) {
-    let mut on_disk = Ok(());
-    let mut flushed = Instant::now();
-    loop {
-        let op = ops.recv_timeout(FLUSH_EVERY.saturating_sub(flushed.elapsed()));
-        if let Ok(op) = &op {
-            history.push(op);
-            on_disk = on_disk.and_then(|()| writer.push(op));
+impl Recording {
+    fn record(mut self, ops: &Receiver<Op>, bytes_max: usize) -> Recording {
+        loop {
+            let flush_at = Instant::now() + FLUSH_EVERY;
+            let goes_on = receive_until(ops, flush_at, |op| {
+                self.recent.push(&op);
+                if self.on_disk.is_ok() {
+                    self.on_disk = self.writer.push(&op);
+                }
+                Instant::now() < flush_at
+            });
+            self.on_disk = self.on_disk.and_then(|()| self.writer.flush());
+            if self.on_disk.is_ok() && self.recent.memory_bytes() > bytes_max {
+                self.dropped += std::mem::take(&mut self.recent).len();
+            }
+            if !goes_on {
+                return self;
+            }
         }
-        let ended = matches!(op, Err(RecvTimeoutError::Disconnected));
-        if ended || flushed.elapsed() >= FLUSH_EVERY {
-            on_disk = on_disk.and_then(|()| writer.flush());
-            flushed = Instant::now();
-        }
-        if ended {
-            return (history, writer, on_disk);
-        }
+    }
+}
+
+/// The whole history. The file holds at least the `dropped` events, and lacks some `recent` ones if a write has failed.
+fn read_back(path: &Path, dropped: usize, recent: &History) -> Result<History> {
+    let mut history = read_file(path).context("the history could not be read back")?.history;
+    ensure!(history.len() >= dropped, "{} has lost events since they were written", path.display());
+    recent.iter().skip(history.len() - dropped).for_each(|event| history.push(&event.to_op()));
+    Ok(history)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use squall_checkers::{Process, Type};
+
+    use super::*;
+
+    fn ops(history: &History) -> Vec<Op> {
+        history.iter().map(|event| event.to_op()).collect()
+    }
+
+    #[test]
+    fn events_that_were_dropped_from_memory_are_read_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, origin) = (folder.path().join("history"), Origin { workload: "set".into(), model: None });
+        let read = |n: u64| Op::new("read").process(Process::Client(n as u32 % 3)).at(n);
+        let all: History =
+            (0..500).flat_map(|n| [read(n), read(n).kind(Type::Ok).value(json!([n, 1, 2]))]).collect();
+        let mut recorder = Recorder::keeping(100, &path, origin.clone()).unwrap();
+        ops(&all)[..900].iter().for_each(|op| recorder.event(Event::Op(op)));
+        let history = recorder.finish(false).unwrap().history;
+        assert_eq!((ops(&history), history.origin()), (ops(&all)[..900].to_vec(), Some(&origin)));
+
+        // The disk has failed after 900 events.
+        let recent = ops(&all).into_iter().skip(800).collect();
+        assert_eq!(ops(&read_back(&path, 800, &recent).unwrap()), ops(&all));
+        assert!(read_back(&path, 901, &recent).is_err());
     }
 }
