@@ -223,6 +223,12 @@ impl History {
         &self.about.skipped
     }
 
+    /// Whether the events are in the order of the file's lines. The reader may have sorted them by time.
+    #[doc(hidden)]
+    pub fn is_in_file_order(&self) -> bool {
+        !self.about.is_reordered
+    }
+
     /// The time from which reads are final, if its recorder marks final reads as Maelstrom does.
     #[doc(hidden)]
     pub fn final_reads_ns(&self) -> Option<u64> {

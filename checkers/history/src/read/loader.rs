@@ -473,7 +473,7 @@ impl Loader {
             return;
         };
         if let Some(warnings) = by_time(&mut self.history) {
-            self.time_problem = None;
+            (self.time_problem, self.history.about.is_reordered) = (None, true);
             self.warnings.extend(why.into_iter().chain(warnings));
         }
     }

@@ -18,6 +18,8 @@ pub struct Origin {
 pub(crate) struct About {
     /// The order of events is not that in which they happened.
     pub(crate) untimed: bool,
+    /// The reader has sorted the events by time.
+    pub(crate) is_reordered: bool,
     /// The kind of object that the operations are on.
     pub(crate) object: Option<Box<str>>,
     /// Whether values are `[key, value]`, where that need not be found out.

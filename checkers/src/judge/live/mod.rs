@@ -5,6 +5,7 @@ mod window;
 
 use self::window::{Scope, Window};
 use super::Judge;
+use crate::registry::Facts;
 use crate::{Budget, History, Op, Process, Type, Value};
 
 /// The size from which a window is cut down. It holds some 30,000 events of registers.
@@ -46,9 +47,26 @@ pub enum LiveVerdict {
 impl<'a> LiveJudge<'a> {
     /// Judges a run of the workload with this name.
     pub fn new(judge: &'a Judge, workload: &str) -> LiveJudge<'a> {
+        LiveJudge::with_scope(judge, Scope::of_workload(workload))
+    }
+
+    /// Judges a history that begins like `first`, whose events are still to be pushed.
+    #[doc(hidden)]
+    pub fn of_history(judge: &'a Judge, first: &History) -> LiveJudge<'a> {
+        let facts = Facts::of(first);
+        let scope = match first.origin() {
+            Some(origin) => Scope::of_workload(&origin.workload),
+            None if facts.lists || facts.registers => Scope::StepsOnKeys,
+            None if facts.keyed => Scope::Keys,
+            None => Scope::Nothing,
+        };
+        LiveJudge::with_scope(judge, scope)
+    }
+
+    fn with_scope(judge: &'a Judge, scope: Scope) -> LiveJudge<'a> {
         LiveJudge {
             judge,
-            window: Some(Window::new(Scope::of_workload(workload))),
+            window: Some(Window::new(scope)),
             window_bytes: WINDOW_BYTES,
             kept_bytes: 0,
             has_new_events: false,

@@ -46,9 +46,10 @@ pub(crate) struct CheckArgs {
     /// Unit of the times in the files. By default nanoseconds, unless they are dates in another unit.
     #[arg(long, value_name = "UNIT")]
     pub(crate) time_unit: Option<TimeUnit>,
-    /// Time limit for each history, such as 10s; what is undecided by then is unknown.
-    #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
-    pub(crate) time_cap: Duration,
+    /// Time limit for each history, such as 10s; anything undecided by then is unknown. By default 10m, which does not
+    /// count the time for which standard input is watched.
+    #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) time_cap: Option<Duration>,
     /// Memory limit of the checkers, such as 512MiB; a history file that needs more than this by itself is unknown.
     #[arg(long, env = "SQUALL_MEMORY_CAP", value_name = "SIZE", value_parser = parse_size)]
     pub(crate) memory_cap: Option<usize>,

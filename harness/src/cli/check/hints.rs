@@ -29,7 +29,7 @@ fn unknown_function(history: &History, verdict: &Verdict) -> Option<&'static str
 }
 
 fn unjudged_mismatches(history: &History, judge: &Judge, verdict: &Verdict) -> Option<&'static str> {
-    let is_weak = !judge.needs_real_time();
+    let is_weak = !judge.needs_real_time() && history.labels().any(|label| label.f == "cas");
     (verdict.valid == Valid::True && is_weak && history.iter().any(|event| event.is_mismatch())).then_some(
         "a cas that found another value does not say which, so only linearizability judges every such refusal",
     )

@@ -1,14 +1,15 @@
 //! `squall check`: judge stored runs, or histories from elsewhere.
 
 mod choice;
+mod follow;
 mod hints;
 mod interrupt;
+mod output;
 mod profile;
 mod sources;
 mod table;
 pub(crate) mod witness;
 
-use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -17,16 +18,17 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
-use serde_json::json;
-use squall_checkers::history::text::{count, printable};
+use squall_checkers::history::text::count;
 use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
 use squall_checkers::parallel::{in_parallel, threads};
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{Budget, History, Judge, Profile, Spent, Valid, Value, Verdict};
+use squall_checkers::{Budget, History, Judge, Profile, Spent, Valid, Verdict};
 use squall_results::{Figures, Report, Run, RunConfig, RunData, Store, Totals};
 
 use self::choice::{Choice, Chosen};
+use self::follow::{Followed, Watch};
 use self::interrupt::Interrupt;
+use self::output::{documents, texts};
 use self::sources::{Named, etcd_report, jepsen_history, one_after_the_other};
 use self::witness::{Place, is_history};
 use super::args::CheckArgs;
@@ -34,14 +36,15 @@ use super::test::BROKEN;
 use super::{BadArgument, NothingRan};
 use crate::Squall;
 use crate::exit::Exit;
-use crate::outcome::{CheckDetails, TestOutcome};
-use crate::output::summary::text;
 use crate::output::try_to_write;
 
 /// How often a wait for input looks whether a signal came.
 const LISTEN: Duration = Duration::from_millis(50);
 
-/// Judges and tells. A stored run keeps the new verdict and gets a new report.
+/// The default of `--time-cap`.
+const TIME_CAP: Duration = Duration::from_secs(600);
+
+/// Judges the histories and prints the verdicts. A stored run keeps the new verdict and gets a new report.
 pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool) -> Result<Exit> {
     if args.histories.iter().filter(|name| *name == "-").count() > 1 {
         bail!(BadArgument("`-` (standard input) can be given only once".to_owned()));
@@ -168,7 +171,7 @@ impl Judged {
 impl Checking<'_> {
     fn history(&self, name: &str) -> Result<Judged> {
         if name == "-" {
-            return self.read("standard input", &Named::default(), || Ok(std::io::stdin()));
+            return self.standard_input();
         }
         // A pipe is a file, too.
         if Path::new(name).exists() && !Path::new(name).is_dir() {
@@ -182,6 +185,39 @@ impl Checking<'_> {
         match etcd_report(folder) {
             files if files.is_empty() => self.run(name),
             files => self.read(name, &Named::default(), move || one_after_the_other(&files)),
+        }
+    }
+
+    /// Judges standard input at its end, or at a violation if it is still being written.
+    fn standard_input(&self) -> Result<Judged> {
+        let (name, named, opened) = ("standard input", Named::default(), Instant::now());
+        let is_file = std::fs::metadata("/dev/stdin").is_ok_and(|input| input.is_file());
+        if is_file || self.args.profile || self.args.memory_cap.is_some() {
+            return self.read(name, &named, || Ok(io::stdin()));
+        }
+        let prepare = |mut parsed: Parsed| {
+            let (chosen, _) = self.prepare(&mut parsed, name, &named).ok()?;
+            self.begin_with_initial(&chosen.judge, &mut parsed.history).ok()?;
+            Some((parsed.history, chosen.judge))
+        };
+        let is_late = || self.args.time_cap.is_some_and(|cap| opened.elapsed() > cap);
+        let must_stop = || is_late() || self.interrupt.heard().is_some();
+        let watch = Watch { options: &self.read_options, prepare: &prepare, must_stop: &must_stop };
+        let Followed { input, is_cut_off } = watch.follow(io::stdin());
+        // The default limit is for the check, not for the other program's run.
+        let begun = if self.args.time_cap.is_some() { opened } else { Instant::now() };
+        match self.parse(name, self.read_options.clone(), begun, || Ok(input))? {
+            Ok(mut parsed) => {
+                if is_cut_off {
+                    let events = count(parsed.history.len(), "event");
+                    parsed
+                        .warnings
+                        .push(format!("the input was still open; the verdict covers its first {events}"));
+                    parsed.history.mark_cut_off();
+                }
+                self.foreign(parsed, name, &named, begun)
+            }
+            Err(spent) => Ok(Judged::unread(name, spent)),
         }
     }
 
@@ -230,8 +266,8 @@ impl Checking<'_> {
             }
             match reading.recv_timeout(LISTEN) {
                 Ok(parsed) => return parsed.map(Ok),
-                Err(RecvTimeoutError::Timeout) if begun.elapsed() > self.args.time_cap => {
-                    return Ok(Err(Spent::Time(self.args.time_cap)));
+                Err(RecvTimeoutError::Timeout) if begun.elapsed() > self.time_cap() => {
+                    return Ok(Err(Spent::Time(self.time_cap())));
                 }
                 Err(RecvTimeoutError::Timeout) if self.interrupt.heard().is_none() => {}
                 Err(_) => bail!(NothingRan(format!("{name} was not read to its end"))),
@@ -239,17 +275,22 @@ impl Checking<'_> {
         }
     }
 
-    /// For a history that was begun to be read at this time.
+    fn time_cap(&self) -> Duration {
+        self.args.time_cap.unwrap_or(TIME_CAP)
+    }
+
+    /// The budget of a history whose reading began at this time.
     fn budget(&self, begun: Instant) -> Arc<Budget> {
         let mut budget = Budget::default();
         if let Some(bytes) = self.memory_bytes {
             budget = budget.memory_bytes(bytes);
         }
-        self.interrupt.watch(budget.time_since(begun, self.args.time_cap))
+        self.interrupt.watch(budget.time_since(begun, self.time_cap()))
     }
 
-    fn foreign(&self, mut parsed: Parsed, name: &str, named: &Named, begun: Instant) -> Result<Judged> {
-        let (format, mut history) = (parsed.file_format(), parsed.history);
+    /// Brings an external history into the form in which it is judged, and chooses its judge.
+    fn prepare(&self, parsed: &mut Parsed, name: &str, named: &Named) -> Result<(Chosen, Facts)> {
+        let history = &mut parsed.history;
         if !history.iter().any(|op| op.is_client()) {
             let why = match parsed.warnings.last().filter(|_| parsed.torn) {
                 Some(torn) => format!("{name}: {torn}"),
@@ -258,7 +299,7 @@ impl Checking<'_> {
             bail!(NothingRan(why));
         }
         let config = run_of_file(Path::new(name)).map(|(run, config)| {
-            run.complete_history(&config, &mut history);
+            run.complete_history(&config, history);
             config
         });
         // The checkers of a workload do not follow --key.
@@ -268,16 +309,23 @@ impl Checking<'_> {
         }
         if !history.habits().is_empty() {
             parsed.warnings.extend(history.habits().iter().map(|&habit| habit.to_owned()));
-            history = history.canonical().clone();
+            *history = history.canonical().clone();
         }
-        let facts = Facts::of(&history);
+        let facts = Facts::of(history);
         let chosen = match history.origin().filter(|_| is_as_recorded && self.choice.is_open()) {
             Some(origin) => self.choice.of_run(origin, config.as_ref())?,
             None => match self.choice.of_folder(named, &facts) {
                 Some(chosen) => chosen,
-                None => self.choice.of_operations(&history, &facts)?,
+                None => self.choice.of_operations(history, &facts)?,
             },
         };
+        Ok((chosen, facts))
+    }
+
+    fn foreign(&self, mut parsed: Parsed, name: &str, named: &Named, begun: Instant) -> Result<Judged> {
+        let format = parsed.file_format();
+        let (chosen, facts) = self.prepare(&mut parsed, name, named)?;
+        let history = parsed.history;
         let Chosen { judge, why } = chosen;
         let names: Vec<&str> = judge.checkers().iter().map(|checker| checker.name()).collect();
         let why = why.map(|why| format!("{}, {why}", names.join(", ")));
@@ -298,6 +346,11 @@ impl Checking<'_> {
         })
     }
 
+    fn begin_with_initial(&self, judge: &Judge, history: &mut History) -> Result<(), BadArgument> {
+        let Some(initial) = &self.args.initial else { return Ok(()) };
+        registry::begin_with(history, &Facts::of(history), judge.checkers(), initial).map_err(BadArgument)
+    }
+
     /// Applies `--initial`, and returns the judge's verdict, or that of `--profile` with the profile.
     fn judge(
         &self,
@@ -305,10 +358,7 @@ impl Checking<'_> {
         history: &mut History,
         budget: &Budget,
     ) -> Result<(Verdict, Option<Profile>)> {
-        if let Some(initial) = &self.args.initial {
-            registry::begin_with(history, &Facts::of(history), judge.checkers(), initial)
-                .map_err(BadArgument)?;
-        }
+        self.begin_with_initial(judge, history)?;
         if !self.args.profile {
             return Ok((judge.judge(history, budget), None));
         }
@@ -435,74 +485,4 @@ fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
     }
     run.write_verdict_with(verdict, Figures::of(&data.history, &data.faults)).unwrap_or_else(warn);
     run.write_report_of(data).map_err(warn).ok().map(|path| path.display().to_string())
-}
-
-/// What there is to say of the histories, for a person.
-fn texts(names: &[String], judged: &[Result<Judged>]) -> Result<String> {
-    if judged.iter().flatten().any(|judged| judged.profile.is_some()) {
-        return Ok(judged.iter().flatten().map(profile::text).collect::<Vec<_>>().join("\n"));
-    }
-    match judged {
-        [Ok(judged)] => text_of(judged),
-        [Err(_)] => Ok(String::new()),
-        _ => Ok(table::table(names, judged)),
-    }
-}
-
-/// What there is to say of one history, and a line for each checker.
-fn text_of(judged: &Judged) -> Result<String> {
-    let mut said = text(&judged.data, judged.report.clone())?;
-    if let Some(format) = judged.format {
-        writeln!(said, "format   {format}, {}", understood(&judged.data.history, judged.of_transactions))?;
-    }
-    if let skipped @ [_, ..] = judged.data.history.skipped_fields() {
-        let names = printable(&skipped.join(", ")).into_owned();
-        writeln!(said, "skipped  {names}; to read such a field: --field key=NAME, or value=NAME and so on")?;
-    }
-    if let Some(why) = &judged.why {
-        writeln!(said, "checker  {why}")?;
-    }
-    for part in &judged.verdict().parts {
-        writeln!(said, "  {:<8} {:<24} {}", part.valid.word().to_lowercase(), part.checker, part.summary)?;
-    }
-    Ok(said)
-}
-
-/// How a history was taken: its operations, who did them, whether they have keys, and what there was at first.
-fn understood(history: &History, of_transactions: bool) -> String {
-    let (ops, clients) = Totals::ops_and_clients(history);
-    let ops = count(ops, "operation");
-    let mut said = format!("{ops} of {}", count(clients, "client"));
-    if !of_transactions {
-        said += if history.is_keyed() { ", values are [key, value]" } else { ", without keys" };
-    }
-    if let Some(initial) = history.initial() {
-        said += &format!(", {initial} at first");
-    }
-    said
-}
-
-/// What there is to say of the histories, for a program: a document, or a list of them. That of a history that could
-/// not be judged holds the error.
-fn documents(names: &[String], judged: &[Result<Judged>]) -> Result<String> {
-    let mut documents = Vec::new();
-    for (name, judged) in names.iter().zip(judged) {
-        documents.push(match judged {
-            Ok(judged) => document_of(judged)?,
-            Err(error) => json!({ "id": name, "word": "ERROR", "error": format!("{error:#}") }),
-        });
-    }
-    let said = if documents.len() == 1 { documents.remove(0) } else { Value::from(documents) };
-    Ok(serde_json::to_string_pretty(&said)? + "\n")
-}
-
-fn document_of(judged: &Judged) -> Result<Value> {
-    if let Some(profile) = &judged.profile {
-        return Ok(profile::document(judged, profile));
-    }
-    let format = judged.format.map(|format| format.name().to_owned());
-    let checkers = judged.checkers().into_iter().map(String::from).collect();
-    let check =
-        Some(CheckDetails { format, checkers, skipped: judged.data.history.skipped_fields().to_vec() });
-    Ok(serde_json::to_value(TestOutcome { check, ..TestOutcome::of(&judged.data, judged.report.clone())? })?)
 }

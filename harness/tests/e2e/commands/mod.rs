@@ -5,6 +5,7 @@ mod check;
 pub(crate) mod cli;
 mod export;
 pub(crate) mod files;
+mod following;
 mod frameworks;
 mod hunts;
 mod maintenance;

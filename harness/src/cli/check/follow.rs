@@ -1,0 +1,282 @@
+//! Watches a history on standard input while it is still being written, so that a violation is reported at once.
+//!
+//! The input is copied to a temporary file. This module only decides where the input ends: the verdict comes from the
+//! ordinary check of everything up to there.
+
+use std::fs::File;
+use std::io::{self, Cursor, Read, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
+use squall_checkers::{Budget, History, Judge, LiveJudge, LiveVerdict, Type};
+
+use crate::controller::live_check::{CHECK_MAX, EVERY, PAUSE_FACTOR};
+
+/// Input that arrives without a pause of [`EVERY`] is first judged after this time. It may be a file in a pipe.
+const FIRST_CHECK: Duration = Duration::from_secs(2);
+
+/// Up to this size, each check reads the whole input. Later checks read only the new lines, in batches of this size.
+const BATCH_BYTES: u64 = 1 << 20;
+
+const CHUNK_BYTES: usize = 1 << 16;
+const CHUNKS_IN_FLIGHT: usize = 64;
+
+/// The number of bytes by which a format is recognized.
+const HEAD_BYTES: u64 = 4096;
+
+/// The parts of `squall check` that a watch needs.
+pub(super) struct Watch<'a> {
+    pub(super) options: &'a ReadOptions,
+    /// The history as it is judged and its judge, or `None` if the operations so far do not suggest one.
+    pub(super) prepare: &'a dyn Fn(Parsed) -> Option<(History, Judge)>,
+    pub(super) must_stop: &'a dyn Fn() -> bool,
+}
+
+/// The input that is to be judged.
+pub(super) struct Followed {
+    pub(super) input: Box<dyn Read + Send>,
+    /// Whether it ends after a violation, although the writer has not finished.
+    pub(super) is_cut_off: bool,
+}
+
+/// Why a watch has ended.
+enum End {
+    Violation,
+    /// The input has ended, the user has interrupted the watch, or the beginning of such a history proves nothing.
+    ReadTheRest,
+}
+
+impl Watch<'_> {
+    /// Waits until the source ends or shows a violation.
+    pub(super) fn follow(&self, source: impl Read + Send + 'static) -> Followed {
+        let Ok(file) = tempfile::tempfile() else {
+            return Followed { input: Box::new(source), is_cut_off: false };
+        };
+        let rest = Chunks::of(source);
+        let mut spool = Spool { file, len: 0, lines_end: 0, rest, next_check: Instant::now() + FIRST_CHECK };
+        let Err(end) = self.watch(&mut spool);
+        let is_cut_off = matches!(end, End::Violation);
+        let Spool { file, len, lines_end, rest, .. } = spool;
+        let input: Box<dyn Read + Send> = match is_cut_off {
+            true => Box::new(Part { file, at: 0, end: lines_end }),
+            false => Box::new(Part { file, at: 0, end: len }.chain(rest)),
+        };
+        Followed { input, is_cut_off }
+    }
+
+    fn watch(&self, spool: &mut Spool) -> Result<std::convert::Infallible, End> {
+        let mut may_go_on_in_batches = true;
+        loop {
+            spool.await_lines(self.must_stop)?;
+            let began = Instant::now();
+            let prepared = self.check_all(spool)?;
+            spool.pause_after(began);
+            if let Some((history, judge)) = prepared
+                && spool.lines_end >= BATCH_BYTES
+                && std::mem::take(&mut may_go_on_in_batches)
+            {
+                let live = LiveJudge::of_history(&judge, &history);
+                drop(history);
+                self.check_batches(spool, live)?;
+                // The batches lack the context of the whole history, which decides.
+                self.check_all(spool)?;
+            }
+        }
+    }
+
+    /// Judges all lines so far.
+    fn check_all(&self, spool: &Spool) -> Result<Option<(History, Judge)>, End> {
+        let text = spool.text(0, spool.lines_end)?;
+        let parsed = self.parse(&text)?;
+        let mut processes =
+            parsed.history.iter().filter(|event| event.is_client()).map(|event| event.process());
+        let first = processes.next();
+        // The files of other clients may follow, with the writes that this one has read.
+        if processes.all(|process| Some(process) == first) {
+            return Ok(None);
+        }
+        let prepared = (self.prepare)(parsed);
+        match &prepared {
+            Some((history, judge))
+                if judge.finds_violation(history, &Budget::default().time(CHECK_MAX * 5)) =>
+            {
+                Err(End::Violation)
+            }
+            _ => Ok(prepared),
+        }
+    }
+
+    /// Feeds the lines to the live judge as they arrive, until it sees a violation.
+    fn check_batches(&self, spool: &mut Spool, mut live: LiveJudge<'_>) -> Result<(), End> {
+        // A batch is parsed as a history, so it begins with the invocations that are still open.
+        let (mut fed, mut open, mut open_count, mut has_warned) = (0, Vec::new(), 0, false);
+        loop {
+            let began = Instant::now();
+            while fed < spool.lines_end && !(self.must_stop)() {
+                let new = spool.batch(fed)?;
+                fed += new.len() as u64;
+                let text = [open, new].concat();
+                let batch = self.parse(&text)?.history;
+                batch.iter().skip(open_count).for_each(|event| live.push(event.to_op()));
+                (open, open_count) = open_invocations(&text, &batch);
+                match live.check(&Budget::default().time(CHECK_MAX)) {
+                    LiveVerdict::Violation => return Ok(()),
+                    LiveVerdict::FellBehind if !std::mem::replace(&mut has_warned, true) => eprintln!(
+                        "warning  The checks have fallen behind the input, so a violation may show only at its end."
+                    ),
+                    _ => {}
+                }
+            }
+            spool.pause_after(began);
+            spool.await_lines(self.must_stop)?;
+        }
+    }
+
+    /// Parses lines that hold one event each, apart from a header, in the order of time. In any other history, a later
+    /// line may explain an earlier one.
+    fn parse(&self, text: &[u8]) -> Result<Parsed, End> {
+        let parsed = history::read_with(text, "", self.options).map_err(|_| End::ReadTheRest)?;
+        let (events, lines) = (parsed.history.len(), lines(text).count());
+        let is_plain = (lines.saturating_sub(1)..=lines).contains(&events)
+            && parsed.history.has_real_time()
+            && parsed.history.is_in_file_order();
+        if is_plain { Ok(parsed) } else { Err(End::ReadTheRest) }
+    }
+}
+
+fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
+    text.split_inclusive(|&byte| byte == b'\n').filter(|line| !line.trim_ascii().is_empty())
+}
+
+/// The lines of the invocations without a completion, and their number.
+fn open_invocations(text: &[u8], history: &History) -> (Vec<u8>, usize) {
+    let pairs = history.pairs();
+    let is_open =
+        |&(_, at): &(&[u8], usize)| history.get(at).kind() == Type::Invoke && pairs.of(at).is_none();
+    let from_the_end = lines(text).rev().zip((0..history.len()).rev());
+    let mut open: Vec<&[u8]> = from_the_end.filter(is_open).map(|(line, _)| line).collect();
+    open.reverse();
+    (open.concat(), open.len())
+}
+
+/// The input so far, in a temporary file.
+struct Spool {
+    file: File,
+    len: u64,
+    /// The end of the last complete line.
+    lines_end: u64,
+    rest: Chunks,
+    next_check: Instant,
+}
+
+impl Spool {
+    /// Stores input until there are new lines and a check is due.
+    fn await_lines(&mut self, must_stop: &dyn Fn() -> bool) -> Result<(), End> {
+        let checked = self.lines_end;
+        while !must_stop() {
+            let is_idle = match self.rest.chunks.recv_timeout(EVERY) {
+                Ok(Ok(chunk)) => self.store(chunk).map(|()| false)?,
+                Ok(Err(error)) => {
+                    self.rest.error = Some(error);
+                    break;
+                }
+                Err(RecvTimeoutError::Timeout) => true,
+                Err(RecvTimeoutError::Disconnected) => break,
+            };
+            if self.lines_end > checked && (Instant::now() >= self.next_check || is_idle && checked == 0) {
+                return Ok(());
+            }
+        }
+        Err(End::ReadTheRest)
+    }
+
+    fn store(&mut self, chunk: Vec<u8>) -> Result<(), End> {
+        if self.file.write_all(&chunk).is_err() {
+            self.rest.current = Cursor::new(chunk);
+            return Err(End::ReadTheRest);
+        }
+        let before = self.len;
+        self.len += chunk.len() as u64;
+        self.lines_end = memchr::memrchr(b'\n', &chunk).map_or(self.lines_end, |at| before + at as u64 + 1);
+        if before < HEAD_BYTES && self.len >= HEAD_BYTES {
+            let format = FileFormat::detect(&self.text(0, HEAD_BYTES)?);
+            if !matches!(format, Some(FileFormat::Jsonl | FileFormat::Edn | FileFormat::KvEdn)) {
+                return Err(End::ReadTheRest);
+            }
+        }
+        Ok(())
+    }
+
+    fn pause_after(&mut self, check_began: Instant) {
+        self.next_check = Instant::now() + EVERY.max(check_began.elapsed() * PAUSE_FACTOR).min(FIRST_CHECK);
+    }
+
+    fn text(&self, from: u64, to: u64) -> Result<Vec<u8>, End> {
+        let mut text = vec![0; (to - from) as usize];
+        self.file.read_exact_at(&mut text, from).map_err(|_| End::ReadTheRest)?;
+        Ok(text)
+    }
+
+    /// Complete lines from this offset on: as many as fit into a batch, or all if the first is longer.
+    fn batch(&self, from: u64) -> Result<Vec<u8>, End> {
+        let mut text = self.text(from, self.lines_end.min(from + BATCH_BYTES))?;
+        let Some(at) = memchr::memrchr(b'\n', &text) else { return self.text(from, self.lines_end) };
+        text.truncate(at + 1);
+        Ok(text)
+    }
+}
+
+/// A range of a file.
+struct Part {
+    file: File,
+    at: u64,
+    end: u64,
+}
+
+impl Read for Part {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let wanted = (self.end - self.at).min(buffer.len() as u64) as usize;
+        self.file.read_at(&mut buffer[..wanted], self.at).inspect(|&read| self.at += read as u64)
+    }
+}
+
+/// A source that a thread reads, so that a wait for it can time out.
+struct Chunks {
+    chunks: Receiver<io::Result<Vec<u8>>>,
+    current: Cursor<Vec<u8>>,
+    error: Option<io::Error>,
+}
+
+impl Chunks {
+    fn of(mut source: impl Read + Send + 'static) -> Chunks {
+        let (sender, chunks) = sync_channel(CHUNKS_IN_FLIGHT);
+        std::thread::spawn(move || {
+            let mut buffer = vec![0; CHUNK_BYTES];
+            loop {
+                match source.read(&mut buffer) {
+                    Ok(0) => return,
+                    Ok(read) if sender.send(Ok(buffer[..read].to_vec())).is_err() => return,
+                    Err(error) if error.kind() != io::ErrorKind::Interrupted => {
+                        return drop(sender.send(Err(error)));
+                    }
+                    _ => {}
+                }
+            }
+        });
+        Chunks { chunks, current: Cursor::default(), error: None }
+    }
+}
+
+impl Read for Chunks {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        if self.current.position() == self.current.get_ref().len() as u64 {
+            self.current = Cursor::new(self.chunks.recv().unwrap_or(Ok(Vec::new()))?);
+        }
+        self.current.read(buffer)
+    }
+}

@@ -1,0 +1,65 @@
+//! `squall check -` watches a history that is still being written.
+
+use std::io::Write as _;
+use std::process::Stdio;
+use std::time::Duration;
+
+use super::cli::{READ, WRITTEN};
+use crate::squall::{Folder, SQUALL, Said, said};
+
+/// Checks these pieces of input, with a pause after each that is long enough for a check.
+fn check(pieces: &[String], stays_open: bool) -> Said {
+    let folder = Folder::new();
+    let mut child = folder.command(SQUALL).args(["check", "-"]).stdin(Stdio::piped()).spawn().unwrap();
+    let mut input = child.stdin.take().unwrap();
+    for piece in pieces {
+        input.write_all(piece.as_bytes()).unwrap();
+        std::thread::sleep(Duration::from_millis(800));
+    }
+    let _open = stays_open.then_some(input);
+    said(child)
+}
+
+fn event(process: u32, kind: &str, f: &str, value: &str, time: u64) -> String {
+    format!("{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value},\"time\":{time}}}\n")
+}
+
+/// A write of each key and a read that overlaps it.
+fn rounds(keys: std::ops::Range<u64>, read: u32) -> String {
+    let round = |key| {
+        let (written, seen) = (format!("[{key},1]"), format!("[{key},{read}]"));
+        event(0, "invoke", "write", &written, 4 * key)
+            + &event(1, "invoke", "read", &format!("[{key},null]"), 4 * key + 1)
+            + &event(1, "ok", "read", &seen, 4 * key + 2)
+            + &event(0, "ok", "write", &written, 4 * key + 3)
+    };
+    keys.map(round).collect()
+}
+
+#[test]
+fn a_violation_is_reported_while_the_input_is_open() {
+    let said = check(&[format!("{WRITTEN}{READ}"), READ.replace('3', "4") + "{\"proc"], true).code(1);
+    assert!(said.stdout.contains("the verdict covers its first 6 events"), "{said:#?}");
+}
+
+#[test]
+fn a_violation_late_in_a_long_input_is_reported() {
+    let pieces = [rounds(0..6000, 1), rounds(6000..20_000, 1), rounds(20_000..20_001, 2)];
+    let said = check(&pieces, true).code(1);
+    assert!(said.stdout.contains("the verdict covers its first 80,004 events"), "{said:#?}");
+}
+
+#[test]
+fn a_valid_input_is_judged_to_its_end() {
+    let whole = rounds(0..9000, 1);
+    let (first, second) = whole.split_at(1_500_001);
+    let said = check(&[first.to_owned(), second.to_owned()], false).code(0);
+    assert!(said.stdout.contains("18,000 operations") && !said.stdout.contains("still open"), "{said:#?}");
+}
+
+#[test]
+fn the_files_of_clients_that_arrive_one_by_one_are_judged_together() {
+    let reader = event(1, "invoke", "read", "null", 30) + &event(1, "ok", "read", "3", 40);
+    let writer = event(0, "invoke", "write", "3", 10) + &event(0, "ok", "write", "3", 20);
+    check(&[reader, writer], false).code(0);
+}
