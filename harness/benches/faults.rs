@@ -1,5 +1,5 @@
 //! Every nemesis on the reference KV, for as long as it takes to bite a few times: prints the table of
-//! `harness/docs/FAULTS.md`, with the median times from the intent to the receipt and from the begin of healing to its
+//! `harness/docs/reference/FAULTS.md`, with the median times from the intent to the receipt and from the begin of healing to its
 //! end. Ends with 1 if a run was not valid, or a nemesis never bit.
 //!
 //! `cargo bench -p squall --bench faults [-- NAME...]`

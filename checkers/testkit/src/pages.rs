@@ -18,13 +18,22 @@ pub struct Named {
 /// Languages of code blocks that hold no commands.
 const DATA: [&str; 6] = ["toml", "yaml", "python", "json", "rust", "mermaid"];
 
-/// `README.md` and the pages of `harness/docs`.
+/// The README, the changelog, the contributor's page, and the pages of `harness/docs` and its subfolders.
 pub fn pages() -> Vec<PathBuf> {
-    let harness = crate::workspace().join("harness");
-    let docs = fs::read_dir(harness.join("docs")).expect("docs").map(|entry| entry.expect("a page").path());
-    let mut pages: Vec<PathBuf> =
-        docs.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect();
-    pages.push(harness.join("../README.md"));
+    let root = crate::workspace();
+    let mut pages =
+        Vec::from(["README.md", "CHANGELOG.md", ".github/CONTRIBUTING.md"].map(|page| root.join(page)));
+    let mut folders = vec![root.join("harness/docs")];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).expect("a folder of the manual") {
+            let path = entry.expect("an entry").path();
+            if path.is_dir() {
+                folders.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "md") {
+                pages.push(path);
+            }
+        }
+    }
     pages.sort();
     pages
 }

@@ -119,8 +119,10 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn every_link_leads_somewhere_and_the_readme_leads_to_every_page() {
+fn every_link_leads_somewhere_and_the_index_lists_every_page() {
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let index = read(&docs.join("SUMMARY.md"));
     for page in pages::pages() {
         let text = read(&page);
         for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
@@ -133,12 +135,10 @@ fn every_link_leads_somewhere_and_the_readme_leads_to_every_page() {
                 |part: &str| read(&path).lines().any(|line| line.starts_with('#') && anchor(line) == part);
             assert!(path.exists() && (part.is_empty() || has(part)), "{}: {link}", page.display());
         }
-        let name = page.file_name().expect("a name").to_string_lossy().into_owned();
-        let readme = read(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")));
-        assert!(
-            name == "README.md" || readme.contains(&format!("(harness/docs/{name})")),
-            "README.md lacks {name}"
-        );
+        if let Ok(name) = page.strip_prefix(&docs) {
+            let name = name.display().to_string();
+            assert!(name == "SUMMARY.md" || index.contains(&format!("({name})")), "SUMMARY.md lacks {name}");
+        }
     }
 }
 

@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_the_operations_of_every_op_set() {
-        let manual = include_str!("../../docs/TARGETS.md");
+        let manual = include_str!("../../docs/guide/TARGETS.md");
         for op_set in OP_SETS {
             let row = format!("| `{}` | {} |\n", op_set.name, op_set.operations);
             assert!(manual.contains(&row), "TARGETS.md lacks {row}");

@@ -61,10 +61,10 @@ fn ladder(title: &str, rungs: &[Rung]) -> String {
 
 #[test]
 fn models_are_drawn_and_listed_as_the_checkers_have_them() {
-    hold("models-registers.svg", &picture::svg("Models of registers", REGISTERS));
-    hold("models-transactions.svg", &picture::svg("Models of transactions", TRANSACTIONS));
-    hold("MODELS.md", &ladder("of registers", REGISTERS));
-    hold("MODELS.md", &ladder("of transactions", TRANSACTIONS));
+    hold("reference/models-registers.svg", &picture::svg("Models of registers", REGISTERS));
+    hold("reference/models-transactions.svg", &picture::svg("Models of transactions", TRANSACTIONS));
+    hold("reference/MODELS.md", &ladder("of registers", REGISTERS));
+    hold("reference/MODELS.md", &ladder("of transactions", TRANSACTIONS));
     let listed = |name: &str| REGISTERS.iter().chain(TRANSACTIONS).any(|rung| rung.name == name);
     let mut others = "| others | means | broken when | on a running system |\n|---|---|---|---|\n".to_owned();
     for model in MODELS.iter().filter(|model| !listed(model.name)) {
@@ -78,7 +78,7 @@ fn models_are_drawn_and_listed_as_the_checkers_have_them() {
             live(example.live(model.name))
         );
     }
-    hold("MODELS.md", &others);
+    hold("reference/MODELS.md", &others);
 }
 
 #[test]
@@ -88,6 +88,6 @@ fn the_glossary_has_every_word_and_every_anomaly() {
         terms.sort_by_key(|topic| topic.name.to_lowercase());
         let mut table = format!("| {title} | |\n|---|---|\n");
         terms.iter().for_each(|topic| table += &format!("| `{}` | {} |\n", topic.name, topic.about));
-        hold("GLOSSARY.md", &table);
+        hold("reference/GLOSSARY.md", &table);
     }
 }

@@ -1,4 +1,4 @@
-//! The rules of the source tree that the compiler does not check. CONTRIBUTING.md gives the reasons.
+//! The rules of the source tree that the compiler does not check. .github/CONTRIBUTING.md gives the reasons.
 
 mod circles;
 mod files;

@@ -74,7 +74,7 @@ fn packages_depend_on_each_other_in_one_direction() {
             let dependency = dependency["name"].as_str().expect("a name");
             assert!(
                 !dependency.starts_with("squall") || allowed.contains(&dependency),
-                "{name} must not use {dependency}: see harness/docs/ARCHITECTURE.md"
+                "{name} must not use {dependency}: see harness/docs/internals/ARCHITECTURE.md"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! A schedule as a TOML file: see `harness/docs/SCHEDULES.md`.
+//! A schedule as a TOML file: see `harness/docs/guide/SCHEDULES.md`.
 
 use std::time::Duration;
 

@@ -77,7 +77,7 @@ fn each_use_has_the_exit_code_of_squall_a_summary_and_its_own_artifact() {
 #[test]
 fn the_examples_name_the_tag_of_this_version() {
     let action = fs::read_to_string(format!("{ACTION}/action.yml")).unwrap();
-    for text in [include_str!("../../../docs/CI.md"), &action] {
+    for text in [include_str!("../../../docs/guide/CI.md"), &action] {
         let tags = text.lines().filter_map(|line| Some(line.split_once("/actions/squall@")?.1));
         assert_eq!(tags.collect::<Vec<_>>(), [concat!("v", env!("CARGO_PKG_VERSION"))]);
     }

@@ -355,7 +355,7 @@ fn mistakes_in_the_file_are_told_with_the_file() {
 
 #[test]
 fn the_page_of_faults_says_what_the_registry_says() {
-    let page = include_str!("../../../docs/FAULTS.md");
+    let page = include_str!("../../../docs/reference/FAULTS.md");
     for entry in squall_nemeses::registry::built_in().filter(|entry| entry.name != "none") {
         assert!(
             page.contains(&entry.row()),

@@ -8,7 +8,7 @@ use squall_testkit::{has, search_path, skip};
 use crate::documented::{SERVER, example};
 use crate::squall::{Folder, SQUALL, Said, ended};
 
-const PAGE: &str = include_str!("../../../docs/CI.md");
+const PAGE: &str = include_str!("../../../docs/guide/CI.md");
 
 /// JUnit's console launcher and Jackson, as Debian and Ubuntu install them.
 const JARS: [&str; 15] = [

@@ -10,7 +10,7 @@ use squall_targets::agent::{Message, Numbered, Reply, Request};
 
 use crate::squall::{Folder, SQUALL};
 
-const PAGE: &str = include_str!("../../../docs/AGENT.md");
+const PAGE: &str = include_str!("../../../docs/internals/AGENT.md");
 /// Where the page's node lies.
 const THERE: &str = "/var/tmp/node";
 

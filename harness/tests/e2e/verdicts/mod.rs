@@ -10,7 +10,7 @@ use crate::squall::Folder;
 /// A folder with `db.toml`: the server `misbehaving.py`, the client of the manual, and these further tables.
 pub(crate) fn misbehaving(more: &str) -> Folder {
     let folder = Folder::new();
-    let page = include_str!("../../../docs/TARGETS.md");
+    let page = include_str!("../../../docs/guide/TARGETS.md");
     folder.write("client.py", page.split("```python\n").nth(1).unwrap().split("```").next().unwrap());
     folder.write("db.py", include_str!("../mydb/misbehaving.py"));
     let target = r#"nodes = 1
