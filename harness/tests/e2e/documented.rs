@@ -4,8 +4,12 @@ use squall_testkit::has;
 
 use super::squall::Folder;
 
-const PAGE: &str =
-    concat!(include_str!("../../docs/guide/TARGETS.md"), include_str!("../../docs/guide/CONTAINERS.md"));
+const PAGE: &str = concat!(
+    include_str!("../../docs/guide/TARGETS.md"),
+    include_str!("../../docs/guide/RUNNING.md"),
+    include_str!("../../docs/guide/HTTP-SQL.md"),
+    include_str!("../../docs/guide/CONTAINERS.md")
+);
 pub(crate) const SERVER: &str = include_str!("mydb/mydb.py");
 
 /// The text of the first example in this language that begins so.

@@ -1,4 +1,4 @@
-"""A store with the part of etcd's v2 keys API that the example in TARGETS.md uses: store.py PORT MODE.
+"""A store with the part of etcd's v2 keys API that the example in HTTP-SQL.md uses: store.py PORT MODE.
 
 Mode `blind` ignores the condition of a compare-and-set. Mode `tls` needs cert.pem, key.pem and the login me:secret.
 Mode `odd` answers the keys 1 to 6 in unusual ways.

@@ -5,6 +5,8 @@ mod adapter;
 mod complaints;
 mod compose;
 mod container;
+#[cfg(test)]
+mod documented;
 mod hunt;
 mod installation;
 mod maintenance;
