@@ -1,6 +1,6 @@
 //! Every nemesis on the reference KV, for as long as it takes to bite a few times: prints the table of
-//! `harness/docs/reference/FAULTS.md`, with the median times from the intent to the receipt and from the begin of healing to its
-//! end. Ends with 1 if a run was not valid, or a nemesis never bit.
+//! `harness/docs/reference/FAULTS.md`, with the median times from the intent to the receipt and from the begin of
+//! healing to its end. Ends with 1 if a run was not valid, or a nemesis never bit.
 //!
 //! `cargo bench -p squall --bench faults [-- NAME...]`
 
@@ -17,7 +17,7 @@ const NODES: &str = "3";
 fn main() -> ExitCode {
     let asked: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
     let mut all_well = true;
-    println!("| nemesis | mechanism | receipt | what ends it | bit | to apply | to heal |");
+    println!("| nemesis | mechanism | receipt | healing | confirmed | to inject | to heal |");
     println!("|---|---|---|---|---|---|---|");
     for entry in &registry::ALL {
         if entry.name == "none" || !asked.is_empty() && !asked.iter().any(|name| name == entry.name) {

@@ -91,3 +91,29 @@ fn the_glossary_has_every_word_and_every_anomaly() {
         hold("reference/GLOSSARY.md", &table);
     }
 }
+
+#[test]
+fn the_table_of_op_sets_is_current() {
+    let mut table = "| op set | operations |\n|---|---|\n".to_owned();
+    for op_set in squall_workloads::op_set::OP_SETS {
+        let _ = writeln!(table, "| `{}` | {} |", op_set.name, op_set.operations);
+    }
+    hold("guide/CLIENTS.md", &table);
+}
+
+/// The registry supplies the first four columns. The others are measured by the bench `faults`, and are kept.
+#[test]
+fn the_table_of_faults_is_current() {
+    let file = "reference/FAULTS.md";
+    let page =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(file)).expect("a page");
+    let mut table =
+        "| nemesis | mechanism | receipt | healing | confirmed | to inject | to heal |\n".to_owned();
+    table += "|---|---|---|---|---|---|---|\n";
+    for entry in squall_nemeses::registry::built_in().filter(|entry| entry.name != "none") {
+        let row = page.lines().find(|row| row.starts_with(&format!("| `{}` |", entry.name)));
+        let measured = row.and_then(|row| row.splitn(6, '|').nth(5)).unwrap_or(" | | |");
+        let _ = writeln!(table, "{}{measured}", entry.row());
+    }
+    hold(file, &table);
+}

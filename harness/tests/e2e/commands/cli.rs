@@ -359,7 +359,7 @@ fn the_page_of_faults_says_what_the_registry_says() {
     for entry in squall_nemeses::registry::built_in().filter(|entry| entry.name != "none") {
         assert!(
             page.contains(&entry.row()),
-            "cargo bench -p squall --bench faults makes the page anew: {}",
+            "SQUALL_DOCS=write cargo test -p squall --lib explain::pages updates the page: {}",
             entry.row()
         );
     }
