@@ -19,7 +19,7 @@ use std::path::Path;
 
 use super::squall::{Folder, SQUALL, Said, ended};
 use squall_testkit::pages::{Named, commands, pages};
-use squall_testkit::{has, runs_long_tests};
+use squall_testkit::{has, runs_long_tests, skip};
 
 fn is_night() -> bool {
     env::var_os("SQUALL_LONG").is_some()
@@ -55,9 +55,9 @@ fn in_shell(folder: &Folder, line: &str) -> Said {
 
 /// Follows the transcripts of a page in one folder. An answer must have the lines of the page in their order, each as
 /// far as `…`.
-fn follow(name: &str) {
-    let (folder, page) = (Folder::new(), page(name));
-    let steps = transcripts(&page);
+fn follow(name: &str, text: &str) {
+    let folder = Folder::new();
+    let steps = transcripts(text);
     assert!(steps.len() > 1, "{name}: {steps:?}");
     for (command, answer) in steps {
         let is_enough = |_: &Said| !answer[0].starts_with("INVALID");
@@ -71,16 +71,32 @@ fn follow(name: &str) {
     }
 }
 
+/// The steps of the tutorial that need only Python, and the rest, which needs NATS.
+fn tutorial() -> (String, String) {
+    let page = page("START.md");
+    let (toy, nats) = page.split_once("\n## 4. ").expect("a fourth step");
+    (toy.to_owned(), nats.to_owned())
+}
+
+#[test]
+fn the_tutorial_ends_at_a_real_bug_in_nats() {
+    if in_shell(&Folder::new(), "/usr/sbin/nats-server --version").stdout.contains("v2.9.10") {
+        follow("START.md", &tutorial().1);
+    } else {
+        skip("needs NATS 2.9.10, as in Debian 12");
+    }
+}
+
 #[test]
 fn the_first_bug_in_a_system_of_ones_own_is_found_as_the_guide_says() {
     if has(&["python3"]) {
-        follow("START.md");
+        follow("START.md", &tutorial().0);
     }
 }
 
 #[test]
 fn models_are_broken_as_the_page_says() {
-    follow("MODELS.md");
+    follow("MODELS.md", &page("MODELS.md"));
 }
 
 /// What a command needs besides squall.
@@ -121,7 +137,10 @@ fn tests_and_demos_of_the_pages_come_to_a_verdict() {
         return;
     }
     let folder = Folder::new();
-    let is_wanted = |named: &Named| needs(named) == Needs::Minutes && !named.at.starts_with("MODELS.md");
+    // The models have tests of their own, and the reference of flags only mentions parts of commands.
+    let is_left_out =
+        |named: &Named| ["MODELS.md", "COMMANDS.md"].iter().any(|page| named.at.starts_with(page));
+    let is_wanted = |named: &Named| needs(named) == Needs::Minutes && !is_left_out(named);
     for named in commands().into_iter().filter(is_wanted) {
         // Whether it finds something is the page's matter.
         let said = folder.squall_once(&named.words.join(" "));
