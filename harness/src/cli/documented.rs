@@ -1,4 +1,7 @@
 //! Every command that the documentation and the help name is one that squall takes, down to the names in it.
+//!
+//! The reference of commands and flags is generated here:
+//! `SQUALL_DOCS=write cargo test -p squall --lib cli::documented`.
 
 use std::fs;
 use std::path::Path;
@@ -109,6 +112,84 @@ fn every_command_that_the_documentation_names_is_one() {
     };
     let wrong: Vec<String> = named.iter().filter_map(mistake).collect();
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+/// The spelling of an argument, such as `-t, --target <NAME>`.
+fn spelling(arg: &clap::Arg) -> String {
+    let name = arg.get_value_names().and_then(|names| names.first()).map(|name| name.to_string());
+    let value = format!("<{}>", name.unwrap_or_else(|| arg.get_id().as_str().to_uppercase()));
+    let Some(long) = arg.get_long() else { return value };
+    let short = arg.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
+    if arg.get_action().takes_values() {
+        format!("{short}--{long} {value}")
+    } else {
+        format!("{short}--{long}")
+    }
+}
+
+/// The help of an argument on one line, with its choices and its default.
+fn description(arg: &clap::Arg) -> String {
+    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    let mut text = help.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned();
+    if arg.get_action().takes_values() {
+        let choices = arg.get_possible_values().into_iter().filter(|choice| !choice.is_hide_set());
+        let choices: Vec<String> = choices.map(|choice| format!("`{}`", choice.get_name())).collect();
+        if !choices.is_empty() {
+            text = format!("{text}. One of {}", choices.join(", "));
+        }
+        if let Some(default) = arg.get_default_values().first() {
+            text = format!("{text}. Default: `{}`", default.to_string_lossy());
+        }
+    }
+    text
+}
+
+/// The sections of a command and of its subcommands. Arguments that are described in `of_test` are only named.
+fn sections(command: &clap::Command, path: &str, of_test: &[String]) -> String {
+    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    let mut text = format!("\n## {path}\n\n{}.\n", about.trim_end_matches('.'));
+    let (mut items, mut shared) = (String::new(), Vec::new());
+    for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
+        if path != "squall test" && of_test.contains(&item(arg)) {
+            shared.push(format!("`{}`", spelling(arg)));
+        } else {
+            items += &item(arg);
+        }
+    }
+    if !items.is_empty() {
+        text = format!("{text}\n{items}");
+    }
+    if !shared.is_empty() {
+        text = format!("{text}\nAs in [squall test](#squall-test): {}.\n", shared.join(", "));
+    }
+    for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
+        text += &sections(sub, &format!("{path} {}", sub.get_name()), of_test);
+    }
+    text
+}
+
+fn item(arg: &clap::Arg) -> String {
+    format!("- `{}`: {}.\n", spelling(arg), description(arg))
+}
+
+#[test]
+fn the_reference_has_every_command_and_flag() {
+    const HEAD: &str = "# Commands and flags\n\n\
+        This page is generated from the definitions of the command line. Each command's `--help` also has examples.\n\
+        Most flags can be set by [an environment variable or in a file](../guide/CI.md#other-ci-systems).\n";
+    let command = args::command();
+    let test = command.find_subcommand("test").expect("the command `test`");
+    let of_test: Vec<String> = test.get_arguments().filter(|arg| !arg.is_hide_set()).map(item).collect();
+    let made = format!("{HEAD}{}", sections(&command, "squall", &of_test));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/COMMANDS.md");
+    if fs::read_to_string(&path).unwrap_or_default() != made {
+        let write = std::env::var("SQUALL_DOCS").is_ok_and(|what| what == "write");
+        assert!(
+            write,
+            "COMMANDS.md is out of date: SQUALL_DOCS=write cargo test -p squall --lib cli::documented"
+        );
+        fs::write(path, made).expect("a page");
+    }
 }
 
 /// The name that a heading has in a link, as GitHub makes it.
