@@ -58,8 +58,8 @@
 //! use squall_targets::systems::file::FileTarget;
 //!
 //! fn main() -> std::process::ExitCode {
-//!     let my_db = TargetEntry::new("my-db", "our database", |options| {
-//!         Ok(Box::new(FileTarget::open(Path::new("my-db.toml"), options)?))
+//!     let my_db = TargetEntry::new("my-db", "our database", |_options| {
+//!         Ok(Box::new(FileTarget::read(Path::new("my-db.toml"))?))
 //!     });
 //!     Squall::new().target(my_db).main()
 //! }
