@@ -1,16 +1,16 @@
-//! The limits of a check on time and memory.
+//! Time and memory limits for a check.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// Bytes that a check may take, where nothing else is said.
+/// The default memory limit of a check, in bytes.
 const MEMORY_BYTES_MAX: usize = 2 << 30;
 
-/// The caps on one check, or on several that run one after the other: on memory, on time, and a way to cancel.
+/// The memory limit, time limit and cancellation flag of one check, or of several consecutive checks.
 ///
-/// Checkers ask it now and then. When it is spent they answer `unknown` with the reason and how far they came.
-/// By default it has 2 GiB and no end, so that a verdict is a function of the history alone.
+/// Checkers poll the budget periodically. When it is exhausted they return `unknown` with the reason and their
+/// progress. The default is 2 GiB and no time limit, so that a verdict depends only on the history.
 ///
 /// ```
 /// use std::time::Duration;
@@ -31,20 +31,20 @@ pub struct Budget {
 /// Why a check ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spent {
-    /// It ran for this long, which is the cap.
+    /// The check reached this time limit.
     Time(Duration),
-    /// It would hold `wanted` bytes, and `cap` is the cap.
+    /// The check needed `wanted` bytes, which exceeds the limit `cap`.
     Memory {
-        /// Bytes that it would hold.
+        /// The total number of bytes needed.
         wanted: usize,
-        /// Bytes that it may hold.
+        /// The memory limit in bytes.
         cap: usize,
     },
-    /// Somebody cancelled it.
+    /// The check was cancelled.
     Cancelled,
 }
 
-/// Bytes that are held until this is dropped.
+/// A memory reservation, released on drop.
 #[derive(Debug)]
 pub struct Lease<'a> {
     budget: &'a Budget,
@@ -68,24 +68,24 @@ impl Budget {
         Budget { memory_bytes, ..self }
     }
 
-    /// Sets a time limit from now on. The one cap that makes a verdict depend on more than the history.
+    /// Sets a time limit that starts now. This is the only limit that makes a verdict depend on more than the history.
     pub fn time(self, time: Duration) -> Budget {
         self.time_since(Instant::now(), time)
     }
 
-    /// Sets a time limit that began earlier, as when the history was read first.
+    /// Sets a time limit that started at `begun`, for example before the history was read.
     pub fn time_since(self, begun: Instant, time: Duration) -> Budget {
-        // A time that is beyond all clocks is no cap.
+        // A deadline that overflows `Instant` means no limit.
         Budget { deadline: begun.checked_add(time).map(|end| (time, end)), ..self }
     }
 
-    /// Ends it now: whoever works with it stops within 100 ms.
+    /// Cancels the budget: every check that uses it stops within 100 ms.
     pub fn cancel(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Whether there is time left. Costs as much as reading a clock: ask every few microseconds of work, not at every
-    /// step.
+    /// Checks for cancellation and time-out. This reads the clock, so call it every few microseconds of work, not at
+    /// every step.
     ///
     /// # Errors
     /// The limit that was reached.
@@ -99,27 +99,27 @@ impl Budget {
         }
     }
 
-    /// Takes this many bytes before they are allocated.
+    /// Reserves `bytes` bytes. Call this before allocating them.
     ///
     /// # Errors
-    /// If they are not left.
+    /// If the reservation would exceed the memory limit.
     pub fn lease(&self, bytes: usize) -> Result<Lease<'_>, Spent> {
         let mut lease = Lease { budget: self, bytes: 0 };
         lease.resize(bytes)?;
         Ok(lease)
     }
 
-    /// Bytes that may still be taken.
+    /// The number of bytes that can still be reserved.
     pub fn memory_left(&self) -> usize {
         self.memory_bytes.saturating_sub(self.held.load(Ordering::Relaxed))
     }
 }
 
 impl Lease<'_> {
-    /// Holds so many bytes from now on, more or fewer than before: for what grows.
+    /// Grows or shrinks the reservation to `bytes` bytes.
     ///
     /// # Errors
-    /// If they are not left; what was held stays held.
+    /// If that would exceed the memory limit; the reservation is then unchanged.
     pub fn resize(&mut self, bytes: usize) -> Result<(), Spent> {
         let (budget, before) = (self.budget, self.bytes);
         if bytes == before {
@@ -145,7 +145,7 @@ impl Drop for Lease<'_> {
 }
 
 impl fmt::Display for Spent {
-    /// What is spent and what would help, without a full stop.
+    /// Names the exhausted limit and how to raise it, without a full stop.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Spent::Time(cap) => write!(f, "the time cap of {cap:?} was reached: raise it with --time-cap"),

@@ -9,34 +9,34 @@ pub trait Checker: Send + Sync {
     /// Its name, as `squall check --checker NAME` takes it.
     fn name(&self) -> &str;
 
-    /// The verdict, for no more than the budget. `Unknown` only with a reason; never panics on any history.
+    /// Checks the history within the budget. An `Unknown` verdict must have a reason. Must not panic on any history.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict;
 
-    /// The verdict, for no more than the default budget. Unknown where none of the operations is one that it judges,
-    /// or none was acknowledged.
+    /// Checks the history within the default budget. The verdict is unknown if the checker supports none of the
+    /// operations, or if no operation was acknowledged.
     fn check(&self, history: &History) -> Verdict {
         finished(self.check_within(history, &Budget::default()), history)
     }
 
-    /// Whether a violation in the beginning of a history is also one of the whole history, so that a run can end at its
-    /// first violation. Operations that are open where the beginning ends count as operations of unknown outcome.
+    /// Whether a violation in a prefix of a history is also a violation in the whole history, so that a run can stop at
+    /// the first one. Operations that are still open at the end of the prefix count as indeterminate.
     fn judges_prefixes(&self) -> bool {
         false
     }
 
-    /// The same for the history of a running system, in which no value is read before its write is invoked. Models
-    /// without real time allow such reads, and so judge these prefixes alone.
+    /// Like `judges_prefixes`, but for the history of a running system, in which no value is read before its write is
+    /// invoked. Consistency models without real time allow such reads, so their checkers can judge only these prefixes.
     fn judges_live_prefixes(&self) -> bool {
         self.judges_prefixes()
     }
 
-    /// Names of checkers that find nothing where this one finds a history valid, because it checks a stronger model.
+    /// The names of checkers for weaker models: they cannot find a violation in a history that this checker accepts.
     fn implies(&self) -> &[&str] {
         &[]
     }
 
-    /// The model that it decides, and what it needs of a history. The table of models has these facts for the built-in
-    /// checkers; a checker of your own states them here.
+    /// The consistency model that this checker decides, and its requirements on a history. For built-in checkers these
+    /// facts are in the table of models; a custom checker declares them here.
     fn properties(&self) -> Properties {
         Properties::default()
     }
@@ -44,7 +44,7 @@ pub trait Checker: Send + Sync {
 
 /// The facts that a [`Checker`] states about itself, so that it is treated like a built-in checker of the same kind.
 ///
-/// A checker that names a model of `squall list models` has the needs of that model in addition to those stated here.
+/// A checker that names a model from `squall list models` also inherits the requirements of that model.
 ///
 /// ```
 /// use squall_history::Properties;
@@ -56,12 +56,12 @@ pub trait Checker: Send + Sync {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Properties {
-    /// The model that it decides. A checker of a consistency model does not judge a system whose promise does not
-    /// imply that model.
+    /// The consistency model that the checker decides. The checker does not judge a system whose claimed model does not
+    /// imply this one.
     pub model: Option<String>,
-    /// Whether it needs the real-time order. On a history without one, its verdict is unknown.
+    /// Whether the checker needs the real-time order. On a history without one, the verdict is unknown.
     pub real_time: bool,
-    /// Whether a violation counts only after the final reads. In a run that was cut off, it is unknown at worst.
+    /// Whether a violation counts only after the final reads. If the run was cut off, the verdict is at worst unknown.
     pub final_reads: bool,
 }
 
@@ -87,7 +87,7 @@ impl Properties {
 pub const NO_TIMES: &str =
     "some reads are stale, and the events have no times to say by how much: record `time`";
 
-/// What a checker that needs the real-time order answers on a history that has none; nothing if it has one.
+/// The unknown verdict of a checker that needs the real-time order, or `None` if the history has that order.
 #[doc(hidden)]
 pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     let reason = "the history has no real-time order: its format tells what each session did, not when; check a model \
@@ -95,13 +95,13 @@ pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     (!history.has_real_time()).then(|| Verdict::unknown(name, reason))
 }
 
-/// A checker's verdict as callers get it. A checker from another crate may have put markup into its sentences.
+/// Post-processes a verdict for callers. A checker from another crate may have left markup in its sentences.
 fn finished(mut verdict: Verdict, history: &History) -> Verdict {
     let has_markup = verdict.texts_mut().any(|text| text.contains(crate::sentence::OPEN));
     seen(judged(if has_markup { verdict.rendered() } else { verdict }, history), history)
 }
 
-/// A verdict as it is, unless it is valid although there were acknowledged operations, and it judged none of them.
+/// Turns a valid verdict into unknown if operations were acknowledged but the checker judged none of them.
 fn judged(verdict: Verdict, history: &History) -> Verdict {
     if verdict.valid != Valid::True || !judged_nothing(&verdict) {
         return verdict;
@@ -120,8 +120,7 @@ fn judged(verdict: Verdict, history: &History) -> Verdict {
     Verdict::unknown(verdict.checker, reason)
 }
 
-/// A verdict as it is, unless it is valid because nobody saw anything: no operation was acknowledged, and not all
-/// failed.
+/// Turns a valid verdict into unknown if it is vacuous: no operation was acknowledged, and some are indeterminate.
 fn seen(verdict: Verdict, history: &History) -> Verdict {
     let labels = || history.labels().filter(|label| label.events > 0);
     let nothing = labels().all(|label| label.kind != Type::Ok)
@@ -133,7 +132,7 @@ fn seen(verdict: Verdict, history: &History) -> Verdict {
     Verdict::unknown(verdict.checker, reason)
 }
 
-/// Whether it counts what it judged, and that is nothing.
+/// Whether the verdict's statistics show that zero operations, transactions or keys were judged.
 #[doc(hidden)]
 pub fn judged_nothing(verdict: &Verdict) -> bool {
     const COUNTS: [&str; 2] = ["ops", "transactions"];
@@ -166,8 +165,8 @@ where
 }
 
 /// Runs all checkers and composes their verdicts. A checker that panics gives `unknown`, as in Jepsen: a bug in a
-/// checker must neither hide the other verdicts nor pass for one. What follows from a valid verdict is not checked
-/// again.
+/// checker must neither hide the other verdicts nor be mistaken for a verdict. A checker is skipped if an earlier valid
+/// verdict implies its result.
 pub fn check_all(name: &str, checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Verdict {
     let mut parts: Vec<Verdict> = Vec::with_capacity(checkers.len());
     for checker in checkers {

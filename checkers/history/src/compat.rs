@@ -1,4 +1,5 @@
-//! Types of the first release that could not grow, because they are exhaustive. They forward to today's.
+//! Deprecated types from the first release, which are exhaustive and cannot be extended. They forward to the current
+//! types.
 #![expect(deprecated)]
 
 use std::fmt;
@@ -58,7 +59,7 @@ impl Format {
         Format::ALL.into_iter().find(|released| released.today() == format)
     }
 
-    /// Later formats count as the one whose events they hold.
+    /// Maps a format added since the first release to the released format with the same kind of events.
     pub(super) fn nearest(format: FileFormat) -> Format {
         Format::of(format).unwrap_or(if format == FileFormat::JepsenTest {
             Format::Edn

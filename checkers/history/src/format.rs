@@ -6,7 +6,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FileFormat {
-    /// One JSON object a line: what squall writes.
+    /// One JSON object per line. This is the format that squall writes.
     Jsonl,
     /// One JSON array of objects, as elle-cli reads.
     JsonArray,
@@ -19,7 +19,7 @@ pub enum FileFormat {
     /// AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, dashes between transactions, equals signs between
     /// sessions.
     AwditTest,
-    /// The text of Plume and PolySI: `r(KEY,VALUE,SESSION,TXN)` a line.
+    /// The text format of Plume and PolySI: one `r(KEY,VALUE,SESSION,TXN)` per line.
     PlumeText,
     /// dbcop's binary format of 2019.
     Dbcop,
@@ -35,7 +35,7 @@ pub enum FileFormat {
     Csv,
 }
 
-/// Other names.
+/// Alternative names of formats.
 const ALIASES: [(&str, FileFormat); 13] = [
     ("elle-json", FileFormat::JsonArray),
     ("edn", FileFormat::Edn),
@@ -70,7 +70,7 @@ impl FileFormat {
         FileFormat::Csv,
     ];
 
-    /// The name by which a user asks for it.
+    /// The name with which a user selects this format.
     pub fn name(self) -> &'static str {
         match self {
             FileFormat::Jsonl => "jsonl",
@@ -89,7 +89,7 @@ impl FileFormat {
         }
     }
 
-    /// The format of that name, if there is one; the tools that write it are names of it, too.
+    /// Looks up a format by name. The name of a tool that writes the format is accepted too.
     pub fn from_name(name: &str) -> Option<FileFormat> {
         let alias = ALIASES.iter().find(|(alias, _)| *alias == name).map(|(_, format)| *format);
         FileFormat::ALL.iter().copied().find(|format| format.name() == name).or(alias)

@@ -1,6 +1,6 @@
-//! Histories: what a run recorded, in memory and in files; and the verdicts that [checkers](Checker) give on them.
+//! Histories of operations, in memory and in files, and the verdicts that [checkers](Checker) give on them.
 //!
-//! [`read`] takes every [`FileFormat`], plain or compressed, and says what is wrong where a file is no history:
+//! [`read`] accepts every [`FileFormat`], plain or compressed, and reports the position and cause of any error:
 //!
 //! ```
 //! use squall_history::{read, write_edn};
@@ -95,10 +95,10 @@ pub use write::jsonl::{JsonlWriter, write_jsonl};
 #[expect(deprecated)]
 pub use {compat::Format, read::read_as};
 
-/// A completion that never came.
+/// The sentinel index for an event without a counterpart.
 const NONE: u32 = u32::MAX;
 
-/// An index is 32 bits wide, and one value means none.
+/// Indices are 32 bits wide, and one value is reserved for `NONE`.
 const EVENTS_MAX: usize = NONE as usize;
 
 /// A compact, append-only sequence of events in the order in which the controller saw them.
@@ -111,7 +111,7 @@ pub struct History {
     arena: Arena,
     labels: Labels,
     about: About,
-    /// Whether its operations carry keys, once somebody has asked.
+    /// Whether the operations carry keys; computed on first use.
     keying: OnceLock<Keying>,
     /// The cache of [`History::canonical`] and [`History::habits`].
     canonical: OnceLock<Option<Box<meaning::canonical::Rewritten>>>,
@@ -140,7 +140,7 @@ impl History {
         History::default()
     }
 
-    /// Appends an event. Its `index` is ignored: the position decides.
+    /// Appends an event. Its `index` field is ignored: the index is the position in the history.
     pub fn push(&mut self, op: &Op) {
         let label = self.labels.intern(op.kind, &op.f, || op.f.clone(), op.error.as_deref());
         let value = self.arena.encode(&op.value);
@@ -190,13 +190,13 @@ impl History {
         self.records.iter().map(|record| record.time_ns).max().unwrap_or(0)
     }
 
-    /// Whether the order of events is the order in which they happened. Formats that tell only what each session did
-    /// have no such order: nothing follows from where events of two clients stand.
+    /// Whether the events are in real-time order. Formats that only list each session's operations have no such order:
+    /// the relative position of events from different clients means nothing.
     pub fn has_real_time(&self) -> bool {
         !self.about.untimed
     }
 
-    /// Says whether the order of events is the order in which they happened; without a word it is.
+    /// Declares whether the events are in real-time order. The default is true.
     pub fn set_real_time(&mut self, known: bool) {
         self.about.untimed = !known;
         self.canonical.take();
@@ -207,7 +207,7 @@ impl History {
         self.about.object.as_deref()
     }
 
-    /// Says what kind of object the operations are on.
+    /// Sets the kind of object that the operations are on.
     pub fn set_object(&mut self, object: impl Into<Box<str>>) {
         self.about.object = Some(object.into());
         self.canonical.take();
@@ -235,12 +235,12 @@ impl History {
         self.about.final_reads_ns
     }
 
-    /// Whether values are `[key, value]`, each of an object of its own: decided once, by all operations together.
+    /// Whether values are `[key, value]`, with one independent object per key. Inferred once, from all operations.
     pub fn is_keyed(&self) -> bool {
         self.keying().keyed()
     }
 
-    /// Says whether values are `[key, value]`; without a word the operations decide.
+    /// Declares whether values are `[key, value]`. By default this is inferred from the operations.
     pub fn set_keyed(&mut self, keyed: bool) {
         self.about.keyed = Some(keyed);
         self.keying.take();
@@ -253,7 +253,7 @@ impl History {
         self.about.keyed == Some(true)
     }
 
-    /// Whether its operations carry keys, and what contradicts it.
+    /// Whether the operations carry keys, and any events that contradict this.
     #[doc(hidden)]
     pub fn keying(&self) -> Keying {
         let decide = || self.about.keyed.map_or_else(|| Keying::of(self), Keying::told);
@@ -265,15 +265,15 @@ impl History {
         Some(&self.about.initial).filter(|initial| !initial.is_null())
     }
 
-    /// Says what each object holds before the first operation: a register or a key, a counter, a semaphore's permits,
-    /// the list of a collection's elements. By default null.
+    /// Sets the initial value of each object: the value of a register, key or counter, a semaphore's permits, or the
+    /// list of a collection's elements. The default is null.
     pub fn set_initial(&mut self, initial: impl Into<Value>) {
         self.about.initial = initial.into();
         self.canonical.take();
     }
 
-    /// A copy that begins with these synthetic events instead of an initial value. Sentences keep the numbers of the
-    /// others.
+    /// A copy that begins with these synthetic events instead of an initial value. Messages still refer to the other
+    /// events by their original numbers.
     #[doc(hidden)]
     pub fn after(&self, events: impl IntoIterator<Item = Op>) -> History {
         let mut history = self.clone();
@@ -284,7 +284,7 @@ impl History {
         history
     }
 
-    /// What a sentence calls an event: `event 7`.
+    /// The name of an event in messages: `event 7`.
     #[doc(hidden)]
     pub fn event_name(&self, index: usize) -> String {
         self.number(index).map_or_else(|| "the start".to_owned(), |number| format!("event {number}"))
@@ -321,8 +321,8 @@ impl History {
         self.records.len() * size_of::<Record>() + self.arena.len() + self.labels.memory_bytes()
     }
 
-    /// A history of only these events and their counterparts, for all else as this one: what a witness shows, as a
-    /// history of its own. Indices beyond the end are left out. Times that run backwards are levelled.
+    /// Extracts a witness as a standalone history: these events and their counterparts, with the metadata of this
+    /// history. Out-of-range indices are ignored. A timestamp that goes backwards is raised to the previous one.
     pub fn witness(&self, events: &[usize]) -> History {
         let pairs = self.pairs();
         let with = |&event: &usize| [Some(event), pairs.of(event)].into_iter().flatten();
@@ -336,7 +336,7 @@ impl History {
         witness
     }
 
-    /// These events alone, which ascend. Sentences keep their numbers.
+    /// A history of only these events, whose indices must be ascending. Messages keep the original event numbers.
     #[doc(hidden)]
     pub fn only(&self, events: &[usize]) -> History {
         let mut witness = self.empty_part(events);
@@ -349,7 +349,8 @@ impl History {
         witness
     }
 
-    /// An empty history for these events, with the facts of the whole: alone, they may look otherwise.
+    /// An empty history to hold these events. It inherits the properties of the whole history, because inferring them
+    /// from a subset could give a different result.
     fn empty_part(&self, events: &[usize]) -> History {
         let about = About {
             keyed: Some(self.is_keyed()),
@@ -362,7 +363,7 @@ impl History {
     }
 
     /// For each event the index of its counterpart: an invocation's completion, a completion's invocation.
-    /// `None` for an invocation that never completed and for an event that stands alone (a log line).
+    /// `None` for an invocation that never completed and for a standalone event (a log line).
     pub fn pairs(&self) -> Pairs {
         let mut pairs = vec![NONE; self.len()];
         let mut open: OpenOps<u32> = OpenOps::default();
@@ -379,7 +380,7 @@ impl History {
 }
 
 impl fmt::Debug for History {
-    /// The number of events: all of them would be too many.
+    /// Prints only the number of events, because a history can be very long.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("History").field("events", &self.len()).finish_non_exhaustive()
     }
@@ -410,7 +411,7 @@ impl Pairs {
     }
 }
 
-/// What many events have in common.
+/// A combination of type, function and error, shared by many events.
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 pub struct Label<'a> {
@@ -432,13 +433,13 @@ impl<'a> OpRef<'a> {
         self.index
     }
 
-    /// The history that it is in.
+    /// The history that contains this event.
     #[doc(hidden)]
     pub fn history(self) -> &'a History {
         self.history
     }
 
-    /// What a sentence calls it: see [`History::event_name`].
+    /// The name of this event in messages: see [`History::event_name`].
     #[doc(hidden)]
     pub fn name(self) -> String {
         self.history.event_name(self.index)
@@ -459,7 +460,7 @@ impl<'a> OpRef<'a> {
         self.record().time_ns
     }
 
-    /// The process that did it.
+    /// The process that performed the operation.
     #[inline]
     pub fn process(self) -> Process {
         match self.record().process {
@@ -492,7 +493,7 @@ impl<'a> OpRef<'a> {
         self.history.arena.decode(self.record().value)
     }
 
-    /// The value as it lies in memory: quicker than to decode it.
+    /// The value in its stored form, which is faster than decoding it.
     #[inline(always)]
     pub fn raw(self) -> Raw<'a> {
         self.history.arena.raw(self.record().value)
@@ -503,18 +504,18 @@ impl<'a> OpRef<'a> {
         self.history.arena.write_json(self.record().value, out);
     }
 
-    /// Why it failed or is unknown.
+    /// The error that explains a `fail` or `info` completion.
     pub fn error(self) -> Option<&'a str> {
         self.history.labels.error(self.record().label)
     }
 
-    /// Whether a client did it, not the nemesis.
+    /// Whether the event belongs to a client rather than the nemesis.
     #[inline]
     pub fn is_client(self) -> bool {
         self.process() != Process::Nemesis
     }
 
-    /// A copy that stands alone.
+    /// An owned copy of the event.
     pub fn to_op(self) -> Op {
         Op {
             index: self.index,

@@ -3,7 +3,7 @@
 /// The largest number of nodes that is always listed name by name. Larger clusters get ranges and summaries.
 pub const FEW: usize = 9;
 
-/// The most names or ranges in a list that is not shortened. Every set of 25 nodes has at most 17.
+/// The maximum number of names or ranges in an unabbreviated list. Any subset of 25 nodes needs at most 17.
 const WHOLE_MAX: usize = 17;
 
 /// The number of names or ranges with which a shortened list begins.
@@ -24,8 +24,8 @@ pub fn ranges<S: AsRef<str>>(names: &[S]) -> Vec<String> {
     counted_ranges(names).into_iter().map(|(range, _)| range).collect()
 }
 
-/// The names in numeric order with this separator. More than [`FEW`] become ranges, and if these are still too many,
-/// the first ones and a count: `n1..n50`, `n1,n3..n5,n8,n11 and 43 more`.
+/// Joins the names in numeric order. More than [`FEW`] names are collapsed into ranges. If there are still too many,
+/// only the first few are shown, with a count: `n1..n50`, `n1,n3..n5,n8,n11 and 43 more`.
 pub fn brief<S: AsRef<str>>(names: &[S], separator: &str) -> String {
     if names.len() <= FEW {
         return sorted(names).join(separator);
@@ -47,8 +47,8 @@ pub fn expand(range: &str) -> Option<Vec<String>> {
     is_range.then(|| (first..=last).map(|number| format!("{stem}{number}")).collect())
 }
 
-/// One text per node, in numeric order. Of more than [`FEW`], the first three and the result of `rest` for the names
-/// of the others.
+/// One text per node, in numeric order. With more than [`FEW`] nodes, returns the first three texts and the result of
+/// calling `rest` with the remaining names.
 pub fn first_texts(mut texts: Vec<(&str, String)>, rest: impl FnOnce(&str) -> String) -> Vec<String> {
     texts.sort_by_key(|(name, _)| order(name));
     let others = if texts.len() > FEW { texts.split_off(3) } else { Vec::new() };

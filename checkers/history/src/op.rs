@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-/// Who performed an operation.
+/// The process that performed an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Process {
     /// The one process that injects and heals faults. JSON: `"nemesis"`.
@@ -23,16 +23,16 @@ impl fmt::Display for Process {
     }
 }
 
-/// What an event says about its operation.
+/// The type of an event: an invocation, or one of three kinds of completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Type {
     /// The operation began.
     Invoke,
-    /// It took effect, once, between its invocation and this completion.
+    /// The operation took effect exactly once, between its invocation and this completion.
     Ok,
-    /// It did not take effect and never will.
+    /// The operation did not take effect and never will.
     Fail,
-    /// Nobody knows: it may have taken effect, may yet, or never will.
+    /// The outcome is indeterminate: the operation may have taken effect, may do so later, or may never.
     Info,
 }
 
@@ -59,14 +59,14 @@ impl Type {
     }
 }
 
-/// One event of a history: an invocation or a completion, in the shape that Jepsen gave it.
+/// One event of a history, in Jepsen's format: an invocation or a completion.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
     /// Position in the history, from 0.
     pub index: usize,
     /// Nanoseconds since the start of the run.
     pub time_ns: u64,
-    /// The process that did it.
+    /// The process that performed the operation.
     pub process: Process,
     /// Invocation, or how it completed.
     pub kind: Type,
@@ -74,12 +74,12 @@ pub struct Op {
     pub f: Cow<'static, str>,
     /// Argument of an invocation, result of a completion. Operations on independent keys carry `[key, value]`.
     pub value: Value,
-    /// Why it failed or is unknown.
+    /// The error that explains a `fail` or `info` completion.
     pub error: Option<String>,
 }
 
 impl Op {
-    /// An invocation of `f` with no value, at time 0, by client 0: fill in what differs.
+    /// An invocation of `f` with no value, at time 0, by client 0. Use the builder methods to change these defaults.
     pub fn new(f: impl Into<Cow<'static, str>>) -> Op {
         Op {
             index: 0,

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{History, Op, Process, Type};
 
-/// The function of the nemesis' event that records a crash.
+/// The `f` of the nemesis event that records a crash.
 const CRASH: &str = "crash";
 
-/// A process that ended without being told to, or a log line that reports a panic or the like.
+/// An unexpected process exit, or a log line that reports a panic or a similar failure.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -38,7 +38,7 @@ impl Crash {
         self.signal.is_some() || self.exit_code.is_some()
     }
 
-    /// The event that records it.
+    /// The history event that records this crash.
     pub fn event(&self) -> Op {
         let value = serde_json::to_value(self).expect("it holds only text and numbers");
         Op::new(CRASH).process(Process::Nemesis).kind(Type::Info).value(value)

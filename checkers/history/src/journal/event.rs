@@ -3,26 +3,25 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// What was measured to prove that a fault took effect, or was undone.
+/// A measurement that shows whether a fault took effect, or was undone.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Receipt {
-    /// Whether the measurement shows an effect. A fault that never bit makes a pass an empty pass.
+    /// Whether the measurement shows an effect. A passing run proves nothing about a fault that had no effect.
     pub confirmed: bool,
-    /// That it shows none says nothing yet: what the fault did is only known when it is over, and the receipt of its
-    /// healing decides.
+    /// Whether the effect can only be measured once the fault is over. If so, the receipt written at healing decides.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
     /// The measurement in words: `1,204 packets dropped`, `pid 17 in state T`.
     pub evidence: String,
-    /// The same in numbers.
+    /// The measurement as named values.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub measured: Map<String, Value>,
 }
 
 impl Receipt {
-    /// Under this name `measured` holds which nodes did not answer clients before a fault was injected, and why.
+    /// The key in `measured` that lists the nodes that did not answer clients before the injection, with reasons.
     pub const DOWN_BEFORE: &str = "down_before";
-    /// The same after it was healed.
+    /// Like `DOWN_BEFORE`, but measured after the fault was healed.
     pub const DOWN_AFTER: &str = "down_after";
 
     /// The evidence that `squall heal` writes for a fault whose run was killed.
@@ -33,7 +32,7 @@ impl Receipt {
         Receipt { confirmed: true, pending: false, evidence: evidence.into(), measured: Map::new() }
     }
 
-    /// A measurement that shows none, or none yet.
+    /// A measurement that shows no effect, or none yet.
     pub fn unconfirmed(evidence: impl Into<String>) -> Receipt {
         Receipt { confirmed: false, ..Receipt::confirmed(evidence) }
     }
@@ -43,25 +42,25 @@ impl Receipt {
         Receipt { pending: true, ..Receipt::unconfirmed(evidence) }
     }
 
-    /// The same receipt with one more number.
+    /// Adds a named value to `measured`.
     pub fn with(mut self, name: impl Into<String>, value: impl Into<Value>) -> Receipt {
         self.measured.insert(name.into(), value.into());
         self
     }
 }
 
-/// How far a fault has come.
+/// The stage of a fault's life cycle.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
     /// Written before anything is touched.
     #[default]
     Intent,
-    /// In force.
+    /// The fault is active.
     Injected,
-    /// It could not be injected.
+    /// The fault could not be injected.
     Failed,
-    /// Undone, with what was measured while it lasted.
+    /// The fault was undone. The receipt covers the time for which it was active.
     Healed,
 }
 
@@ -72,21 +71,21 @@ pub struct FaultEvent {
     pub id: u64,
     /// Nanoseconds since the start of the run.
     pub time_ns: u64,
-    /// How far it has come.
+    /// The stage that the fault has reached.
     pub phase: Phase,
     /// Its kind: `partition`, `kill`, `pause` …
     pub fault: String,
-    /// Its effect, for a person: `{n1} | {n2,n3}`, `n2`.
+    /// A human-readable description of the effect: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
-    /// The nodes that it touches.
+    /// The affected nodes.
     pub nodes: Vec<String>,
-    /// Of an intent: what else must be known to do the same again.
+    /// For an intent: the additional arguments needed to replay the fault.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub args: Value,
-    /// Of a healing: when it began, in nanoseconds since the start of the run.
+    /// For a healing: when the healing began, in nanoseconds since the start of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ns: Option<u64>,
-    /// What was measured.
+    /// The measured effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receipt: Option<Receipt>,
 }

@@ -15,30 +15,30 @@ pub struct Fault {
     pub id: u64,
     /// `partition`, `kill` …
     pub fault: String,
-    /// Its effect, for a person: `{n1} | {n2,n3}`, `n2`.
+    /// A human-readable description of the effect: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
-    /// The nodes that it touches.
+    /// The affected nodes.
     pub nodes: Vec<String>,
-    /// When it was injected; its intent's time if it never was.
+    /// When the fault was injected, or the time of its intent if it never was.
     pub start_ns: u64,
     /// When it was healed or failed, or the end of the run.
     pub end_ns: u64,
-    /// Whether every receipt proves that it was in force: when it was injected, unless that was not yet to be seen,
-    /// and, once it is healed, until then.
+    /// Whether the receipts prove that the fault was active: both the receipt of the injection (unless that is pending)
+    /// and, if the fault was healed, the receipt of the healing.
     pub confirmed: bool,
-    /// Whether what it did was not yet to be seen when it was injected.
+    /// Whether the effect could not yet be measured at injection.
     #[serde(skip)]
     pub pending: bool,
     /// Whether it could not be injected.
     pub failed: bool,
-    /// Whether the journal saw it healed.
+    /// Whether the journal records that the fault was healed.
     pub healed: bool,
     /// The receipts, in the order of the journal.
     pub receipts: Vec<String>,
 }
 
 impl Fault {
-    /// Whether it was, or may have been, in force at some time between these two.
+    /// Whether the fault was, or may have been, active at any time from `start_ns` to `end_ns`.
     pub fn overlaps(&self, start_ns: u64, end_ns: u64) -> bool {
         !self.failed && self.start_ns <= end_ns && start_ns <= self.end_ns
     }
@@ -70,7 +70,7 @@ impl Fault {
             Phase::Intent => {}
             Phase::Injected => {
                 self.start_ns = event.time_ns;
-                // A crash may lose the end of a history, which is then older than the last fault.
+                // A crash may truncate the history, so that it ends before the last fault starts.
                 self.end_ns = self.end_ns.max(self.start_ns);
                 self.confirmed = confirmed;
                 self.pending = event.receipt.as_ref().is_some_and(|receipt| receipt.pending);
@@ -80,7 +80,7 @@ impl Fault {
                 self.confirmed = false;
                 self.end_ns = event.time_ns.max(self.start_ns);
             }
-            // The fault lasted as long as the run did, and what its injection proved stays proven.
+            // The fault lasted until the run ended, and the receipt of its injection still counts.
             Phase::Healed if event.receipt.as_ref().is_some_and(|r| r.evidence == Receipt::VANISHED) => {}
             Phase::Healed => {
                 self.healed = true;
@@ -89,7 +89,7 @@ impl Fault {
             }
         }
         if let Some(receipt) = event.receipt.as_ref() {
-            // A nemesis is not to blame for who was down before.
+            // Record the nodes that were already down, so that they are not attributed to this fault.
             if let Some(Value::Object(down)) = receipt.measured.get(Receipt::DOWN_BEFORE) {
                 let down: Vec<&str> = down.keys().map(String::as_str).collect();
                 self.receipts.push(format!("{} did not answer before it", node_names::brief(&down, ", ")));
@@ -101,7 +101,7 @@ impl Fault {
     }
 }
 
-/// The faults of a journal by the time of their start. One that was never healed lasts until `end_ns`.
+/// The faults in a journal, sorted by start time. A fault that was never healed lasts until `end_ns`.
 pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     let mut at_id = HashMap::new();
@@ -128,7 +128,7 @@ pub struct FaultSummary {
 pub struct FaultCount {
     /// Faults whose receipts prove an effect.
     pub confirmed: u64,
-    /// Faults with a receipt that proves none, or without one.
+    /// Faults whose receipt shows no effect, or that have no receipt.
     pub unconfirmed: u64,
     /// Faults that could not be injected.
     pub failed: u64,
@@ -161,7 +161,7 @@ impl FaultSummary {
         self.kinds.values().map(FaultCount::total).sum()
     }
 
-    /// So many faults of a kind, in words: `2 power failures`.
+    /// Formats a number of faults of one kind: `2 power failures`.
     pub fn counted(fault: &str, count: u64) -> String {
         let noun = match fault {
             "membership" => "membership change",

@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{History, Process, Type};
 
-/// How long a cluster took to answer again after a healing, as the nemesis' operation `recover` found out.
+/// How long a cluster took to answer again after healing, as measured by the nemesis operation `recover`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Seconds until every node had answered, or until that was given up.
+    /// Seconds until every node had answered, or until the wait timed out.
     pub took_s: f64,
     /// Seconds until each node answered.
     pub nodes: BTreeMap<String, f64>,
-    /// The nodes that did not, and why.
+    /// The nodes that did not answer, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub silent: BTreeMap<String, String>,
 }
@@ -24,23 +24,23 @@ pub struct FinalRecovery {
     /// Which nodes answered, and when.
     #[serde(flatten)]
     pub recovery: Recovery,
-    /// Duties of the cluster by then; none in histories of earlier versions.
+    /// The requirements that the cluster had to meet; `None` in histories from earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<Expected>,
 }
 
-/// What a cluster owes once all faults are healed: every node answers, and data can be written.
+/// The requirements on a cluster once all faults are healed: every node answers, and data can be written.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Expected {
-    /// How long it had for that, in seconds.
+    /// The time limit for recovery, in seconds.
     pub within_s: f64,
-    /// Since what event each node should answer, as in "since it was started again".
+    /// For each node, the event after which it should answer, as in "since it was started again".
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub since: BTreeMap<String, String>,
     /// Nodes that need not answer, and why: "its files were damaged".
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub excused: BTreeMap<String, String>,
-    /// The last error, where operations that change data were tried and none succeeded.
+    /// The last error, if writes were attempted and none succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_error: Option<String>,
     /// Whether the user allowed the cluster not to recover.
@@ -71,13 +71,13 @@ impl Silence<'_> {
 }
 
 impl Recovery {
-    /// The reason given for a `silent` node where no process of the target lives on it.
+    /// The reason recorded for a `silent` node on which no process of the target is running.
     pub const ENDED: &str = "it has ended";
 
-    /// The start of the first node's reason where all nodes answer and a failover or the like goes on.
+    /// The prefix of the first node's reason if all nodes answer but a failover or similar is still in progress.
     pub const UNSETTLED: &str = "the cluster has not settled: ";
 
-    /// The last one in a history: where the run came to its end, that after the final healing.
+    /// The last recovery in a history. If the run completed, this is the recovery after the final healing.
     pub fn last(history: &History) -> Option<Recovery> {
         FinalRecovery::last(history).map(|last| last.recovery)
     }
@@ -89,12 +89,12 @@ impl Recovery {
 }
 
 impl FinalRecovery {
-    /// That of a history.
+    /// The last recovery in a history.
     pub fn last(history: &History) -> Option<FinalRecovery> {
         FinalRecovery::last_event(history).map(|(_, recovery)| recovery)
     }
 
-    /// The same with the index of its event.
+    /// The last recovery in a history, with the index of its event.
     #[doc(hidden)]
     pub fn last_event(history: &History) -> Option<(usize, FinalRecovery)> {
         if !history.labels().any(|label| label.f == "recover") {

@@ -2,7 +2,7 @@
 
 use crate::{History, Op, Origin, Process, Type};
 
-/// The function of the nemesis' operation that ends the history of a run that was cut off.
+/// The `f` of the nemesis operation that ends the history of a run that was cut off.
 const CUT_OFF: &str = "cut-off";
 
 impl History {
@@ -27,7 +27,7 @@ impl History {
             && events.any(|event| !event.is_client() && event.f() == CUT_OFF)
     }
 
-    /// Appends the event which says that the run was cut off, and returns it. `None` if the history says so already.
+    /// Appends and returns the event that marks the run as cut off. Returns `None` if the history is already marked.
     #[doc(hidden)]
     pub fn mark_cut_off(&mut self) -> Option<Op> {
         let mark = Op::new(CUT_OFF).process(Process::Nemesis).kind(Type::Info).at(self.end_ns());

@@ -1,6 +1,7 @@
-//! Habits of recorders that show only in the whole history, rewritten to the form that checkers read.
+//! Rewrites recorder conventions that can only be detected from the whole history into the form that checkers expect.
 //!
-//! Reading a file does not rewrite them: a model of one's own may want the events as they were recorded.
+//! Reading a file does not apply these rewrites, because a custom specification may need the events as they were
+//! recorded.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -11,15 +12,15 @@ use serde_json::{Value, json};
 use crate::syntax::cursor::contains;
 use crate::{CAS_MISMATCH, History, Kind, Op, OpRef, Raw, Type, adds, split_input, split_output};
 
-/// A history without its habits, and their warnings.
+/// The canonical history, and a warning for each convention that was rewritten.
 pub(crate) type Rewritten = (History, Vec<&'static str>);
 
 /// A change of the event with this index.
 enum Edit {
     Value(usize, Value),
-    /// It becomes a failure with this error and value.
+    /// Turns the event into a `fail` with this error and value.
     Refusal(usize, &'static str, Value),
-    /// It gets another function.
+    /// Changes the event's function.
     Rename(usize, &'static str),
     /// Values are no longer `[key, value]`.
     Unkeyed,
@@ -27,7 +28,7 @@ enum Edit {
 
 const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
 
-/// A habit's warning, and the edits that undo it.
+/// A recorder convention: its warning, and a function that returns the edits that normalize it.
 type Habit = (&'static str, fn(&History) -> Vec<Edit>);
 
 const HABITS: [Habit; 13] = [
@@ -53,8 +54,8 @@ const HABITS: [Habit; 13] = [
 ];
 
 impl History {
-    /// The history as the built-in checkers read it: itself, or a copy without its [`habits`](History::habits). Events
-    /// keep their indices.
+    /// The history as the built-in checkers read it: either `self`, or a copy with its [`habits`](History::habits)
+    /// (unusual recorder conventions) normalized. Events keep their indices.
     pub fn canonical(&self) -> &History {
         self.rewritten().map_or(self, |rewritten| &rewritten.0)
     }
@@ -103,7 +104,7 @@ impl History {
         self.labels.replace(&mut self.records[at].label, label);
     }
 
-    /// The clients' events of a type and of some functions. It costs no pass where there are none.
+    /// The client events with this type and a matching function. Skips the scan if no label matches.
     fn events(&self, kind: Type, f: fn(&str) -> bool) -> impl Iterator<Item = OpRef<'_>> {
         let wanted: Vec<bool> = self.labels().map(|label| label.kind == kind && f(label.f)).collect();
         let len = if wanted.contains(&true) { self.len() } else { 0 };
@@ -140,7 +141,7 @@ fn ends_with(value: Raw<'_>, scalar: &[u8]) -> bool {
     text[..text.len() - text.iter().rev().take_while(|&&byte| byte == b']').count()].ends_with(scalar)
 }
 
-/// `WRITE`, `Get`, `compareAndSet`, and the `set` of Redis and memcached.
+/// Normalizes spellings such as `WRITE`, `Get`, `compareAndSet`, and the `set` of Redis and memcached.
 fn other_spellings(history: &History) -> Vec<Edit> {
     const USUAL: [&str; 18] = [
         "read", "write", "cas", "get", "put", "delete", "append", "add", "remove", "enqueue", "dequeue",
@@ -159,7 +160,7 @@ fn other_spellings(history: &History) -> Vec<Edit> {
     events.filter(|event| event.is_client()).filter_map(edit).collect()
 }
 
-/// A bank is read as `[10, 10, 10]`, as in the older tests of Jepsen.
+/// Handles bank reads that return a list such as `[10, 10, 10]`, as in older Jepsen tests.
 fn listed_balances(history: &History) -> Vec<Edit> {
     if history.events(Type::Invoke, |f| f == "transfer").next().is_none() {
         return Vec::new();
@@ -177,9 +178,9 @@ fn listed_balances(history: &History) -> Vec<Edit> {
     history.events(Type::Ok, reads).filter_map(edit).collect()
 }
 
-/// The server adds something to each value, such as a version, and the ok of the write has the result. Every result
-/// must contain its argument: a store that answers all requests with the same value is broken. squall's own clients
-/// never record this.
+/// Handles servers that add something to each value, such as a version, and return the result in the write's ok. Every
+/// result must contain its argument, since a store that answers all requests with the same value is broken. squall's
+/// own clients never record this form.
 fn stored_values(history: &History) -> Vec<Edit> {
     /// The key, the argument and the result of an operation.
     fn parts<'h>((ok, call): (OpRef<'h>, OpRef<'h>)) -> (Option<Raw<'h>>, Raw<'h>, Raw<'h>) {
@@ -210,7 +211,7 @@ fn stored_values(history: &History) -> Vec<Edit> {
     {
         return Vec::new();
     }
-    // Each write takes the value of its ok. That of any other write is not known.
+    // Each acknowledged write takes the value of its ok. The value of any other write is unknown.
     let edit = |write: OpRef<'_>| {
         let key = split_input(history.is_keyed(), write.f(), write.raw()).0;
         Edit::Value(write.index(), key.map_or(Value::Null, |key| json!([key.to_value(), null])))
@@ -218,7 +219,7 @@ fn stored_values(history: &History) -> Vec<Edit> {
     [Type::Invoke, Type::Info].into_iter().flat_map(|kind| history.events(kind, writes)).map(edit).collect()
 }
 
-/// Whether a result has all of an argument: as a part of its text, among its entries, or as one item.
+/// Whether a result contains the whole argument: as a substring, as a subset of its entries, or as one item.
 fn includes(result: &Value, argument: &Value) -> bool {
     match (result, argument) {
         (Value::String(result), Value::String(argument)) => result.contains(argument),
@@ -233,7 +234,8 @@ fn includes(result: &Value, argument: &Value) -> bool {
     }
 }
 
-/// `{"key": "x", "value": 1}`, and for a cas `{"key": "x", "from": 1, "to": 2}`, where reads ask for such a map too.
+/// Handles `{"key": "x", "value": 1}`, and `{"key": "x", "from": 1, "to": 2}` for a cas, if reads are also invoked with
+/// such a map.
 fn keys_in_maps(history: &History) -> Vec<Edit> {
     const FIELDS: [&str; 6] = ["key", "value", "from", "to", "old", "new"];
     let is_request = |event: &OpRef<'_>| {
@@ -278,7 +280,7 @@ fn flat_cas(history: &History) -> Vec<Edit> {
     TYPES.into_iter().flat_map(edits).collect()
 }
 
-/// `put "x"` completes as `["x", 5]`, and reads name keys.
+/// Handles a `put "x"` that completes as `["x", 5]`, if reads name their keys.
 fn named_writes(history: &History) -> Vec<Edit> {
     let names_keys =
         || history.events(Type::Invoke, reads).next().is_some_and(|read| read.raw() != Raw::Null);
@@ -315,7 +317,8 @@ fn keyed_transactions(history: &History) -> Vec<Edit> {
     clients().filter_map(edit).chain([Edit::Unkeyed]).collect()
 }
 
-/// A read of key 1 returns `[1, 2]`: that is the value 2, unless other reads or a write show that the list is meant.
+/// A read of key 1 that returns `[1, 2]` normally means the value 2. This handles the case in which other reads or a
+/// write show that the whole list is the value.
 fn bare_lists(history: &History) -> Vec<Edit> {
     if !history.is_keyed() {
         return Vec::new();
@@ -333,7 +336,7 @@ fn bare_lists(history: &History) -> Vec<Edit> {
     };
     let is_bare = |(key, ok): (Raw<'_>, OpRef<'_>)| split_output(true, Some(key), ok.raw()).1 == ok.raw();
     let with_key = |(key, ok): (Raw<'_>, OpRef<'_>)| json!([key.to_value(), ok.value()]);
-    // One odd answer among lists that repeat their key is no habit. A drain returns no single element.
+    // One outlier among results that repeat their key is not a convention. A drain never returns a bare element.
     let bare = answers().filter(|&answer| is_bare(answer) && answer.1.raw() != Raw::Text(b"[]")).count();
     let is_list = |(_, ok): &(Raw<'_>, OpRef<'_>)| {
         ok.raw().pair().is_some_and(|(_, list)| list == Raw::Null || list.items().is_some())
@@ -354,7 +357,7 @@ fn change(cas: OpRef<'_>) -> Option<(Option<Raw<'_>>, Raw<'_>, Raw<'_>)> {
     change.pair().map(|(old, new)| (key, old, new))
 }
 
-/// `cas [1, null]` completes as `[1, 2]`.
+/// Handles a `cas [1, null]` that completes as `[1, 2]`.
 fn chosen_by_cas(history: &History) -> Vec<Edit> {
     let to_null = |cas: &OpRef<'_>| match cas.raw() {
         Raw::Text(_) => ends_with(cas.raw(), b"null"),
@@ -370,8 +373,8 @@ fn chosen_by_cas(history: &History) -> Vec<Edit> {
     history.paired(history.events(Type::Invoke, |f| f == "cas").filter(to_null)).filter_map(edit).collect()
 }
 
-/// A cas is ok with `false`, alone or after its key or its arguments. Where its old or new value is `false`, a result
-/// without the arguments may be that value.
+/// Handles a cas that completes ok with `false`, alone or after its key or its arguments. If its old or new value is
+/// `false`, a result without the arguments may be that value instead.
 fn false_cas(history: &History) -> Vec<Edit> {
     let edit = |(ok, cas): (OpRef<'_>, OpRef<'_>)| {
         let (key, old, new) = change(cas)?;
@@ -384,7 +387,7 @@ fn false_cas(history: &History) -> Vec<Edit> {
     history.paired(history.events(Type::Ok, |f| f == "cas").filter(says_false)).filter_map(edit).collect()
 }
 
-/// A try-lock or an offer to a full queue is ok with `false`, alone or after its key.
+/// Handles a try-lock or an offer to a full queue that completes ok with `false`, alone or after its key.
 fn false_results(history: &History) -> Vec<Edit> {
     let oks = history
         .events(Type::Ok, |f| matches!(f, "acquire" | "release" | "enqueue" | "enq" | "push" | "offer"));
@@ -397,7 +400,7 @@ fn false_results(history: &History) -> Vec<Edit> {
     history.paired(oks.filter(says_false)).filter_map(edit).collect()
 }
 
-/// No `inc` returns the value that it saw, so only reads tell of a counter.
+/// Treats `inc` as `add` if no `inc` returns a value, so that only reads observe the counter.
 fn silent_increments(history: &History) -> Vec<Edit> {
     let events = || TYPES.into_iter().flat_map(|kind| history.events(kind, |f| f == "inc"));
     let is_silent =
@@ -410,8 +413,8 @@ fn silent_increments(history: &History) -> Vec<Edit> {
     events().map(|event| Edit::Rename(event.index(), "add")).collect()
 }
 
-/// A `get` returns `""` in a transaction, or beside transactions or functions of registers. For `get` and `put` alone,
-/// the checkers know it without a copy.
+/// Handles a `get` that returns `""` inside a transaction, or in a history that also has transactions or register
+/// functions. With only `get` and `put`, the checkers handle `""` themselves and no copy is needed.
 fn empty_strings(history: &History) -> Vec<Edit> {
     fn without(value: Value, depth: usize) -> Value {
         match value {

@@ -1,4 +1,4 @@
-//! Detection of keys in a history: once, for all checkers.
+//! Detects whether the operations of a history carry keys. This is done once for all checkers.
 
 use std::collections::HashSet;
 use std::sync::OnceLock;
@@ -31,7 +31,7 @@ impl Kind {
     }
 }
 
-/// Names of a look at the next element of a queue or a stack.
+/// Function names for peeking at the next element of a queue or a stack.
 #[doc(hidden)]
 pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
 
@@ -42,53 +42,54 @@ pub(crate) fn takes_no_argument(f: &str) -> bool {
         || PEEKS.contains(&f)
 }
 
-/// Whether this function adds an element to a set. What is broadcast to a node is in what it has seen, as in Maelstrom.
+/// Whether this function adds an element to a set. As in Maelstrom, a broadcast adds to the set of messages seen.
 #[doc(hidden)]
 pub fn adds(f: &str) -> bool {
     matches!(f, "add" | "broadcast")
 }
 
-/// Whether values are `[key, value]`, and of a cas `[key, [old, new]]`: in all operations or in none.
+/// Whether values are `[key, value]` (for a cas, `[key, [old, new]]`). This holds for all operations or for none.
 ///
-/// A client that reads one of several objects names it. So the invocations decide; a register may hold pairs if no read
-/// asks for a key. Some recorders write null for the argument of every read: there, pairs are keys and values if what
-/// comes first is always a text, if something is added to it, or if all that is read is lists.
+/// A client that reads one of several objects must name it, so the invocations decide: if no read names a key, pairs
+/// may be the values of a single register. Some recorders write null as the argument of every read. In that case pairs
+/// are taken as `[key, value]` if the first item is always a string, if there are adds, or if all values read are
+/// lists.
 #[derive(Clone, Copy, Debug, Default)]
 #[doc(hidden)]
 pub struct Keying {
     keyed: bool,
     guessed: bool,
-    /// An event with a key and an update without, where there are both.
+    /// An event with a key and an update without a key, if the history has both.
     clash: Option<(usize, usize)>,
 }
 
-/// What the events say.
+/// The evidence for and against keys, collected from the events.
 #[derive(Default)]
 struct Evidence {
-    /// The first update with a pair, and the first with something else.
+    /// The first update whose value is a pair, and the first whose value is not.
     with: Option<usize>,
     without: Option<usize>,
-    /// The first read that asks for a pair; and whether one, or a delete, names anything else but null.
+    /// The first read invoked with a pair; and whether a read or a delete is invoked with a non-null scalar.
     asks_pairs: Option<usize>,
     asks_names: bool,
-    /// Reads ask for different pairs.
+    /// Reads are invoked with different pairs.
     asks_several: bool,
     /// A read returned a pair, or something else.
     returns_pairs: bool,
     returns_others: bool,
-    /// A read returned a list that is no pair.
+    /// A read returned a list that is not a pair.
     returns_lists: bool,
-    /// What comes first in a pair is a list, or neither a list nor a text.
+    /// The first item of some pair is a list (`lists`), or neither a list nor a string (`others`).
     lists: bool,
     others: bool,
-    /// What comes second in a pair that a read returned is neither a list nor null.
+    /// A read returned a pair whose second item is neither a list nor null.
     scalars: bool,
-    /// Something is added to numbers or sets.
+    /// The history has adds to counters or sets.
     adds: bool,
-    /// A `get` or a `delete` names a text, as those of maps do.
+    /// A `get` or a `delete` is invoked with a string, as on a map.
     map_names: bool,
-    /// Invocations of other functions than those of registers: one has `[key, null]`, a name alone, neither a pair nor
-    /// a name.
+    /// For functions other than those of registers: some invocation has `[key, null]` (`other_keys`), only a name
+    /// (`other_names`), or neither a pair nor a name (`other_plain`).
     other_keys: bool,
     other_names: bool,
     other_plain: bool,
@@ -143,7 +144,7 @@ impl Evidence {
         }
     }
 
-    /// Whether it is a pair; notes what comes first in it.
+    /// Returns whether the value is a pair, and records the type of its first item.
     #[inline]
     fn first(&mut self, value: Raw<'_>) -> bool {
         let Some((first, _)) = value.pair() else { return false };
@@ -170,20 +171,21 @@ impl Evidence {
         (named || told) && !(self.adds && self.lists && reads_sets_of_pairs(history))
     }
 
-    /// Whether one set is read as a bare list. Jepsen then takes the elements as they were added, pairs or not.
+    /// Whether a single set is read as a bare list. Jepsen then treats added values as elements, even if they are
+    /// pairs.
     fn is_one_bare_set(&self) -> bool {
         self.adds && self.returns_lists && !self.asks_several
     }
 
-    /// Whether pairs are written and read, and no read names a key; or the reads of one bare set name one.
+    /// Whether pairs are written and read but no read names a key, or reads of a single bare set do name a key.
     fn is_ambiguous(&self) -> bool {
         let all_pairs = self.with.is_some() && self.without.is_none() && self.returns_pairs;
         all_pairs && self.asks_pairs.is_none() && !self.asks_names && !self.adds && !self.transactions
             || self.is_one_bare_set() && self.asks_pairs.is_some()
     }
 
-    /// An event with a key and one without. Where no read asks for a key, a register may hold pairs beside other
-    /// values.
+    /// An event with a key and an event without. If no read names a key, this is no conflict: a register may hold both
+    /// pairs and other values.
     fn clash(&self) -> Option<(usize, usize)> {
         let reads = self.returns_pairs || self.returns_others;
         let with = if reads && !self.asks_names { None } else { self.with };
@@ -191,8 +193,8 @@ impl Evidence {
     }
 }
 
-/// Whether a name that an operation takes alone comes first in the pair of another, as a key does and a time-out does
-/// not.
+/// Whether the sole argument of some operation is also the first item of another operation's pair. That is true of a
+/// key, but not of a time-out.
 fn names_begin_pairs(history: &History) -> bool {
     let clients = || history.iter().filter(|event| event.is_client());
     let firsts: HashSet<Raw<'_>> = clients()
@@ -207,16 +209,16 @@ fn names_begin_pairs(history: &History) -> bool {
     })
 }
 
-/// Whether it can be the name of an object by itself.
+/// Whether the value is a non-null scalar, and so could name an object.
 fn is_name(value: Raw<'_>) -> bool {
     value != Raw::Null && value.items().is_none() && value.entries().is_none()
 }
 
 impl Keying {
-    /// That of a whole history.
+    /// Infers the keying from a whole history.
     pub(crate) fn of(history: &History) -> Keying {
         let mut evidence = Evidence::default();
-        // What is added is told as a write is.
+        // An add counts as the same evidence as a write.
         let kind = |f: &str| Kind::of(f).or(adds(f).then_some(Kind::Write));
         let kinds: Vec<Option<Kind>> = history.labels().map(|label| kind(label.f)).collect();
         evidence.adds = history.labels().any(|label| adds(label.f));
@@ -233,7 +235,7 @@ impl Keying {
         Keying { keyed: evidence.keyed(history), guessed: evidence.is_ambiguous(), clash: evidence.clash() }
     }
 
-    /// Of a history of which it is known.
+    /// The keying of a history for which it was stated explicitly.
     pub(crate) fn told(keyed: bool) -> Keying {
         Keying { keyed, guessed: false, clash: None }
     }
@@ -244,13 +246,13 @@ impl Keying {
         self.guessed
     }
 
-    /// Whether there are keys; none where nothing tells.
+    /// Whether the operations carry keys; false if there is no evidence either way.
     #[doc(hidden)]
     pub fn keyed(self) -> bool {
         self.keyed
     }
 
-    /// What to say where some values carry a key and some do not.
+    /// The error message if some values carry a key and others do not.
     #[doc(hidden)]
     pub fn clash(self, history: &History) -> Option<String> {
         let (with, without) = self.clash?;
@@ -262,7 +264,7 @@ impl Keying {
     }
 }
 
-/// Gives both events of an operation the key that stood beside the value of one of them.
+/// Copies the key to both events of an operation if only one of them had a separate key field.
 pub(crate) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool) {
     let pairs = history.pairs();
     let lender = |at: usize| pairs.of(at).filter(|&other| !has_key(at) && has_key(other));
@@ -288,7 +290,7 @@ pub(crate) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool)
         if invokes {
             (if own.or(key).is_some() { &mut with } else { &mut without }).get_or_insert(at);
         }
-        // A completion needs the key only if its value is a list, which could pass for one with a key.
+        // A completion needs the key only if its value is a list, which could be mistaken for `[key, value]`.
         if let Some(key) = key.filter(|_| invokes || event.raw().items().is_some()) {
             let value = Value::Array(vec![key.to_value(), event.value()]);
             history.records[at].value = history.arena.encode(&value);
@@ -297,10 +299,12 @@ pub(crate) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool)
     history.keying = OnceLock::from(Keying { clash: with.zip(without), ..Keying::told(true) });
 }
 
-/// Where every value is a pair, and the first item of some is a list: whether elements are pairs, of which a read
-/// returned two, and not keys lists. Elements were added as they are, and of a key something was added to it. Where
-/// neither is known of what was read, it tells that there are keys if something in it is no pair; and if nothing tells,
-/// keys are lists if all those are which something would be added to.
+/// Resolves an ambiguity when every value is a pair and some first items are lists. Returns true if the pairs are set
+/// elements (and a read returned two of them), false if they are `[key, value]` with lists as keys.
+///
+/// An item of a read counts as an element if it was added as is, and as a key if something was added under it. If
+/// neither is known, an item that is not a pair indicates keys. Without any evidence, the lists are keys if the first
+/// item of every added pair is a list.
 fn reads_sets_of_pairs(history: &History) -> bool {
     let (mut keys, mut elements, mut scalar) = (HashSet::new(), HashSet::new(), false);
     let ops = || history.iter().filter(|op| op.is_client());

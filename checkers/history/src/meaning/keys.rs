@@ -52,8 +52,8 @@ impl History {
         keys
     }
 
-    /// These ascending events as the history of one object, without their key if they are `keyed`. Sentences keep the
-    /// events' numbers; [`Verdict::renumbered`](crate::Verdict::renumbered) maps witnesses back.
+    /// Builds the history of one object from these ascending events, removing their key if they are `keyed`. Messages
+    /// keep the original event numbers; [`Verdict::renumbered`](crate::Verdict::renumbered) maps witnesses back.
     #[doc(hidden)]
     pub fn object_of(&self, events: &[usize], keyed: bool) -> History {
         let (mut object, mut keys) = (self.empty_part(events), HashMap::new());

@@ -1,4 +1,4 @@
-//! The interpretation of a history: its keys, the habits of its recorder, and the meaning of errors.
+//! The interpretation of a history: its keys, the conventions of its recorder, and the meaning of errors.
 
 pub(crate) mod canonical;
 pub(crate) mod keying;

@@ -3,13 +3,13 @@
 use crate::sentence::{Meaning, Part};
 use crate::{History, OpRef, Type};
 
-/// Events that are looked at on either side of one, at most.
+/// The maximum number of neighbouring events examined on each side of an event.
 const NEAR: usize = 4096;
 
 /// Digits after the point, from the shortest form to nanoseconds.
 const DIGITS: [u32; 3] = [3, 6, 9];
 
-/// A time in seconds with so many digits.
+/// Formats a time in seconds with `digits` decimal places.
 fn seconds(ns: u64, digits: u32) -> String {
     let (whole, part) = rounded(ns, digits);
     format!("{whole}.{part:0width$} s", width = digits as usize)
@@ -22,14 +22,14 @@ fn rounded(ns: u64, digits: u32) -> (u64, u64) {
 }
 
 impl History {
-    /// When an event was: `1.204 s`, or `event 17` where nothing has a time.
+    /// The time of an event: `1.204 s`, or `event 17` if the history has no timestamps.
     #[doc(hidden)]
     pub fn moment(&self, index: usize) -> String {
         self.at(index, DIGITS[0])
     }
 
-    /// The same, with more digits where its process did something else in the same millisecond, and with the number of
-    /// the event where no digits tell the two apart: operations that are named by it have names of their own.
+    /// Like `moment`, but identifies the operation uniquely. Uses more digits if the same process has another operation
+    /// in the same millisecond, and adds the event number if no precision distinguishes the two.
     #[doc(hidden)]
     pub fn own_moment(&self, index: usize) -> String {
         match self.digits(index) {
@@ -38,21 +38,21 @@ impl History {
         }
     }
 
-    /// `event 17 at 1.204 s`, or `event 17` alone where nothing has a time.
+    /// `event 17 at 1.204 s`, or just `event 17` if the history has no timestamps.
     #[doc(hidden)]
     pub fn when(&self, index: usize) -> String {
         let name = self.event_name(index);
         if self.is_timed() { format!("{name} at {}", self.moment(index)) } else { name }
     }
 
-    /// Whether events have times. Those that count events, as a reader does where a file has none, tell nothing more.
+    /// Whether events have real timestamps. For a file without any, the reader uses event counts, which do not qualify.
     #[doc(hidden)]
     pub fn is_timed(&self) -> bool {
         let events = (self.len() - self.about.synthetic) as u64;
         self.about.timed.unwrap_or_else(|| self.records.last().is_some_and(|last| last.time_ns >= events))
     }
 
-    /// The moments of two events, with as many digits as tell them apart.
+    /// The times of two events, with enough digits to distinguish them.
     #[doc(hidden)]
     pub fn moments(&self, first: usize, second: usize) -> [String; 2] {
         let ns = |index: usize| self.get(index).time_ns();
@@ -69,7 +69,7 @@ impl History {
         Part::new(seconds(time_ns, digits), Some(Meaning::TimeNs(time_ns))).to_string()
     }
 
-    /// The fewest digits that tell an event from those of other operations of its process.
+    /// The fewest digits that distinguish an event from the events of other operations of its process.
     fn digits(&self, index: usize) -> Option<u32> {
         let event = self.get(index);
         let close = |other: &OpRef<'_>| other.time_ns().abs_diff(event.time_ns()) < 1_000_000;
@@ -79,7 +79,7 @@ impl History {
         // The nearest on one side is the other event of the same operation.
         let invocation = event.kind() == Type::Invoke;
         let others = before.skip(usize::from(!invocation)).chain(after.skip(usize::from(invocation)));
-        // The next operation may begin at the very time at which this one ends; both are named by their ends.
+        // The next operation may start exactly when this one ends. That is no clash if both are named by their ends.
         let differs = |other: &OpRef<'_>| {
             other.time_ns() != event.time_ns() || (other.kind() == Type::Invoke) == invocation
         };

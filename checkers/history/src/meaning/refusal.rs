@@ -1,17 +1,17 @@
-//! The meaning of the errors of failed operations, and who is to blame when what a failed operation wrote was read.
+//! Classifies the errors of failed operations, and explains reads that observed the write of a failed operation.
 
 use std::collections::HashMap;
 
 use crate::{History, OpRef, Type};
 
-/// The error of a failed cas that proves a different value.
+/// The error of a cas that failed because it found a different value.
 pub const CAS_MISMATCH: &str = "cas-mismatch";
 
 /// The beginning of the error that the harness records when a client's answer is malformed.
 #[doc(hidden)]
 pub const CLIENT_MISTAKE: &str = "mistake in the client: ";
 
-/// The explanation for a cas that was refused with [`CAS_MISMATCH`] and took effect all the same.
+/// The explanation for a cas that failed with [`CAS_MISMATCH`] but still took effect.
 #[doc(hidden)]
 pub const COMPARED_TWICE: &str =
     "it was compared twice, with different results: on two replicas, or because it was sent again";
@@ -27,7 +27,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Classifies a client's error. This is the only rule for it.
+    /// Classifies a client's error. All code must use this one rule.
     ///
     /// The whole error must be a known phrase, apart from case, punctuation and the object's name. A word inside
     /// another message ("connection pool exhausted") is not enough: a wrong guess would cause a false alarm.
@@ -56,8 +56,8 @@ impl Refusal {
 }
 
 impl OpRef<'_> {
-    /// Whether it completes a compare-and-set that found another value. The object has answered, whatever its client
-    /// calls that: `cas-mismatch`, `no match`, `did not match` …
+    /// Whether this event completes a compare-and-set that found a different value. That is a definite answer from the
+    /// object, however the client words it: `cas-mismatch`, `no match`, `did not match` …
     pub fn is_mismatch(&self) -> bool {
         self.f() == "cas" && self.refusal() == Some(Refusal::Mismatch)
     }
@@ -70,7 +70,7 @@ impl OpRef<'_> {
 }
 
 impl History {
-    /// The most frequent error of clients in the functions that are wanted, and how often it came.
+    /// The most frequent client error among the functions that match `wanted`, with its count.
     pub fn usual_error(&self, wanted: impl Fn(&str) -> bool) -> Option<(&str, u64)> {
         let mut errors: HashMap<&str, u64> = HashMap::new();
         for event in self.iter().filter(|event| event.is_client() && wanted(event.f())) {
@@ -79,8 +79,8 @@ impl History {
         errors.into_iter().max_by_key(|&(error, count)| (count, std::cmp::Reverse(error)))
     }
 
-    /// The advice to give if a read in this witness saw what a failed operation wrote, and the history would be
-    /// valid had that operation been recorded as `info`. A cas that was compared is no mistake of the client.
+    /// The advice to give if a read in this witness saw what a failed operation wrote, and the history would be valid
+    /// had that operation been recorded as `info`. A cas that failed with a mismatch is not the client's mistake.
     #[doc(hidden)]
     pub fn blame(&self, witness: &[usize]) -> String {
         match self.compared(witness) {
@@ -93,7 +93,7 @@ impl History {
         }
     }
 
-    /// Whether one of these operations is a cas that was refused because it found another value.
+    /// Whether one of these operations is a cas that failed because it found a different value.
     #[doc(hidden)]
     pub fn compared(&self, events: &[usize]) -> bool {
         let pairs = self.pairs();

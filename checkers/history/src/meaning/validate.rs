@@ -5,17 +5,17 @@ use std::fmt;
 use crate::store::open_ops::OpenOps;
 use crate::{History, Process, Type};
 
-/// A way in which a sequence of events is not a history.
+/// A reason why a sequence of events is not a well-formed history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// A client completed what it had not invoked.
+    /// A client completed an operation that it had not invoked.
     NotInvoked {
         /// Index of the completion.
         index: usize,
         /// The process.
         process: Process,
     },
-    /// A client invoked while an operation of its own was open.
+    /// A client invoked an operation while its previous one was still open.
     StillOpen {
         /// Index of the second invocation.
         index: usize,
@@ -26,7 +26,7 @@ pub enum Problem {
     },
     /// An event is earlier than the one before it.
     TimeBackwards {
-        /// Index of the earlier event. The other is the one before it.
+        /// Index of the event whose time is earlier than that of its predecessor.
         index: usize,
         /// Its time, in nanoseconds since the start of the run.
         time_ns: u64,
@@ -56,15 +56,15 @@ impl fmt::Display for Problem {
 
 /// The first `limit` problems of a history, in order; none if it is well-formed.
 ///
-/// Each client's events alternate: invoke, completion, invoke, ... and the times never fall. A client may go on after
-/// an `info`: the operation stays pending for ever all the same. The nemesis may do as it likes.
+/// Each client's events alternate (invoke, completion, invoke, ...) and timestamps never decrease. A client may
+/// continue after an `info`, although that operation stays pending forever. Nemesis events need not alternate.
 pub fn validate(history: &History, limit: usize) -> Vec<Problem> {
     let mut rules = Rules::default();
     let events = history.iter().flat_map(|op| rules.event(op.index(), op.time_ns(), op.process(), op.kind()));
     events.take(limit).collect()
 }
 
-/// The rules, applied to one event after the other.
+/// Applies the well-formedness rules incrementally, one event at a time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     open: OpenOps<u32>,
@@ -79,7 +79,7 @@ impl Rules {
         self.open.get(id).map(|&index| index as usize)
     }
 
-    /// The problems of the next event: one of its order in time, one of its process.
+    /// Checks the next event. Yields at most one problem with its time and one with its pairing.
     #[inline]
     pub(crate) fn event(
         &mut self,

@@ -15,7 +15,7 @@ pub(crate) struct Fields<'a> {
     pub(crate) at: usize,
     pub(crate) index: Option<u64>,
     pub(crate) time: Option<Stamp>,
-    /// Whether the record is a whole operation, which began at `time` with the value `input`, and ended at `end`.
+    /// Whether the record is a whole operation, invoked at `time` with the value `input` and completed at `end`.
     pub(crate) is_whole: bool,
     pub(crate) input: PackedValue,
     pub(crate) end: Option<Stamp>,
@@ -27,10 +27,11 @@ pub(crate) struct Fields<'a> {
     pub(crate) kind: Option<Type>,
     pub(crate) f: Option<Cow<'a, str>>,
     pub(crate) value: PackedValue,
-    /// Whether a key stood beside the value: it is in the value now.
+    /// Whether the event had a separate key field, which has been merged into `value`.
     pub(crate) keyed: bool,
     pub(crate) error: Option<Cow<'a, str>>,
-    /// Whether the next event of its shape must be parsed too, for fields of other names.
+    /// Whether the next event of the same shape must also go through the full parser, because of nonstandard field
+    /// names.
     pub(crate) needs_parser: bool,
 }
 
@@ -59,7 +60,7 @@ impl<'a> Fields<'a> {
         (self.is_final, self.needs_parser) = (true, true);
     }
 
-    /// Takes the value of a field other than `value`; on failure says what that field holds.
+    /// Sets a field other than `value`. On failure, returns a description of the values that the field accepts.
     pub(crate) fn set(&mut self, field: Field, value: Value) -> Result<(), &'static str> {
         if value.is_null() {
             return Ok(());
@@ -86,7 +87,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A name or message as it stands; anything richer as JSON.
+/// Returns a string unchanged, and any other value as JSON.
 fn text(value: Value) -> String {
     match value {
         Value::String(text) => text,
@@ -94,7 +95,7 @@ fn text(value: Value) -> String {
     }
 }
 
-/// A time as a file gives it.
+/// A timestamp as written in a file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stamp {
     /// In the unit of the file.
@@ -105,7 +106,7 @@ pub(crate) enum Stamp {
 }
 
 impl Stamp {
-    /// A time, unless it says that there is none: jepsen.history writes -1 for that.
+    /// Parses a timestamp. `None` for null and for -1, which jepsen.history writes for a missing time.
     pub(super) fn of(value: &Value) -> Result<Option<Stamp>, &'static str> {
         let number = |number: f64| match number {
             // Jepsen computed nanoseconds as doubles for a while.
@@ -117,7 +118,7 @@ impl Stamp {
             Value::Null => return Ok(None),
             Value::Number(n) if n.as_i64() == Some(-1) => return Ok(None),
             Value::Number(n) => n.as_u64().map(Stamp::Number).or_else(|| number(n.as_f64()?)),
-            // JSON of JavaScript and of Protocol Buffers has large integers in quotes.
+            // JavaScript and Protocol Buffers write large integers as JSON strings.
             Value::String(text) => {
                 text.parse().ok().map(Stamp::Number).or_else(|| date::nanoseconds(text).map(Stamp::Date))
             }

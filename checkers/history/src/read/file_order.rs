@@ -1,9 +1,10 @@
-//! Files whose lines are not in the order of time.
+//! Detects and sorts files whose lines are not in chronological order.
 //!
-//! The order of lines counts unless the file refutes it, in one of two ways. A recorder may write both events of an
-//! operation when it ends: each completion directly follows its invocation, and the times of clients run backwards. Or
-//! the files of several clients were joined: the times run backwards where all processes change. Equal times refute
-//! nothing, since a coarse clock gives them to lines in their true order too.
+//! Line order is trusted unless the file contradicts it in one of two ways. First, a recorder may write both events of
+//! an operation when it ends: each completion directly follows its invocation, and client timestamps go backwards.
+//! Second, the files of several clients may have been concatenated: timestamps go backwards at a point where all
+//! processes change. Equal timestamps are no contradiction, since a coarse clock also produces them for correctly
+//! ordered lines.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -12,7 +13,7 @@ use crate::{History, Process, Record, Type};
 /// The process of the nemesis in a record.
 const NEMESIS: u32 = u32::MAX;
 
-/// The order of the clients' events so far.
+/// Tracks the order of the client events read so far.
 #[derive(Default)]
 pub(crate) struct FileOrder {
     last: Option<(Process, Type)>,
@@ -22,7 +23,7 @@ pub(crate) struct FileOrder {
     backwards: bool,
     /// The events at which the time ran backwards and a new process began.
     joints: Vec<usize>,
-    /// The processes of the first events, and the number of those events.
+    /// The processes seen in a prefix of the history, and the length of that prefix.
     known: (HashSet<u32>, usize),
 }
 
@@ -37,18 +38,18 @@ impl FileOrder {
         }
     }
 
-    /// Whether such a recorder may have written the events so far.
+    /// Whether the events so far could come from a recorder that writes both events when an operation ends.
     pub(crate) fn may_be_by_end(&self) -> bool {
         !self.interleaved
     }
 
-    /// Whether the file refutes the order of its lines.
+    /// Whether the file was written by such a recorder and its timestamps contradict its line order.
     pub(crate) fn is_by_end(&self) -> bool {
         !self.interleaved && self.backwards
     }
 
-    /// Takes note of a client's event that is earlier than the last one of the history. Returns whether the file of
-    /// another client may begin with it.
+    /// Records a client event that is earlier than the last event of the history. Returns whether it could be the start
+    /// of another client's file.
     #[cold]
     pub(crate) fn note_joint(&mut self, process: u32, history: &History) -> bool {
         let (known, events) = &mut self.known;
@@ -59,7 +60,7 @@ impl FileOrder {
         is_new
     }
 
-    /// The first event at which files were joined: no client has events on both sides of it.
+    /// The first event at which files were concatenated: no client has events on both sides of it.
     pub(crate) fn first_joint(&self, history: &History) -> Option<usize> {
         self.joints.first()?;
         let clients = || history.records.iter().enumerate().filter(|(_, record)| record.process != NEMESIS);
@@ -74,7 +75,7 @@ impl FileOrder {
     }
 }
 
-/// Sorts operations, each of which stands whole in the history, by their beginnings.
+/// Sorts operations by start time. The two events of each operation must be adjacent in the history.
 pub(crate) fn by_start(history: &mut History) {
     let is_invocation = |record: &Record| history.labels.kind(record.label) == Type::Invoke;
     let is_whole = |first: &Record, second: &Record| is_invocation(first) && !is_invocation(second);
@@ -83,8 +84,8 @@ pub(crate) fn by_start(history: &mut History) {
     history.records = operations.concat();
 }
 
-/// Sorts events by time, and returns the warnings. Operations that touch at one time overlap. `None`, and no change, if
-/// the clock of a process was set back.
+/// Sorts events by time and returns the warnings. If one operation ends exactly when another starts, they count as
+/// concurrent. Returns `None` and changes nothing if the clock of a process was set back.
 pub(crate) fn by_time(history: &mut History) -> Option<Vec<String>> {
     let mut warnings = Vec::new();
     let shared = shared_processes(history)?;
@@ -95,7 +96,7 @@ pub(crate) fn by_time(history: &mut History) -> Option<Vec<String>> {
              of a client of its own, numbered from {first}"
         ));
     }
-    // At one time invocations come first, but after what their own process did before.
+    // Among equal timestamps invocations come first, but the order within each process is preserved.
     let mut last: HashMap<u32, (u64, u32)> = HashMap::new();
     let mut places = Vec::with_capacity(history.len());
     for (at, record) in history.records.iter().enumerate() {
@@ -133,7 +134,7 @@ fn shared_processes(history: &History) -> Option<BTreeSet<u32>> {
     Some(shared)
 }
 
-/// Gives each operation of these processes a new process, and returns the first; `None` if the numbers may not suffice.
+/// Gives each operation of these processes a new process id and returns the first id. `None` if ids could overflow.
 fn separate(history: &mut History, shared: &BTreeSet<u32>) -> Option<u32> {
     let highest = history.records.iter().map(|record| record.process).filter(|&id| id != NEMESIS).max()?;
     highest.checked_add(history.len() as u32)?;

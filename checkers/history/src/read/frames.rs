@@ -10,12 +10,12 @@ const INPUT_BYTES: usize = 1 << 17;
 
 /// The text of a file that may be compressed: a sequence of zstd frames, or plain bytes.
 ///
-/// A last frame that is cut short, or whose place holds only zeros, as a crash leaves them, ends the text: see
+/// A crash can leave the last frame truncated, or only zeros in its place. Either ends the text: see
 /// [`torn`](Frames::torn). Anything else that is not a frame is an error of kind `InvalidData`.
 pub(crate) struct Frames<R> {
     source: R,
     input: Vec<u8>,
-    /// Where in `input` the bytes lie that were not used yet.
+    /// The range of unconsumed bytes in `input`.
     left: Range<usize>,
     /// Offset in the source of the first byte of `input`.
     passed: u64,
@@ -43,7 +43,7 @@ impl<R: Read> Frames<R> {
         self.torn
     }
 
-    /// Reads more input behind what is left; false at the end of the source.
+    /// Appends more input after the unconsumed bytes. Returns false at the end of the source.
     fn fill(&mut self) -> io::Result<bool> {
         self.input.copy_within(self.left.clone(), 0);
         self.passed += self.left.start as u64;
@@ -64,12 +64,12 @@ impl<R: Read> Frames<R> {
         &self.input[self.left.clone()]
     }
 
-    /// Offset in the source of what is left.
+    /// The offset in the source of the first unconsumed byte.
     fn offset(&self) -> u64 {
         self.passed + self.left.start as u64
     }
 
-    /// Whether another frame begins; at the end of the source and before a tail of zeros none does.
+    /// Whether another frame follows. False at the end of the source, and if only zeros remain.
     fn next_frame(&mut self) -> io::Result<bool> {
         while self.left().len() < MAGIC.len() && self.fill()? {}
         if self.left().is_empty() {

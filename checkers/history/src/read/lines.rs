@@ -1,4 +1,4 @@
-//! Formats of one record a line, streamed: a file is never held as text.
+//! Streaming for formats with one record per line. The whole file is never held in memory.
 
 use std::io::{self, Read};
 
@@ -6,22 +6,22 @@ use super::loader::Loader;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Misread, Parse, ReadError};
 
-/// The first buffer; it grows when a line does not fit.
+/// The initial buffer size. The buffer grows when a line does not fit.
 const BUFFER_BYTES: usize = 1 << 17;
 
 /// A longer line is an error: it bounds the memory that a corrupt file can take.
 const LINE_BYTES_MAX: usize = 1 << 28;
 
-/// A format of lines.
+/// A line-based format.
 pub(crate) trait Lines {
-    /// Takes the line under the cursor, which stops before its newline.
+    /// Parses the line under the cursor, leaving the cursor before the newline.
     fn line(&mut self, c: &mut Cursor<'_>, line: usize) -> Parse<()>;
 
-    /// What the lines are put into.
+    /// The loader that receives the parsed events.
     fn loader(&mut self) -> &mut Loader;
 }
 
-/// Reads lines from `source` to its end. A last line without its newline that breaks off is torn, not an error.
+/// Reads all lines from `source`. An incomplete last line without a newline marks the file as torn and is not an error.
 pub(crate) fn read_lines(
     mut source: impl Read,
     file: &str,
@@ -74,7 +74,7 @@ fn lines(text: &[u8], file: &str, line: &mut usize, format: &mut impl Lines) -> 
 }
 
 fn last_line(text: &[u8], file: &str, line: usize, format: &mut impl Lines) -> Result<(), ReadError> {
-    // A crash of the machine can leave zeros where data was to come.
+    // A machine crash can leave zeros in place of data that had not been written yet.
     let end = text.iter().rposition(|&b| b != 0).map_or(0, |at| at + 1);
     format.loader().torn |= end < text.len();
     let text = &text[..end];
@@ -88,7 +88,7 @@ fn last_line(text: &[u8], file: &str, line: usize, format: &mut impl Lines) -> R
     }
 }
 
-/// Steps to the end of the line, which `what` should have reached.
+/// Skips trailing white space. Fails, reporting `what` as expected, if the line does not end there.
 pub(crate) fn end_of_line(c: &mut Cursor<'_>, what: &'static str) -> Parse<()> {
     c.skip_space();
     match c.peek() {

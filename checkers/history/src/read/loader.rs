@@ -19,12 +19,12 @@ use crate::store::value::PackedValue;
 use crate::syntax::error::{Misread, Parse, ReadError};
 use crate::{EVENTS_MAX, FileFormat, History, Process, Type};
 
-/// Puts events together to a history, and holds the rules that every history keeps.
+/// Assembles events into a history and enforces the well-formedness rules.
 pub(crate) struct Loader {
     pub(crate) history: History,
     pub(crate) warnings: Vec<String>,
     pub(crate) torn: bool,
-    /// Where the text broke off, and what should have come.
+    /// For a truncated text: the position at which it ends, and what was expected there.
     pub(crate) tear: Option<ReadError>,
     format: FileFormat,
     pub(super) options: Rc<ReadOptions>,
@@ -41,24 +41,24 @@ pub(crate) struct Loader {
     invoked: bool,
     /// The line of the first completion without an invocation.
     uninvoked: Option<usize>,
-    /// Whether an operation completed under another function than it was invoked with.
+    /// Whether an operation completed with a different function than it was invoked with.
     renamed: bool,
     order: FileOrder,
     /// Whether a record was a whole operation.
     has_whole_operations: bool,
-    /// Whether the file of another client may begin with the event that is appended.
+    /// Whether the event being appended may be the start of another client's concatenated file.
     is_at_joint: bool,
     /// The first event that is marked as a final read.
     first_final: Option<usize>,
-    /// Whether an event of a client has no key beside the value.
+    /// Whether some client event has no separate key field.
     keyless: bool,
-    /// The events at which keys beside the value begin and end, in turns.
+    /// The indices at which runs of events with a separate key field start and end, alternately.
     key_changes: Vec<usize>,
     synonyms: Usage,
 }
 
-/// Events without a process, as in hand-written examples of Elle: an invocation takes the next completion, and each
-/// pair is a process of its own.
+/// State for events without a process, as in Elle's hand-written examples. An invocation is paired with the next
+/// completion, and each pair gets a new process.
 #[derive(Default)]
 struct Anonymous {
     named: bool,
@@ -100,7 +100,7 @@ impl Loader {
         }
     }
 
-    /// Whether keys are written as EDN keywords, in messages too.
+    /// Formats a field name for messages: quoted for JSON and CSV, otherwise as an EDN keyword.
     fn key(&self, name: &str) -> String {
         match self.format {
             FileFormat::Jsonl | FileFormat::JsonArray | FileFormat::Csv => format!("\"{name}\""),
@@ -108,7 +108,7 @@ impl Loader {
         }
     }
 
-    /// What was expected of a field that holds something else.
+    /// The "expected" part of the error for a field with an invalid value.
     pub(crate) fn wrong(&self, name: &str, holds: &str) -> String {
         format!("{} to be {holds}", self.key(name))
     }
@@ -132,13 +132,13 @@ impl Loader {
         self.synonyms.last.clear();
     }
 
-    /// The field that a name stood for in the last event.
+    /// The field that a name was mapped to in the last event.
     pub(super) fn field_in_last(&self, name: &str) -> Option<Field> {
         let other = self.synonyms.last.iter().find(|(other, _)| other == name);
         other.map(|(_, field)| *field).or_else(|| self.field(name))
     }
 
-    /// The value of an event with the key that stands in a field beside it: `[key, value]`.
+    /// Encodes an event's value, as `[key, value]` if the event has a separate key field.
     pub(crate) fn value(&mut self, key: Option<Value>, value: Value) -> PackedValue {
         let value = match key.filter(|key| !key.is_null()) {
             Some(key) => Value::Array(vec![key, value]),
@@ -147,8 +147,8 @@ impl Loader {
         self.history.arena.encode(&value)
     }
 
-    /// Sets the value of an event from that and its key, and the fields that it has under other names. `named` has the
-    /// bits of those that it has under their own.
+    /// Sets an event's value from `key` and `value`, and fills in the fields that it has under alternative names.
+    /// `named` is the bit set of the fields that it has under their standard names.
     pub(crate) fn set_value(
         &mut self,
         fields: &mut Fields<'_>,
@@ -172,7 +172,7 @@ impl Loader {
         fields.value = self.value(key, value);
     }
 
-    /// Appends the event that stands on `line`.
+    /// Appends the event found on `line`.
     pub(crate) fn push(&mut self, fields: &Fields<'_>, line: usize) -> Parse<()> {
         let index = self.history.len();
         if index >= EVENTS_MAX {
@@ -200,8 +200,8 @@ impl Loader {
         self.event(fields, (time_ns, process, kind), f, line)
     }
 
-    /// Appends both events of a record that is a whole operation. Without a type, it is ok if it has an end and no
-    /// error, and failed if its error is a refusal.
+    /// Appends both events of a record that is a whole operation. A record without a type is `ok` if it has an end time
+    /// and no error, `fail` if its error is a [`Refusal`], and `info` otherwise.
     fn push_whole(&mut self, fields: &Fields<'_>, f: &str, line: usize) -> Parse<()> {
         if !self.has_whole_operations && self.history.iter().any(|event| event.is_client()) {
             return Err(Misread::new(fields.at, "an operation without a start, as before", "one with"));
@@ -230,7 +230,7 @@ impl Loader {
         self.event(fields, (end_ns, process, kind), f, line)
     }
 
-    /// Where the file of another client may begin, times and indices begin again.
+    /// Allows times and indices to restart where another client's concatenated file may begin.
     #[inline]
     fn note_joint(&mut self, time_ns: u64, process: Process) {
         self.is_at_joint = self.history.records.last().is_some_and(|last| time_ns < last.time_ns)
@@ -296,9 +296,9 @@ impl Loader {
         self.uninvoked.is_some()
     }
 
-    /// Whether an operation is recorded by its completion alone, as in Elle's documentation: an invocation is put
-    /// before it, and when it began is not known. Only transactions may be recorded in both ways in one file; elsewhere
-    /// a line is missing.
+    /// Whether an operation is recorded only by its completion, as in Elle's documentation. The caller then inserts an
+    /// invocation, and the start time is unknown. Only transactions may mix both styles in one file; for other
+    /// operations a mix means that a line is missing.
     #[inline]
     fn is_uninvoked(&mut self, fields: &Fields<'_>, process: Process, kind: Type, f: &str) -> Parse<bool> {
         let is_transaction = || f == "txn" || self.history.arena.raw(fields.value).is_transaction();
@@ -314,7 +314,7 @@ impl Loader {
         Ok(false)
     }
 
-    /// Whether a named process is a further nemesis: it logs `info` without having invoked anything.
+    /// Whether a named process is an additional nemesis, which logs `info` without having invoked anything.
     fn is_nemesis(&self, name: &str, kind: Type) -> bool {
         kind == Type::Info
             && !self.names.has(name)
@@ -356,7 +356,7 @@ impl Loader {
         }
     }
 
-    /// The function; Elle's transactions may go without, and are `txn`.
+    /// The event's function. Elle's transactions may omit it; it then defaults to `txn`.
     fn f<'f>(&self, fields: &'f Fields<'_>) -> Parse<&'f str> {
         match &fields.f {
             Some(f) => Ok(f),
@@ -365,8 +365,8 @@ impl Loader {
         }
     }
 
-    /// Positions are the indices. Where the file's own do not agree the user hears of it; where they fall, the order of
-    /// events is not known.
+    /// Events are indexed by position. Warns if the file's indices differ from the positions. Fails if they do not
+    /// increase, because the order of events is then unknown.
     fn check_index(&mut self, fields: &Fields<'_>, line: usize) -> Parse<()> {
         let Some(index) = fields.index else { return Ok(()) };
         if let Some(last) = self.last_index.filter(|&last| index <= last) {
@@ -384,8 +384,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Other tools take the time before they take the place in the history, so only in our own format is a time that
-    /// runs backwards an error.
+    /// Turns a problem into an error or a warning. Other tools take the timestamp before they append the event, so a
+    /// time that goes backwards is an error only in squall's own format.
     #[cold]
     fn judge(&mut self, problem: Problem, fields: &Fields<'_>, line: usize) -> Parse<()> {
         let misread = |expected: String, got: String| Err(Misread::new(fields.at, expected, got));
@@ -427,8 +427,8 @@ impl Loader {
         }
     }
 
-    /// Warns of the fields that were read under another name, and takes back the values of those that mean something
-    /// else.
+    /// Warns about fields that were read under an alternative name, and discards the values taken from fields that
+    /// turned out to mean something else.
     fn finish_synonyms(&mut self) {
         let (right, wrong, skipped) = std::mem::take(&mut self.synonyms).finish();
         self.history.about.skipped = skipped.into();
@@ -438,13 +438,13 @@ impl Loader {
                 Role::End => "end",
                 role => role.field().name(),
             };
-            // `Process` is no other name, and `time_ns` is that of squall's own tables.
+            // A difference in case (`Process`) needs no warning, nor does `time_ns`, which squall's own tables use.
             if !used.name.eq_ignore_ascii_case(usual) && used.name != "time_ns" {
                 let (name, usual) = (self.key(&used.name), self.key(usual));
                 self.warnings.push(format!("{name} is read as {usual} where that is missing"));
             }
         }
-        // A completion without an invocation stands behind the one that was put before it. The last event may be torn.
+        // A lone completion has moved up by one, after its inserted invocation. The last event may be torn.
         let (shift, events) = (usize::from(self.is_alone() && !self.invoked), self.history.len());
         for at in
             wrong.into_iter().flat_map(|used| used.events).map(|at| at + shift).filter(|&at| at < events)
@@ -455,7 +455,7 @@ impl Loader {
         }
     }
 
-    /// Sorts the events by time if the file refutes the order of its lines.
+    /// Sorts the events by time if the timestamps contradict the line order.
     fn finish_order(&mut self) {
         let why = if self.has_whole_operations {
             by_start(&mut self.history);
@@ -534,12 +534,12 @@ impl Loader {
     }
 }
 
-/// Whether a key stood beside the value of an event, by the events at which that changes.
+/// Whether an event had a separate key field, given the indices at which that property toggles.
 fn has_key(changes: &[usize], event: usize) -> bool {
     changes.partition_point(|&at| at <= event) % 2 == 1
 }
 
-/// The line of each event: runs of one event a line, `(index, line)` of the first.
+/// Maps events to line numbers. Stores `(index, line)` for the first event of each run with one event per line.
 #[derive(Default)]
 struct Lines {
     runs: Vec<(usize, usize)>,

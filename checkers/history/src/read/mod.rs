@@ -38,19 +38,19 @@ use lines::read_lines;
 use loader::Loader;
 pub use options::ReadOptions;
 
-/// What the beginning of a text must show to tell its format.
+/// The number of leading bytes used to detect the format.
 const HEAD_BYTES: usize = 4096;
 
-/// Some editors put it in front of a text in UTF-8.
+/// Some editors write this at the start of a UTF-8 file.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-/// What files of gzip and xz begin with.
+/// The magic bytes of gzip and xz.
 const GZIP: &[u8] = b"\x1f\x8b";
 const XZ: &[u8] = b"\xfd7zXZ\0";
 
-/// Memory that a file may ask for to be unpacked: `xz -9` needs an eighth.
+/// The memory limit for xz decompression. `xz -9` needs an eighth of this.
 const XZ_KIB_MAX: u32 = 512 << 10;
 
-/// A history as it was read.
+/// A parsed history, with information about the file.
 #[derive(Clone, Debug)]
 pub struct Parsed {
     /// The events.
@@ -61,19 +61,19 @@ pub struct Parsed {
     pub format: super::Format,
     /// Warnings about the file, such as times that run backwards.
     pub warnings: Vec<String>,
-    /// The file ended in the middle of a record, as after a crash. What was whole is in the history.
+    /// Whether the file ended in the middle of a record, as after a crash. The history has all complete records.
     pub torn: bool,
 }
 
 impl Parsed {
-    /// The format that it was read in.
+    /// The format of the file.
     pub fn file_format(&self) -> FileFormat {
         self.history.about.format.unwrap_or(FileFormat::Jsonl)
     }
 }
 
-/// Reads a history in any format, plain or compressed with zstd, gzip or xz, in UTF-8 or UTF-16. `name` is the file's,
-/// for messages.
+/// Reads a history in any format, plain or compressed with zstd, gzip or xz, in UTF-8 or UTF-16. `name` is the file
+/// name to use in messages.
 pub fn read(bytes: &[u8], name: &str) -> Result<Parsed, ReadError> {
     read_in(bytes, name, None)
 }
@@ -89,12 +89,12 @@ pub fn read_file(path: impl AsRef<Path>) -> Result<Parsed, ReadError> {
     read_from(File::open(path).map_err(|e| unreadable(&name, &e))?, &name)
 }
 
-/// As [`read_from`], in the format given or, if none is, the one that the content shows.
+/// As [`read_from`], in the given format. With `None`, the format is detected from the content.
 pub fn read_in(source: impl Read, name: &str, format: Option<FileFormat>) -> Result<Parsed, ReadError> {
     read_with(source, name, &ReadOptions::default().format(format))
 }
 
-/// As [`read_from`], with what the user states about the file.
+/// As [`read_from`], with options that describe the file.
 pub fn read_with(mut source: impl Read, name: &str, options: &ReadOptions) -> Result<Parsed, ReadError> {
     let format = options.format;
     let mut magic = Vec::new();
@@ -193,7 +193,7 @@ fn stream(format: FileFormat, mut text: impl Read, name: &str, loader: &mut Load
     }
 }
 
-/// Reads a text that is parsed as one.
+/// Reads the whole text into memory and then parses it.
 fn whole(
     mut text: impl Read,
     name: &str,

@@ -1,4 +1,4 @@
-//! The options with which a user describes a file, where the reader would otherwise infer.
+//! Options that describe a history file and override what the reader would infer.
 
 use super::fields::Field;
 use crate::{FileFormat, Unknown};
@@ -56,7 +56,7 @@ impl ReadOptions {
         ReadOptions { unit_ns: Some(unit_ns.max(1)), ..self }
     }
 
-    /// Whether the user has said where this field is.
+    /// Whether the user has named the file's field for `field`.
     fn is_stated(&self, field: Field) -> bool {
         self.roles
             .iter()
@@ -87,19 +87,19 @@ impl ReadOptions {
         (!is_taken).then_some(*role)
     }
 
-    /// Whether the user has named this field.
+    /// Whether the user has mentioned this field name in the options.
     pub(super) fn names(&self, name: &str) -> bool {
         self.roles.iter().any(|(_, own)| own == name)
     }
 
-    /// The function that a file's name stands for.
+    /// Maps a function name in the file to the function that the user assigned to it, if any.
     #[inline]
     pub(super) fn function_of<'a>(&'a self, name: &'a str) -> &'a str {
         self.functions.iter().find(|(own, _)| own == name).map_or(name, |(_, function)| function)
     }
 }
 
-/// The meaning of a field. Of `Input`, `Value` and `Output`, the last that a completion has is its value.
+/// The meaning of a field. A completion takes its value from `Output`, or else `Value`, or else `Input`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
     Index,
@@ -116,7 +116,7 @@ pub(super) enum Role {
     Output,
 }
 
-/// The names of each role, its own first.
+/// The accepted names of each role, with the standard name first.
 const ROLES: [(Role, &[&str]); 12] = [
     (
         Role::Process,
@@ -136,7 +136,7 @@ const ROLES: [(Role, &[&str]); 12] = [
 ];
 
 impl Role {
-    /// The field of an event that it fills.
+    /// The event field that this role fills.
     pub(super) fn field(self) -> Field {
         match self {
             Role::Index => Field::Index,
@@ -150,7 +150,7 @@ impl Role {
         }
     }
 
-    /// Whether it is that field in every event.
+    /// Whether this role fills its field in every event, rather than only in invocations or only in completions.
     pub(super) fn is_whole_field(self) -> bool {
         !matches!(self, Role::Start | Role::End | Role::Input | Role::Output)
     }

@@ -8,13 +8,13 @@ use crate::{History, Process};
 /// The highest number of a client.
 const LAST: u32 = u32::MAX - 1;
 
-/// The named processes of a file. While it is read they count down from [`LAST`], since its own numbers are not all
-/// known yet.
+/// The named processes of a file. During reading they get temporary numbers counting down from [`LAST`], because the
+/// numbers that the file itself uses are not all known yet.
 #[derive(Default)]
 pub(crate) struct Names {
     numbers: HashMap<String, u32, FastBuild>,
     list: Vec<String>,
-    /// Above all numbers that the file has itself.
+    /// One more than the highest process number in the file.
     next: u32,
 }
 
@@ -33,7 +33,7 @@ impl Names {
         self.numbers.contains_key(name)
     }
 
-    /// Notes a process that the file numbers itself.
+    /// Records a process that has a number in the file.
     #[inline]
     pub(crate) fn note(&mut self, process: Process) {
         if let Process::Client(id) = process {
@@ -47,13 +47,13 @@ impl Names {
         self.next.checked_add(self.list.len() as u32).is_some()
     }
 
-    /// The process as the file calls it.
+    /// The name or number of the process in the file.
     pub(crate) fn of(&self, process: Process) -> String {
         let Process::Client(id) = process else { return process.to_string() };
         self.list.get((LAST - id) as usize).cloned().unwrap_or_else(|| id.to_string())
     }
 
-    /// Gives the names the numbers after the file's own, and lists them for the user.
+    /// Assigns the named processes the numbers after the file's own, and returns the mapping as a warning.
     pub(crate) fn renumber(&self, history: &mut History) -> Option<String> {
         const LISTED_MAX: usize = 8;
         if self.list.is_empty() {

@@ -1,10 +1,10 @@
-//! Keys that a recorder wrote both beside and inside values.
+//! Removes keys that a recorder wrote twice: in a key field and inside the value.
 
 use crate::meaning::keying::takes_no_argument;
 use crate::{History, Kind, OpRef, Raw, Type};
 
-/// Drops the second key from `[key, [key, value]]`, if the invocations or the answers repeat it as a rule. Returns
-/// whether it did.
+/// Drops the second key from `[key, [key, value]]` if the invocations or the completions consistently repeat it.
+/// Returns whether they do.
 pub(crate) fn drop_repeated_keys(history: &mut History) -> bool {
     let (invocations, answers) = repeats(history);
     for at in (0..history.len()).take_while(|_| invocations || answers) {
@@ -17,7 +17,7 @@ pub(crate) fn drop_repeated_keys(history: &mut History) -> bool {
     invocations || answers
 }
 
-/// Whether invocations repeat their key, and whether answers do. Rows and sets may begin with it by chance.
+/// Whether invocations repeat their key, and whether completions do. Rows and sets may begin with the key by chance.
 fn repeats(history: &History) -> (bool, bool) {
     let events = |kind| history.iter().filter(move |event| event.is_client() && event.kind() == kind);
     let fits = |event: OpRef<'_>| match (inner(event), beside_key(event).items()) {

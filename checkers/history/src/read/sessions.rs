@@ -1,11 +1,11 @@
-//! Transactions of sessions, as the formats of AWDIT, Plume and dbcop tell them: `txn` operations over registers.
+//! Converts the sessions of the AWDIT, Plume and dbcop formats into `txn` operations on registers.
 //!
-//! These files have no times. Each session becomes a client, each transaction an invocation with its completion right
-//! behind it, and the history has no real-time order.
+//! These files have no timestamps. Each session becomes a client, and each transaction becomes an invocation directly
+//! followed by its completion. The history has no real-time order.
 //!
-//! Where a format has no null, a read of an unwritten key shows as 0. PolySI, Plume and dbcop take 0 for the initial
-//! value of every key; AWDIT adds a transaction that writes 0 to all keys, and writes it into what it converts. So a
-//! read of 0 is a read of the initial value, unless somebody in the file writes 0 to that key.
+//! In formats without null, a read of an unwritten key returns 0. PolySI, Plume and dbcop treat 0 as the initial value
+//! of every key. AWDIT instead adds a transaction that writes 0 to all keys, and includes it in the files that it
+//! converts. So a read of 0 is a read of the initial value, unless a transaction in the file writes 0 to that key.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -22,9 +22,9 @@ use crate::{EVENTS_MAX, Process, Raw, Type};
 /// A transaction under construction.
 #[derive(Default)]
 pub(crate) struct Txn {
-    /// What it asked for: JSON text, without the brackets around all. Reads are null.
+    /// The micro-operations as invoked: JSON text without the outer brackets. Reads are null.
     asked: Vec<u8>,
-    /// The same with what the reads returned.
+    /// The micro-operations as completed, with the results of the reads.
     told: Vec<u8>,
     reads: bool,
 }
@@ -91,14 +91,14 @@ impl Sessions<'_> {
             }
             (false, false) => txn.read(k, v),
             (false, true) => {
-                // Longer than 0: what it becomes if somebody wrote that fits in its place.
+                // `null` is longer than `0`, so `finish` can replace it in place if a transaction wrote 0.
                 txn.read(k, b"null");
                 self.zeros_read.insert(key);
             }
         }
     }
 
-    /// Appends a transaction of a session, and empties it. One without operations is left out.
+    /// Appends a session's transaction and clears `txn`. Empty transactions are skipped.
     pub(crate) fn push(&mut self, session: u32, txn: &mut Txn, committed: bool, at: usize) -> Parse<()> {
         if txn.is_empty() {
             return Ok(());
@@ -120,7 +120,7 @@ impl Sessions<'_> {
         Ok(())
     }
 
-    /// Settles, once all is read, which reads of 0 were of a 0 that somebody wrote.
+    /// After the whole file is read, restores the reads of 0 for keys to which a transaction wrote 0.
     pub(crate) fn finish(&mut self) {
         let written: HashSet<Integer> = self.zeros_read.intersection(&self.zeros_written).copied().collect();
         if written.is_empty() {
@@ -146,7 +146,7 @@ fn array(history: &mut crate::History, mops: &[u8]) -> PackedValue {
     })
 }
 
-/// Appends a transaction in which reads of null from those keys are reads of 0.
+/// Appends `txn` to `out`, replacing reads of null with reads of 0 for the keys in `written`.
 fn with_zeros(txn: Raw<'_>, written: &HashSet<Integer>, out: &mut Vec<u8>) {
     let mut new = Txn::default();
     for mop in txn.items().into_iter().flatten() {
@@ -205,7 +205,7 @@ impl Integer {
         u32::try_from(self.0).ok().filter(|&id| id != u32::MAX)
     }
 
-    /// As a time, or something else that is no less than 0.
+    /// As a time or another non-negative number.
     pub(crate) fn unsigned(self) -> Option<u64> {
         u64::try_from(self.0).ok()
     }

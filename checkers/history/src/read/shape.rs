@@ -1,9 +1,8 @@
-//! The events of one writer have a *shape*: the same fields in the same order, with the same bytes between their
-//! values.
+//! A fast path for parsing. The events from one writer share a *shape*: the same fields in the same order, with the
+//! same bytes between the values.
 //!
-//! An event of a known shape is read by comparing these bytes, so that no field is looked up (speculative parsing: Li
-//! et al., Mison, VLDB 2017). Whatever does not fit is left to the parser of the whole language, which also finds the
-//! faults.
+//! An event of a known shape is read by comparing those bytes, without looking up any field (speculative parsing: Li et
+//! al., Mison, VLDB 2017). Any event that does not match goes to the full parser, which also reports syntax errors.
 
 use std::borrow::Cow;
 
@@ -15,7 +14,7 @@ use crate::syntax::error::Parse;
 use crate::syntax::plain;
 use crate::syntax::plain::{Language, natural};
 
-/// A writer has few: events with an error or another further field have one of their own.
+/// A writer produces only a few shapes: events with an error or another extra field have a separate one.
 const SHAPES_MAX: usize = 6;
 
 /// Bytes that are compared at once.
@@ -25,14 +24,14 @@ const PIECE_BYTES: usize = 16;
 pub(crate) struct Shapes {
     language: Language,
     known: Vec<Shape>,
-    /// That of the last event.
+    /// The index of the last event's shape.
     last: usize,
 }
 
 #[derive(PartialEq)]
 struct Shape {
     pieces: Vec<Piece>,
-    /// Whether a key stands beside the value.
+    /// Whether the event has a separate key field.
     keyed: bool,
 }
 
@@ -61,7 +60,7 @@ impl Shapes {
         Shapes { language, known: Vec::new(), last: 0 }
     }
 
-    /// Reads the event under the cursor; `parse` does where no shape fits.
+    /// Reads the event under the cursor, falling back to `parse` if no shape matches.
     #[inline]
     pub(crate) fn read<'a>(
         &mut self,
@@ -95,7 +94,7 @@ impl Shapes {
 }
 
 impl Shape {
-    /// That of an event which was read; `None` if it has a value that is not plain.
+    /// Derives the shape of a parsed event. `None` if the event has a value that is not plain.
     fn of(event: &[u8], language: Language, field_of: impl Fn(&str) -> Option<Field>) -> Option<Shape> {
         let (quote, keyword) = match language {
             Language::Json => (b'"', false),
@@ -108,13 +107,13 @@ impl Shape {
             at += event[at..].iter().take_while(|b| b" ,".contains(b)).count();
             if event.get(at) == Some(&b'}') {
                 shape.push(&event[from..=at], Next::Nothing);
-                // A map in a tuple is a value and no event. A key is put together with a value.
+                // A map inside a tuple is a value, not an event. A key field needs a value to pair with.
                 return (at + 1 == event.len() && (has_value || !shape.keyed)).then_some(shape);
             }
             let title = event[at..].strip_prefix(&[quote]).and_then(plain::name)?;
             let field = field_of(str::from_utf8(title).ok()?);
             at += 1 + title.len();
-            // The name is whole: `:value?` is another field than `:value`.
+            // Check that the name ends here: `:value?` is a different field from `:value`.
             event[at..].strip_prefix(if keyword { b" " } else { b"\"" })?;
             at += 1;
             at += event[at..].iter().take_while(|b| b": ".contains(b) && !(keyword && **b == b':')).count();
@@ -126,7 +125,7 @@ impl Shape {
             let is_name = matches!(field, Some(Field::Type | Field::F | Field::Error));
             let len = match field {
                 Some(Field::Index | Field::Time) => natural(rest)?.1,
-                // The quote or colon before them is the same in every event.
+                // The quote or colon before a name is the same in every event.
                 Some(field) if is_name => {
                     rest.strip_prefix(&[quote])?;
                     at += 1;
@@ -142,9 +141,9 @@ impl Shape {
             }
             shape.push(&event[from..at], field.map_or(Next::Skipped, Next::Field));
             from = at + len;
-            // The quote behind a name belongs to what follows.
+            // The closing quote of a name belongs to the next piece.
             at = from + usize::from(is_name && !keyword);
-            // So does a separator, which shows that the next event's value ends where it seems to.
+            // So does a separator. Matching it confirms that the value in a later event really ends there.
             event.get(at).filter(|b| b" ,}".contains(b))?;
         }
     }
@@ -160,8 +159,8 @@ impl Shape {
         }
     }
 
-    /// Reads the event under the cursor, and where it ends. What is in the arena after a `None` is to be taken back.
-    /// The last events of a text are left to the parser: bytes are compared sixteen at a time.
+    /// Reads the event under the cursor and returns it with its end offset. After `None`, the caller must roll back the
+    /// arena. Bytes are compared sixteen at a time, so the last events of a text are left to the full parser.
     #[inline]
     fn read<'a>(&self, c: &Cursor<'a>, language: Language, arena: &mut Arena) -> Option<(Fields<'a>, usize)> {
         let mut at = c.at;
@@ -219,7 +218,7 @@ impl Shape {
                 Field::Key => {
                     let begun = arena.begin_pair();
                     pair = Some(begun);
-                    // A key of null is none.
+                    // A null key counts as no key.
                     let len = arena.item(rest, language).filter(|_| rest[0] != b'n')?;
                     if let Some(value) = early_value {
                         arena.item(value, language)?;
@@ -244,7 +243,7 @@ impl Shape {
     }
 }
 
-/// The length of a value that stands for none, such as that of `"error":null` or `:time -1`. It is a part of the shape.
+/// The length of a value that means "absent", as in `"error":null` or `:time -1`. Such a value is part of the shape.
 fn absent(text: &[u8], field: Field) -> Option<usize> {
     let value = text.split(|byte| b" ,}".contains(byte)).next()?;
     let is_none = match field {
@@ -255,7 +254,7 @@ fn absent(text: &[u8], field: Field) -> Option<usize> {
     is_none.then_some(value.len())
 }
 
-/// The name that begins at `at`; of an error in JSON all that stands between the quotes.
+/// The name that begins at `at`. For an error in JSON, this is everything between the quotes.
 #[inline]
 fn name(text: &[u8], at: usize, field: Field, language: Language) -> Option<&[u8]> {
     match (field, language) {

@@ -1,8 +1,7 @@
-//! Operations that were recorded whole, with their two times, as events.
+//! Turns operations that were recorded with a start and an end time into events.
 
-/// The events of operations from their first to their last time, in order: the time, the number of the operation, and
-/// whether it was invoked then. Of events at one time completions come first, then operations without length, each
-/// whole, then invocations.
+/// The sorted events of these operations, as (time, operation number, is an invocation). At equal times completions
+/// come first, then the invocations and completions of zero-duration operations, then the other invocations.
 pub(crate) fn events(
     spans: impl ExactSizeIterator<Item = (u64, u64)>,
 ) -> impl Iterator<Item = (u64, u32, bool)> {

@@ -1,7 +1,7 @@
-//! A table with a row for each event under a header, as `squall export --to csv` and spreadsheets write it.
+//! CSV with a header and one row per event, as written by `squall export --to csv` and by spreadsheets.
 //!
-//! Columns are known by their names, in any order, as the fields of JSON are. Values are JSON; text that is none stands
-//! for itself, except for `None`, `True` and the like.
+//! Columns are identified by name, in any order, like JSON fields. Cells are parsed as JSON. A cell that is not valid
+//! JSON is a string, except for `None`, `True` and the like.
 
 use std::borrow::Cow;
 
@@ -16,15 +16,15 @@ use crate::syntax::error::{LineCounter, Parse};
 use crate::syntax::json;
 use crate::text::looks_like_formula;
 
-/// What spreadsheets put between cells.
+/// The cell separators that spreadsheets use.
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
 
-/// The separator of a table whose header this line is, if it is one of events.
+/// The separator, if this line is the header of a table of events.
 pub(crate) fn separator(line: &[u8]) -> Option<u8> {
     separator_with(line, &ReadOptions::default())
 }
 
-/// The same, where the user may have named the columns.
+/// Like `separator`, but honours the column names given by the user.
 pub(crate) fn separator_with(line: &[u8], options: &ReadOptions) -> Option<u8> {
     SEPARATORS.into_iter().find(|&separator| {
         let has = |role| {
@@ -42,7 +42,7 @@ pub(crate) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     let Some(separator) = separator_with(header, &loader.options) else {
         return Err(c.misread("a header with the columns type and f, such as process,type,f,value"));
     };
-    // A header with a space after each separator shows that such spaces belong to no cell.
+    // If the header has a space after a separator, such spaces are padding and not part of any cell.
     let is_padded = header.windows(2).any(|pair| pair == [separator, b' ']);
     let names = row(c, separator, true)?;
     let columns: Vec<Option<Field>> = names.iter().map(|name| loader.field(name)).collect();
@@ -83,7 +83,7 @@ pub(crate) fn table(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     Ok(())
 }
 
-/// The cells up to the end of the line, or of the text. In quotes a cell may hold anything, with quotes doubled.
+/// Parses the cells up to the end of the line or text. A quoted cell may contain anything, with quotes doubled.
 fn row<'a>(c: &mut Cursor<'a>, separator: u8, is_padded: bool) -> Parse<Vec<Cow<'a, str>>> {
     let mut cells = Vec::new();
     loop {

@@ -11,7 +11,7 @@ use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
 use crate::syntax::error::{Misread, ReadError};
 
-/// Whether a text begins as such a file does: after five integers stands a string, and then a date.
+/// Whether a text starts like a dbcop binary file: five integers, a string, and then a date.
 pub(crate) fn is_binary(text: &[u8]) -> bool {
     let string_at = |at: usize| {
         let len = text.get(at..at + 8)?;
@@ -38,7 +38,7 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// Reads a history. One that breaks off is torn; in an error the column is the byte.
+/// Reads a history. A truncated file is marked as torn. In an error, the column is the byte offset.
 pub(crate) fn read_binary(source: impl Read, file: &str, loader: &mut Loader) -> Result<(), ReadError> {
     let mut bytes = Bytes { source: io::BufReader::new(source), at: 0 };
     let mut sessions = Sessions::new(loader);
@@ -100,7 +100,7 @@ fn txn(bytes: &mut Bytes<impl Read>, sessions: &mut Sessions<'_>, session: u32) 
 
 struct Bytes<R> {
     source: io::BufReader<R>,
-    /// How many were read.
+    /// The number of bytes read.
     at: usize,
 }
 

@@ -115,7 +115,7 @@ fn put(event: &Value, sessions: &mut Sessions<'_>, events: &mut Events) -> Optio
     Some(())
 }
 
-/// Reads an object; each value is left to `field`.
+/// Reads an object, calling `field` to parse each value.
 fn object<'a>(c: &mut Cursor<'a>, mut field: impl FnMut(&mut Cursor<'a>, &str) -> Parse<()>) -> Parse<()> {
     c.skip_space();
     c.expect(b'{', "an object")?;
@@ -137,7 +137,7 @@ fn object<'a>(c: &mut Cursor<'a>, mut field: impl FnMut(&mut Cursor<'a>, &str) -
     }
 }
 
-/// Reads an array; each item is left to `item`.
+/// Reads an array, calling `item` to parse each item.
 fn array<'a>(
     c: &mut Cursor<'a>,
     expected: &'static str,

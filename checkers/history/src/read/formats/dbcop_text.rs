@@ -1,5 +1,5 @@
-//! dbcop's text format: transactions such as `[x:=1 y==2 z==?]`, with `!` behind one that did not commit, a line of
-//! dashes between sessions, comments behind `//`.
+//! dbcop's text format: transactions such as `[x:=1 y==2 z==?]`, followed by `!` if they did not commit. A line of
+//! dashes separates sessions, and `//` starts a comment.
 
 use crate::read::lines::{Lines, is_blank};
 use crate::read::loader::Loader;

@@ -16,8 +16,8 @@ const LOG_MARKS: [&str; 6] =
     [LOG_MARK, "jepsen.util: ", "jepsen.util ", "jepsen.print - ", "jepsen.print: ", "jepsen.print "];
 
 impl FileFormat {
-    /// The format of a history that begins with `text`, decompressed; a few kilobytes are enough. `None` if it looks
-    /// like none of them. An empty text is an empty [`Jsonl`](FileFormat::Jsonl) history.
+    /// Detects the format of a history from `text`, its decompressed start; a few kilobytes are enough. `None` if no
+    /// format matches. An empty text is an empty [`Jsonl`](FileFormat::Jsonl) history.
     pub fn detect(text: &[u8]) -> Option<FileFormat> {
         if text.starts_with(jepsen_blocks::MAGIC) {
             return Some(FileFormat::JepsenTest);
@@ -49,7 +49,7 @@ impl FileFormat {
     }
 }
 
-/// The format of which the first line can be told from those of all others.
+/// Detects the formats that can be recognized from the first line alone.
 fn by_line(text: &[u8]) -> Option<FileFormat> {
     let line = text.split(|&b| b == b'\n').next()?.trim_ascii();
     let separates = |byte| line.len() >= 2 && line.iter().all(|&b| b == byte);
@@ -62,7 +62,7 @@ fn by_line(text: &[u8]) -> Option<FileFormat> {
     }
 }
 
-/// Whether it begins with a transaction such as `[x:=1`.
+/// Whether the text begins with a transaction such as `[x:=1`.
 fn is_dbcop_text(text: &[u8]) -> bool {
     let Some(rest) = text.trim_ascii_start().strip_prefix(b"[") else { return false };
     let rest = rest.trim_ascii_start();
@@ -97,7 +97,7 @@ fn has_key(text: &[u8]) -> bool {
     text[..end].windows(5).any(|w| w == b":key ")
 }
 
-/// Whether it is an object that holds the operations under `history`, and not itself an operation.
+/// Whether the text is an object that holds the operations under `history`, and is not itself an operation.
 fn has_history(text: &[u8]) -> bool {
     let c = &mut Cursor::new(text);
     while c.eat(b'{') || c.eat(b',') {
@@ -118,7 +118,7 @@ fn has_history(text: &[u8]) -> bool {
     false
 }
 
-/// The first name of a logger that prints operations, and the offset behind it.
+/// Finds the first name of a logger that prints operations. Returns the offset after the name, and the name.
 pub(crate) fn log_mark(text: &[u8]) -> Option<(usize, &'static str)> {
     (0..text.len()).filter(|&at| text[at] == b'j').find_map(|at| {
         let mark = LOG_MARKS.into_iter().find(|mark| text[at..].starts_with(mark.as_bytes()))?;
@@ -126,7 +126,7 @@ pub(crate) fn log_mark(text: &[u8]) -> Option<(usize, &'static str)> {
     })
 }
 
-/// Whether a line begins a message in `jepsen.log` or on today's console.
+/// Whether a line begins a message in `jepsen.log` or in current Jepsen console output.
 pub(crate) fn is_dated_message(line: &[u8]) -> bool {
     line.starts_with(b"INFO [")
         || line.starts_with(b"WARN [")
@@ -134,7 +134,7 @@ pub(crate) fn is_dated_message(line: &[u8]) -> bool {
         || contains(line, "\tWARN\t")
 }
 
-/// Whether it is a log of Jepsen's: it may begin with a long description of the test.
+/// Whether the text is a Jepsen log, which may begin with a long description of the test.
 fn is_log(text: &[u8]) -> bool {
     log_mark(text).is_some() || is_dated_message(text) && contains(text, "jepsen") || is_bare_op(text)
 }
@@ -189,7 +189,7 @@ pub(crate) fn blank_preamble(head: &mut [u8]) {
     let has_events = contains(head, "\"invoke\"");
     let is_metadata = |line: &[u8]| has_events && is_no_event(line);
     let may_have_one = match format {
-        // The first lines of these formats look like comments and rules.
+        // The first lines of these formats look like comments or separator lines.
         None
         | Some(FileFormat::DbcopText | FileFormat::Fastlin | FileFormat::AwditTest | FileFormat::JepsenLog) => {
             true

@@ -23,7 +23,7 @@ pub(crate) fn read(source: impl Read, name: &str, loader: &mut Loader) -> Result
 
 fn in_chunks(mut source: impl Read, chunk: usize, name: &str, loader: &mut Loader) -> Result<(), ReadError> {
     let (mut shapes, mut frame) = (Shapes::new(Language::Edn), Frame::default());
-    // The text begins with a line, and its events up to `done` are loaded.
+    // `text` starts at the beginning of a line, and its events up to offset `done` are already loaded.
     let (mut text, mut lines_before, mut done) = (Vec::new(), 0, 0);
     loop {
         let wanted = chunk.max(text.len());
@@ -39,8 +39,8 @@ fn in_chunks(mut source: impl Read, chunk: usize, name: &str, loader: &mut Loade
             }
             done = c.at;
         };
-        // Before the end of the file, an error may be that of an event which the chunk cuts: it is read again with more
-        // text.
+        // Before the end of the file, an error may only mean that the chunk ends in the middle of an event. That event
+        // is parsed again with more text.
         if is_whole {
             return end.map_err(|misread| misread.locate(name, &text, lines_before + 1));
         }
@@ -54,9 +54,9 @@ fn in_chunks(mut source: impl Read, chunk: usize, name: &str, loader: &mut Loade
 /// The map and brackets around the events.
 #[derive(Default)]
 struct Frame {
-    /// Whether they are in a map.
+    /// Whether the events are inside a map.
     wrapped: bool,
-    /// The bracket that ends them.
+    /// The closing bracket after the events.
     close: Option<u8>,
 }
 
@@ -93,7 +93,7 @@ impl Frame {
     }
 }
 
-/// The offset of the events, if the first form is no operation but a map with a `:history`.
+/// The offset of the events, if the first form is a map with a `:history` rather than an operation.
 fn under_history(mut c: Cursor<'_>) -> Option<usize> {
     skip_to_form(&mut c).ok()?;
     c.eat(b'{').then_some(())?;
@@ -109,8 +109,8 @@ fn under_history(mut c: Cursor<'_>) -> Option<usize> {
     }
 }
 
-/// Steps into the vector or list around all events, if there is one; returns what closes it. A tuple's first element is
-/// a process, so a bracket followed by another one is no tuple.
+/// Enters the vector or list around all events, if there is one, and returns its closing bracket. A tuple's first
+/// element is a process, so a bracket followed by another bracket does not start a tuple.
 fn container(c: &mut Cursor<'_>) -> Parse<Option<u8>> {
     let mut inner = c.clone();
     skip_to_form(&mut inner)?;

@@ -1,11 +1,11 @@
-//! Operations of clients as etcd's robustness tests store them: those of Porcupine, with etcd's requests and responses,
-//! in `client-1/operations.json` and so on, of which several may stand one after the other.
+//! Client operations as stored by etcd's robustness tests: Porcupine operations with etcd's requests and responses, in
+//! `client-1/operations.json` and so on. Several such files may be concatenated.
 //!
-//! Each becomes a transaction on registers. A condition that held is a read of what was written at that revision, and a
-//! range reads null of the keys in it that it did not return. A delete writes a value of its own; that such a key was
-//! not there is not judged, for it may have been so before it was written or after any delete. Left out are reads of
-//! the past, which ask for a revision, listings of keys only, and keys that ever had a lease: they go away by
-//! themselves.
+//! Each operation becomes a transaction on registers. A condition that held becomes a read of the value written at that
+//! revision. A range reads null for every key in the range that it did not return. A delete writes a unique value. The
+//! absence of a key that is ever deleted is not checked, because the key is absent both before its first write and
+//! after any delete. Omitted are reads at a past revision, keys-only listings, and keys that ever had a lease, since
+//! those expire by themselves.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -18,14 +18,14 @@ use crate::syntax::error::Parse;
 use crate::syntax::json;
 use crate::{Process, Type};
 
-/// Whether a text begins with such an operation. Those of other users of Porcupine have no `Type` of request.
+/// Whether a text begins with an etcd operation. Operations from other users of Porcupine have no request `Type`.
 pub(crate) fn is_report(text: &[u8]) -> bool {
     let first = text.trim_ascii_start().strip_prefix(b"{");
     first.is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\"ClientId\""))
         && contains(text, "\"Type\"")
 }
 
-/// Reads operations to the end of the text, and puts their events in the order of their times.
+/// Reads operations to the end of the text, and sorts their events by time.
 pub(crate) fn read(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     let mut calls = Vec::new();
     loop {
@@ -43,7 +43,7 @@ pub(crate) fn read(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
         })?;
         calls.push(call);
     }
-    // Of a request that was not answered nobody knows which branch ran: the other one is that of a client of its own.
+    // For an unanswered request it is unknown which branch ran, so the other branch is assigned to a new client.
     let first = calls.iter().map(|call| call.client).max().unwrap_or(0) + 1;
     let other = |(client, call): (u32, &mut Call)| {
         let steps = std::mem::take(&mut call.otherwise);
@@ -86,14 +86,14 @@ struct Call {
     client: u32,
     start: u64,
     end: u64,
-    /// Why its outcome is unknown.
+    /// The error, if the outcome is indeterminate.
     error: Option<String>,
-    /// Keys, and the revisions at which they had been written last, where a transaction found them so.
+    /// The conditions that held in a transaction: each key with the revision of its last write.
     found: Vec<(String, i64)>,
     steps: Vec<Step>,
-    /// Steps that it may have taken instead.
+    /// The steps of the other branch, which may have run instead.
     otherwise: Vec<Step>,
-    /// That of the store after it.
+    /// The store's revision after the request.
     revision: i64,
 }
 
@@ -126,7 +126,7 @@ impl Call {
             revision: output["Revision"].as_i64().unwrap_or(0),
         };
         match input["Type"].as_str()? {
-            // Of the past, or from one node alone.
+            // A read at a past revision, or from a single node.
             "range" if input["Range"]["Revision"] != 0 || call.revision < 0 => {}
             "range" => call.steps.extend(range(&input["Range"], &output["Range"])),
             "txn" => call.txn(&input["Txn"], &output["Txn"])?,
@@ -153,7 +153,7 @@ impl Call {
         Some(())
     }
 
-    /// The transaction: empty where nothing is to be judged.
+    /// The micro-operations of the transaction; empty if there is nothing to check.
     fn micro_operations(&self, known: &Known) -> Vec<Value> {
         let mut done = Vec::new();
         let own = |key: &str| !known.leased.contains(key);
@@ -204,7 +204,8 @@ fn steps(asked: &Value, told: &Value) -> Option<Vec<Step>> {
     Some(steps)
 }
 
-/// The keys read of a range, if it was answered. It ends behind the last key in the response where a limit cut it off.
+/// The keys read by a range request, if it was answered. If a limit truncated the response, the range ends after the
+/// last key returned.
 fn range(asked: &Value, told: &Value) -> Option<Step> {
     // A listing of keys has no values to judge.
     if asked["KeysOnly"] == true {
@@ -228,7 +229,7 @@ fn found(kv: &Value) -> Option<Found> {
     Some(Found { key: kv["Key"].as_str()?.to_owned(), value: value(&kv["Value"]), revision })
 }
 
-/// A value; of a long one there is only a hash.
+/// Extracts a value. For a long value only a hash is recorded.
 fn value(of: &Value) -> Value {
     match (of["Value"].as_str(), of["Hash"].as_u64().filter(|&hash| hash != 0)) {
         (_, Some(hash)) => format!("hash {hash}").into(),
@@ -236,14 +237,14 @@ fn value(of: &Value) -> Value {
     }
 }
 
-/// Facts that all operations together tell.
+/// Facts collected from all operations.
 #[derive(Default)]
 struct Known {
     /// Every key.
     keys: BTreeSet<String>,
     leased: HashSet<String>,
     deleted: HashSet<String>,
-    /// The value that a key got at a revision.
+    /// The value written to each key at each revision.
     written: HashMap<(String, i64), Value>,
 }
 

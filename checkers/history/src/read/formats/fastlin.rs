@@ -1,8 +1,8 @@
-//! fastlin's format: the type of the one object in a header (`# queue`), then `METHOD VALUE START END` a line. All
-//! operations completed. What a method found empty returned is -1, here null.
+//! fastlin's format: a header with the type of the single object (`# queue`), then one `METHOD VALUE START END` per
+//! line. All operations completed. A method that found the object empty returns -1, which is read as null.
 //!
-//! Of two events at one time a completion is earlier than an invocation, as fastlin sorts them: an operation comes
-//! before one that starts when it ends. One that ends when it starts comes between the two.
+//! At equal times a completion sorts before an invocation, as in fastlin: an operation precedes one that starts when it
+//! ends. An operation of zero duration goes between the two.
 
 use std::borrow::Cow;
 
@@ -31,7 +31,7 @@ pub(crate) struct Fastlin<'l> {
 }
 
 struct Row {
-    /// Into the given methods, then the taken ones.
+    /// An index into `GIVEN` followed by `TAKEN`.
     method: usize,
     value: PackedValue,
     start: u64,
@@ -43,7 +43,7 @@ impl<'l> Fastlin<'l> {
         Fastlin { loader, rows: Vec::new() }
     }
 
-    /// Puts the events in order. Each operation is by a client of its own: the file does not tell.
+    /// Sorts the events. Each operation gets a separate client, because the file does not name clients.
     pub(crate) fn finish(&mut self) {
         let history = &mut self.loader.history;
         for (time_ns, n, invokes) in spans::events(self.rows.iter().map(|row| (row.start, row.end))) {
@@ -97,7 +97,7 @@ fn time(c: &mut Cursor<'_>, expected: &'static str) -> Parse<u64> {
     Integer::read(c, expected)?.unsigned().ok_or_else(|| c.misread_since(start, expected))
 }
 
-/// The type of object that a header names; the cursor is behind it.
+/// Parses a header and returns its object type, leaving the cursor after it.
 pub(crate) fn header<'a>(c: &mut Cursor<'a>) -> Option<&'a str> {
     c.eat(b'#').then_some(())?;
     c.skip_space();
@@ -125,7 +125,7 @@ impl Lines for Fastlin<'_> {
             None if self.loader.history.object().is_none() => {
                 return Err(c.misread(format!("# and a type: {}", OBJECTS.join(", "))));
             }
-            // Further ones are comments.
+            // Any later line that starts with `#` is a comment.
             _ => {
                 while !matches!(c.peek(), None | Some(b'\n')) {
                     c.at += 1;

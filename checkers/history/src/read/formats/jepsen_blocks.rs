@@ -1,4 +1,4 @@
-//! The blocks of a `test.jepsen`: where each lies, and whether it is whole.
+//! Locates the blocks of a `test.jepsen` and verifies their integrity.
 //!
 //! Integers are big-endian. The file begins with `JEPSEN`, a version (4 bytes) and the offset of the index (8). A block
 //! has a header of 28 bytes: its length with the header (8), a CRC32 (4) and its type (2, then 14 zeros). The checksum
@@ -12,7 +12,7 @@ use flate2::Crc;
 
 use crate::syntax::error::{Misread, Parse};
 
-/// What the file begins with.
+/// The magic bytes at the start of the file.
 pub(crate) const MAGIC: &[u8] = b"JEPSEN";
 
 const VERSION_AT: usize = 6;
@@ -41,7 +41,7 @@ pub(crate) enum Kind {
 #[derive(Clone, Debug)]
 pub(crate) struct Block {
     pub(crate) kind: Kind,
-    /// Where its data lie in the file.
+    /// The byte range of the block's data in the file.
     pub(crate) data: Range<usize>,
 }
 
@@ -83,7 +83,7 @@ impl<'a> Blocks<'a> {
         Ok(Blocks { file, root: u32_at(data, 0).unwrap_or(0), offsets: offsets.collect(), index, cut })
     }
 
-    /// The block of this number. Each can be taken once, so that blocks that name each other come to an end.
+    /// Takes the block with this number. Each block can be taken only once, so cyclic references cannot cause a loop.
     pub(crate) fn take(&mut self, number: u32) -> Parse<Block> {
         let offset = self.offsets.remove(&number).ok_or_else(|| {
             let expected = format!("block {number}, which another block names, once in the index");
@@ -92,8 +92,8 @@ impl<'a> Blocks<'a> {
         block_at(self.file, offset)
     }
 
-    /// The data behind the index that it does not know: what Jepsen was writing when it ended. No checksum covers them.
-    /// To be asked before blocks are taken.
+    /// The unindexed data after the index, which Jepsen was writing when it stopped. No checksum covers this data. Call
+    /// this before taking any block.
     pub(crate) fn unfinished(&self) -> Option<Range<usize>> {
         let at = self.index.data.end;
         let start = at + HEADER_BYTES;
@@ -107,7 +107,7 @@ impl<'a> Blocks<'a> {
     }
 }
 
-/// The last whole index of a file that ends too early.
+/// The last complete index in a truncated file.
 fn last_index(file: &[u8]) -> Option<Block> {
     let (mut at, mut last) = (FIRST_BLOCK_AT, None);
     while let Ok(block) = block_at(file, at as u64) {

@@ -1,11 +1,11 @@
-//! Jepsen's console log: `jepsen.util: PROCESS :type :f VALUE` after the date, the level and the thread, separated by
-//! tabs; and its `history.txt`, which has the operations alone. Newer versions log as `jepsen.print`. Other lines of a
-//! log are skipped.
+//! Jepsen's console log, and its `history.txt`, which has only the operations. In the log, an operation is
+//! `jepsen.util: PROCESS :type :f VALUE` after the date, the level and the thread, separated by tabs. Newer versions
+//! log as `jepsen.print`. Other log lines are skipped.
 //!
-//! In 2014 it was `INFO  jepsen.util - PROCESS :type :f VALUE`. The histories of etcd from then need reading with care.
-//! A `:cas` that failed did not happen, because the value differed: that is an observation, told by the error
-//! `cas-mismatch`. Anything that `:timed-out` is of unknown effect, a `:fail :read :timed-out` too: nothing came back,
-//! so it is an `info`.
+//! The 2014 layout is `INFO  jepsen.util - PROCESS :type :f VALUE`. The etcd histories of that year need two special
+//! rules. A failed `:cas` found a different value, which is an observation, so it gets the error `cas-mismatch`.
+//! Anything that `:timed-out` is indeterminate and becomes an `info`, including `:fail :read :timed-out`, because no
+//! response came back.
 
 use crate::syntax::cursor::contains;
 use std::borrow::Cow;
@@ -30,9 +30,9 @@ const TIMED_OUT: &str = "timed-out";
 
 pub(crate) struct JepsenLog<'l> {
     loader: &'l mut Loader,
-    /// Where the last operation began on its line, behind this mark.
+    /// The offset of the last operation within its line, and the logger name that preceded it.
     behind: Option<(usize, &'static str)>,
-    /// Whether the lines of the log begin with a date: other lines continue a message.
+    /// Whether log messages begin with a date. If so, any other line continues a message.
     dated: bool,
     /// Whether the last operation ended with an error, which may take several lines.
     in_error: bool,
@@ -107,8 +107,8 @@ impl Lines for JepsenLog<'_> {
     }
 }
 
-/// Reads the operation that is all the rest of the line after `mark`, where its parts are plain ones with tabs between;
-/// and how long the line is.
+/// Fast path: parses the rest of the line after `mark` as an operation, if it consists of plain, tab-separated fields.
+/// Also returns the length of the line.
 fn plain_op<'a>(c: &Cursor<'a>, (at, mark): (usize, &str), arena: &mut Arena) -> Option<(Fields<'a>, usize)> {
     let line = c.rest();
     let (before, text) = line.split_at_checked(at)?;
@@ -122,7 +122,7 @@ fn plain_op<'a>(c: &Cursor<'a>, (at, mark): (usize, &str), arena: &mut Arena) ->
     let text = text[kind.name().len()..].strip_prefix(b"\t:")?;
     let f = plain::name(text)?;
     let text = text[f.len()..].strip_prefix(b"\t")?;
-    // It may be no value, but an outcome.
+    // A keyword here may be an outcome such as `:timed-out` rather than a value.
     if text.starts_with(b":") || f == b"cas" && kind == Type::Fail {
         return None;
     }
@@ -181,7 +181,7 @@ fn stamp(text: &[u8]) -> usize {
     number.filter(is_number).map_or(0, |number| text.len().min(number.len() + 3))
 }
 
-/// A tab; an editor has made spaces of it in some.
+/// Skips a tab, or the spaces that an editor has replaced it with in some files.
 fn separator(c: &mut Cursor<'_>) -> Parse<()> {
     let start = c.at;
     c.skip_space();

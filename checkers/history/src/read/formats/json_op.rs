@@ -59,7 +59,7 @@ fn other(c: &mut Cursor<'_>, field: Field, fields: &mut Fields<'_>, loader: &Loa
     fields.set(field, value).map_err(|holds| c.misread_since(start, loader.wrong(field.name(), holds)))
 }
 
-/// Whether the first object of a text goes over several lines, as `jq` prints it.
+/// Whether the first object in a text spans several lines, as when `jq` prints it.
 pub(crate) fn spans_lines(text: &[u8]) -> bool {
     let mut c = Cursor::new(text.trim_ascii_start());
     json::value(&mut c, DEPTH_MAX).is_ok() && c.text[..c.at].contains(&b'\n')
@@ -85,7 +85,7 @@ pub(crate) fn sequence(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     }
 }
 
-/// Reads a JSON array of objects: the whole text, or what an object has under `history`.
+/// Reads a JSON array of events, which is either the whole text or the `history` entry of an object.
 pub(crate) fn array(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     c.skip_space();
     if !c.eat(b'{') {

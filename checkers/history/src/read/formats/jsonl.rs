@@ -8,7 +8,7 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::error::Parse;
 use crate::syntax::plain::Language;
 
-/// How a first line begins that tells of the whole history: `{"history":{"real_time":false,"object":"queue"}}`.
+/// The prefix of the optional header line, such as `{"history":{"real_time":false,"object":"queue"}}`.
 pub(crate) const HEADER: &[u8] = b"{\"history\":";
 
 pub(crate) struct JsonLines<'l> {

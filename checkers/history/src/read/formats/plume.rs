@@ -1,5 +1,5 @@
-//! The text format of Plume and PolySI: `r(KEY,VALUE,SESSION,TXN)` or `w(KEY,VALUE,SESSION,TXN)` a line. The initial
-//! value of every key is 0, and AWDIT writes -1 for a transaction that aborted.
+//! The text format of Plume and PolySI: one `r(KEY,VALUE,SESSION,TXN)` or `w(KEY,VALUE,SESSION,TXN)` per line. The
+//! initial value of every key is 0, and AWDIT writes -1 as the id of an aborted transaction.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,10 +11,10 @@ use crate::syntax::error::Parse;
 
 pub(crate) struct PlumeText<'l> {
     sessions: Sessions<'l>,
-    /// The transaction that each session is in. In order of appearance, so that equal files give equal histories.
+    /// Each session's open transaction, in order of appearance, so that equal files give equal histories.
     open: Vec<Open>,
     index: HashMap<u32, usize>,
-    /// Those that have ended.
+    /// The transactions that have ended, as (session, id).
     ended: HashSet<(u32, Integer)>,
 }
 
@@ -39,7 +39,7 @@ impl<'l> PlumeText<'l> {
         Ok(())
     }
 
-    /// The transaction of that name, in which its session is from now on.
+    /// Makes `id` the session's open transaction and returns its slot, or `None` if that transaction has already ended.
     fn enter(&mut self, session: u32, id: Integer, at: usize) -> Parse<Option<usize>> {
         let slot = *self.index.entry(session).or_insert(self.open.len());
         if slot == self.open.len() {

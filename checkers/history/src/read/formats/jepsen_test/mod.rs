@@ -1,10 +1,10 @@
-//! Jepsen's `test.jepsen`: the history of the test that is stored in it.
+//! Reads the history stored in Jepsen's `test.jepsen`.
 //!
-//! The test is a map, in one block or several. Its `history` names a block with the operations: a list, a stream, or a
-//! vector of such blocks. What Jepsen was still writing when it ended stands behind the index.
+//! The test is a map, in one block or several. Its `history` refers to a block with the operations: a list, a stream,
+//! or a vector of such blocks. Any data that Jepsen was still writing when it stopped follows the index.
 //!
-//! In an error the line is the number of the operation, which is its line in `history.edn`, and the column is the byte
-//! of the file.
+//! In an error, the line is the number of the operation (its line in `history.edn`), and the column is the byte offset
+//! in the file.
 
 use std::ops::Range;
 
@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The number of the block that the test has as its history.
+    /// The number of the block that holds the test's history.
     fn stored_history(&self, blocks: &mut Blocks<'_>) -> Parse<Option<u32>> {
         let mut number = blocks.root;
         while number != 0 {
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         Fressian::new(&self.file[..data.end], data.start)
     }
 
-    /// Reads the operations of a block and of those that it names.
+    /// Reads the operations of a block and of the blocks that it refers to.
     fn blocks(&mut self, blocks: &mut Blocks<'_>, number: u32) -> Parse<()> {
         let (mut numbers, mut count) = (vec![number], None);
         while let Some(number) = numbers.pop() {
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Reads as many operations as there are whole, if the data are those of a history. Tests and results are maps.
+    /// Reads all complete operations if the data belong to a history, as opposed to a test or results, which are maps.
     fn unfinished(&mut self, data: Range<usize>) -> Parse<()> {
         let mut values = self.values(data);
         let is_history = values.peek() == Some(NEW_STRUCT) || matches!(values.enter_list(), Ok(Some(_)));
