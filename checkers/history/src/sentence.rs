@@ -144,7 +144,7 @@ impl Sentence {
         }
     }
 
-    /// The halves for a page that already shows the violated property: the finding comes first.
+    /// Like `halves`, but with the finding first, for a page that already shows the violated property.
     pub fn headline(&self) -> (String, String) {
         let (first, second) = self.halves();
         if matches!(self.colon(), Some((_, Mark::Finding))) { (second, first) } else { (first, second) }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Nothing of this kind has this name. Its text names what there is, and what was probably meant.
+/// The error for an unknown name. Its message suggests the closest known name and lists the valid ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
     /// The kind of name: `workload`, `checker` …
@@ -19,7 +19,7 @@ impl Unknown {
         Unknown { kind, name: name.to_owned(), known: known.into_iter().map(str::to_owned).collect() }
     }
 
-    /// The known name that is nearest, unless none is near.
+    /// The closest known name, if any is close enough.
     pub fn nearest(&self) -> Option<&str> {
         let begins = |known: &&String| !self.name.is_empty() && known.starts_with(&self.name);
         if let Some(known) = self.known.iter().find(begins) {
@@ -40,7 +40,7 @@ impl fmt::Display for Unknown {
         if self.known.len() <= LISTED_MAX {
             return write!(f, " There are: {}", self.known.join(", "));
         }
-        // The whole list would hide it.
+        // A long list would bury the suggestion.
         let mut known: Vec<&str> = self.known.iter().map(String::as_str).collect();
         known.sort_by_key(|known| (!known.starts_with(&self.name), distance(&self.name, known)));
         let shown = if known.len() > 2 * LISTED_MAX { NEAREST } else { LISTED_MAX };
@@ -48,10 +48,10 @@ impl fmt::Display for Unknown {
     }
 }
 
-/// Names that are listed beside one that was probably meant.
+/// The maximum number of known names that are listed.
 const LISTED_MAX: usize = 12;
 
-/// Names that are shown of very many.
+/// The number of known names that are listed if there are very many.
 const NEAREST: usize = 3;
 
 impl std::error::Error for Unknown {}

@@ -11,11 +11,11 @@ use self::Relation::{Causal, Conflict, ReadsFrom, RealTime, Rw, Session, Wr, Ww}
 /// Whether a history satisfies a property. Ordered by severity, so that the verdict of several checkers is the maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Valid {
-    /// It does. JSON: `true`.
+    /// The history satisfies the property. JSON: `true`.
     True,
     /// Not decided, for a reason that the verdict gives. JSON: `"unknown"`.
     Unknown,
-    /// It does not, and the verdict holds a witness. JSON: `false`.
+    /// The history violates the property, and the verdict holds a witness. JSON: `false`.
     False,
 }
 
@@ -65,10 +65,10 @@ pub struct Verdict {
     /// Why the answer is unknown, and what would resolve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What was found, worst first. Not empty when invalid.
+    /// The anomalies found, worst first. Never empty in an invalid verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
-    /// Numbers worth showing, by name.
+    /// Statistics, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stats: BTreeMap<String, Value>,
     /// The verdicts of which this one is composed.
@@ -79,7 +79,7 @@ pub struct Verdict {
 /// One violation, with the smallest set of operations that shows it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
-    /// The field's name for it, such as `stale-read` or `lost-write`.
+    /// The standard name of the anomaly, such as `stale-read` or `lost-write`.
     pub kind: String,
     /// The independent key it happened on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,7 +91,7 @@ pub struct Anomaly {
     /// The proof, step by step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
-    /// The cycle, where the proof is one.
+    /// The edges of the cycle, if the proof is a cycle.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<Edge>,
 }
@@ -168,8 +168,8 @@ impl Anomaly {
 }
 
 impl Verdict {
-    /// Under this name `stats` holds the events at which a checker found what it counts and does not explain: some of
-    /// their indices, separated by spaces.
+    /// The key in `stats` for the events at which a checker counted further anomalies without explaining them. The
+    /// value lists some of their indices, separated by spaces.
     pub const ALSO_AT: &str = "also_at";
 
     /// Names in `stats`, each with its spelling in the first release. [`Verdict::stat`] sets both.
@@ -199,7 +199,7 @@ impl Verdict {
         Verdict { valid: Valid::Unknown, reason: Some(reason.clone()), ..Verdict::valid(checker, reason) }
     }
 
-    /// An invalid verdict with what was found, worst first; there must be at least one anomaly.
+    /// An invalid verdict with these anomalies, worst first. There must be at least one.
     pub fn invalid(
         checker: impl Into<String>,
         summary: impl Into<String>,
@@ -217,7 +217,7 @@ impl Verdict {
         }
     }
 
-    /// The same verdict with one more number.
+    /// Adds a statistic to the verdict.
     pub fn stat(mut self, name: impl Into<String>, value: impl Into<Value>) -> Verdict {
         let (name, value) = (name.into(), value.into());
         if let Some((_, old)) = Verdict::RENAMED.iter().find(|(new, _)| *new == name) {
@@ -227,7 +227,7 @@ impl Verdict {
         self
     }
 
-    /// The same verdict with events at which there was more than its anomalies explain: the first thousand.
+    /// Records events with further anomalies that the verdict does not explain. Keeps only the first thousand.
     pub fn also_at(self, events: impl IntoIterator<Item = usize>) -> Verdict {
         let events: Vec<String> = events.into_iter().take(1000).map(|event| event.to_string()).collect();
         if events.is_empty() { self } else { self.stat(Verdict::ALSO_AT, events.join(" ")) }
@@ -253,7 +253,7 @@ impl Verdict {
         events.split(' ').filter_map(|event| event.parse().ok())
     }
 
-    /// The verdict of several: as severe as the worst of them.
+    /// Combines several verdicts. The result is as severe as the worst of them.
     pub fn compose(checker: impl Into<String>, parts: Vec<Verdict>) -> Verdict {
         let valid = parts.iter().map(|p| p.valid).max().unwrap_or(Valid::True);
         let worst = parts.iter().find(|p| p.valid == valid);

@@ -1,11 +1,11 @@
-//! Recovery of the service: at its end, a history has answers.
+//! Checks that the service recovers: operations at the end of a history must succeed.
 //!
-//! **Operations.** `read` and `write`, whatever their values. Others may be refused for good reasons and are left out.
+//! **Operations.** `read` and `write`, with any values. Other functions may fail for good reasons and are ignored.
 //!
-//! **Failure.** `still-refused`: of those that began in the last two seconds, when faults are healed and little is
-//! asked, more than one in ten were refused or never answered. So ends a system that load or a fault has brought down,
-//! and that stays down when the cause is gone (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS
-//! 2021). One pass.
+//! **Failure.** `still-refused`: more than one in ten of the operations invoked in the last two seconds failed or were
+//! never answered, although by then faults are healed and the load is light. This is the sign of a system that load or
+//! a fault has brought down, and that stays down after the cause is gone (Bronson et al., *Metastable Failures in
+//! Distributed Systems*, HotOS 2021). The check takes one pass.
 
 use super::calls::{Calls, Stop, judged};
 use super::findings::Findings;
@@ -16,7 +16,7 @@ use crate::{Budget, Checker, History, Verdict};
 const NAME: &str = "answered";
 const KIND: &str = "still-refused";
 
-/// The part of a history that counts, from its end.
+/// The length of the final period that is checked.
 const END_NS: u64 = 2_000_000_000;
 
 /// Checks that the last operations were answered: see the [module](super::answered).

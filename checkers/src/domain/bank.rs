@@ -1,21 +1,21 @@
-//! Banks: transfers move money, and never make any.
+//! The bank checker: transfers move money between accounts but never change the total.
 //!
 //! **Operations** (`jepsen.tests.bank`): `read`, which returns the balance of every account as an object
 //! `{"0": 50, "1": 50}`, and `transfer` of `{"from": 0, "to": 1, "amount": 5}`. Other functions are left out.
 //!
-//! **Failures**, of which a read shows the first that fits, as in Jepsen:
-//! - `unexpected-account`: it has an account that does not exist (third, where accounts are inferred);
+//! **Failures.** As in Jepsen, each read is reported under the first one that applies:
+//! - `unexpected-account`: the read has an account that does not exist (checked third if accounts are inferred);
 //! - `nil-balance`: an account's balance is null;
 //! - `wrong-total`: the balances do not add up to the total;
 //! - `negative-balance`: a balance is below 0, unless that is allowed.
 //!
-//! Under snapshot isolation and all that is stronger no read shows any of these, whichever transfers took effect: so
-//! operations of unknown outcome change nothing.
+//! Under snapshot isolation or any stronger model, no read shows any of these, whichever transfers took effect.
+//! Indeterminate operations therefore make no difference.
 //!
-//! **Without a configuration or an initial value, both are inferred.**
-//! The total is the one that most reads have; of several such totals, the one
-//! that was read first. The read that was the first to have it is the *reference*. The accounts are those that the
-//! reference has and those that a transfer names. A single read that is wrong is then shown beside the reference.
+//! **Without a configuration or an initial value, the total and the accounts are inferred.** The total is the most
+//! common one among the reads; on a tie, the one that was read first. The first read with that total is the
+//! *reference*. The accounts are those in the reference and those that a transfer names. A wrong read is then shown
+//! together with the reference.
 
 use std::collections::HashMap;
 
@@ -67,22 +67,22 @@ impl Bank {
         Bank::default()
     }
 
-    /// The bank that holds so much in all.
+    /// Sets the expected total of all balances.
     pub fn total(self, total: i64) -> Bank {
         Bank { total: Some(total), ..self }
     }
 
-    /// The bank that has these accounts.
+    /// Sets the accounts that exist.
     pub fn accounts(self, accounts: impl IntoIterator<Item = impl Into<Value>>) -> Bank {
         Bank { accounts: Some(accounts.into_iter().map(Into::into).collect()), ..self }
     }
 
-    /// The bank whose balances may be negative.
+    /// Allows negative balances.
     pub fn negative_balances(self) -> Bank {
         Bank { negative_balances: true, ..self }
     }
 
-    /// With this name in its verdicts.
+    /// Sets the checker name that appears in verdicts.
     pub(super) fn named(self, name: &'static str) -> Bank {
         Bank { name: Some(name), ..self }
     }
@@ -135,7 +135,7 @@ impl Bank {
         Ok(verdict.stat("total", i64::try_from(total).unwrap_or(i64::MAX)).stat("accounts", accounts))
     }
 
-    /// Which accounts exist, by their numbers.
+    /// Whether each account exists, indexed by its interned id.
     fn known<'a>(&self, calls: &Calls<'a>, reads: &mut Reads<'a>, reference: Read) -> Vec<bool> {
         let mut known = vec![false; reads.accounts.len()];
         let mut exist = |accounts: &mut dyn Iterator<Item = Raw<'_>>| {
@@ -176,11 +176,11 @@ impl Checker for Bank {
     }
 }
 
-/// An acknowledged read, by its invocation.
+/// An acknowledged read, identified by its invocation.
 #[derive(Clone, Copy, Debug)]
 struct Read {
     at: u32,
-    /// The highest number of an account that it has.
+    /// The highest interned id among the read's accounts.
     newest: u32,
     nil: bool,
     negative: bool,
@@ -192,8 +192,8 @@ struct Read {
 struct Reads<'a> {
     list: Vec<Read>,
     accounts: Interner,
-    /// The accounts of the last read: the next one nearly always has the same, so that they are compared and not looked
-    /// up.
+    /// The accounts of the last read. The next read nearly always has the same ones, so a comparison replaces the
+    /// lookup.
     order: Vec<(Raw<'a>, u32)>,
 }
 
@@ -253,7 +253,7 @@ struct Judge<'a, 'b> {
     total: i128,
     reference: u32,
     known: Vec<bool>,
-    /// Accounts with lower numbers exist.
+    /// All accounts with a lower id exist.
     strange_from: u32,
     accounts: &'b mut Interner,
     found: Findings<'a>,
@@ -289,7 +289,7 @@ impl Judge<'_, '_> {
         }
     }
 
-    /// An account of a read that does not exist.
+    /// Finds an account in the read that does not exist.
     fn stranger(&mut self, calls: &Calls<'_>, read: &Read) -> Option<Value> {
         if read.newest < self.strange_from {
             return None;

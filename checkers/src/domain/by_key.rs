@@ -6,11 +6,11 @@ use crate::history::sentence::Part;
 use crate::history::{Raw, split_input};
 use crate::{Anomaly, Budget, Checker, History, Properties, Spent, Type, Valid, Verdict};
 
-/// Anomalies that a verdict spells out.
+/// The maximum number of anomalies that a verdict describes.
 const SHOWN: usize = 10;
 
-/// Judges each key alone where keys are stated, or an invocation names a key and nothing else.
-/// Otherwise pairs are values of one object.
+/// Checks each key separately if keys were declared, or if some invocation has only a key. Otherwise pairs are treated
+/// as values of a single object.
 pub(super) struct ByKey<C>(pub(super) C);
 
 impl<C: Checker> Checker for ByKey<C> {

@@ -1,4 +1,4 @@
-//! The operations of a history's clients, one after the other, within a budget.
+//! Iteration over the client operations of a history, within a budget.
 
 use std::fmt;
 
@@ -11,13 +11,13 @@ pub(crate) use crate::stop::Stop;
 use crate::{Budget, History, Type, Verdict};
 use crate::{Lease, Spent};
 
-/// No operation, no event.
+/// The sentinel for a missing operation or event.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Events between two looks at the budget.
+/// The number of events between two budget checks.
 const PACE: usize = 4096;
 
-/// The verdict of a checker of this family on the clients' operations.
+/// Runs a domain checker's `judge` function on the client operations and returns the rendered verdict.
 pub(super) fn judged<'a>(
     name: &str,
     order: Order,
@@ -28,7 +28,7 @@ pub(super) fn judged<'a>(
     judged_in_markup(name, order, history, budget, judge).rendered()
 }
 
-/// The same verdict before its sentences are rendered.
+/// Like `judged`, but leaves the sentences as markup.
 pub(super) fn judged_in_markup<'a>(
     name: &str,
     order: Order,
@@ -44,12 +44,12 @@ pub(super) fn judged_in_markup<'a>(
     })
 }
 
-/// An operation: its invocation, and its completion if there is one. Two machine words, so that it is handed over in
-/// two registers.
+/// An operation: its invocation, and its completion if there is one. It is two machine words, so that it is passed in
+/// registers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call<'a> {
     history: &'a History,
-    /// The event of its invocation, and in the upper half that of its completion, or `NONE` where there is none.
+    /// The index of the invocation in the lower half, and that of the completion (or `NONE`) in the upper half.
     events: u64,
 }
 
@@ -81,7 +81,7 @@ impl<'a> Call<'a> {
         self.invoke().f()
     }
 
-    /// How it ended: `Info` too where it did not.
+    /// The type of the completion, or `Info` if the operation never completed.
     #[inline]
     pub(super) fn kind(self) -> Type {
         self.complete().map_or(Type::Info, OpRef::kind)
@@ -100,7 +100,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Its key, if there are keys, and what it did there.
+    /// The operation's key (if `keyed`), and the operation on that key.
     #[inline(always)]
     pub(super) fn on(self, keyed: bool) -> Result<(Option<Raw<'a>>, RawCall<'a>), Stop> {
         let (key, call) = operation(keyed, self.invoke(), self.complete());
@@ -110,26 +110,26 @@ impl<'a> Call<'a> {
         Ok((key, call))
     }
 
-    /// What an acknowledged operation returned, and its event.
+    /// The result and the completion event of an acknowledged operation.
     #[inline]
     pub(super) fn output(self) -> Option<(Raw<'a>, OpRef<'a>)> {
         self.ok().map(|op| (op.raw(), op))
     }
 
-    /// The event of its invocation: its name in witnesses.
+    /// The index of the invocation, which identifies the operation in witnesses.
     #[inline]
     pub(super) fn at(self) -> u32 {
         self.events as u32
     }
 
-    /// The event of its acknowledgement, or `NONE`.
+    /// The index of the `ok` completion, or `NONE`.
     #[inline]
     pub(super) fn acknowledged(self) -> u32 {
         self.ok().map_or(NONE, |op| op.index() as u32)
     }
 }
 
-/// What a checker does with each operation, in the order of the events.
+/// A checker's callbacks for one pass over the operations, called in event order.
 pub(super) trait Pass<'a> {
     /// An operation begins.
     fn invoke(&mut self, _call: Call<'a>) -> Result<(), Stop> {
@@ -141,18 +141,18 @@ pub(super) trait Pass<'a> {
         Ok(())
     }
 
-    /// Bytes that it holds.
+    /// The memory that the pass uses, in bytes.
     fn bytes(&self) -> usize;
 }
 
 impl Stop {
-    /// The event holds something else than `expected`.
+    /// The error for an event whose value does not have the `expected` form.
     #[cold]
     pub(super) fn shape(op: OpRef<'_>, expected: &str) -> Stop {
         Stop::Unfit(format!("{}: {expected}, not {}", op.name(), brief(op.raw())))
     }
 
-    /// There is no such function here.
+    /// The error for a function that this checker does not support.
     #[cold]
     pub(super) fn function(op: OpRef<'_>, expected: &str) -> Stop {
         Stop::Unfit(format!("{}: there is no `{}` here: {expected}", op.name(), op.f()))
@@ -190,13 +190,13 @@ impl<'a> Calls<'a> {
         Call::new(self.history, invoke, complete)
     }
 
-    /// The operation that an event completed; none that `NONE` did.
+    /// The operation that an event completed; `None` if the index is `NONE`.
     pub(super) fn completed(&self, complete: u32) -> Option<Call<'a>> {
         let invoke = self.pairs.of((complete != NONE).then_some(complete as usize)?)? as u32;
         Some(Call::new(self.history, invoke, complete))
     }
 
-    /// Runs a pass over all events. What it holds is leased as long as the lease that comes back.
+    /// Runs a pass over all events. The returned lease keeps the memory of the pass reserved.
     pub(super) fn run(&self, pass: &mut impl Pass<'a>) -> Result<Lease<'a>, Stop> {
         let mut held = self.budget.lease(pass.bytes())?;
         for event in self.history.iter() {
@@ -222,20 +222,20 @@ impl<'a> Calls<'a> {
         Ok(held)
     }
 
-    /// Every operation, in the order of invocation: for what is not on the hot path.
+    /// Every operation, in order of invocation. Not meant for hot paths.
     pub(super) fn iter(&self) -> impl Iterator<Item = Call<'a>> + '_ {
         let invoked = |event: &OpRef<'_>| event.is_client() && event.kind() == Type::Invoke;
         self.history.iter().filter(invoked).map(|event| self.call(event.index() as u32))
     }
 }
 
-/// The value that an acknowledged operation returned; null of others.
+/// The value that an acknowledged operation returned; null for any other operation.
 #[inline]
 pub(super) fn returned<'a>(call: &RawCall<'a>) -> Raw<'a> {
     if let Outcome::Ok(value) = call.outcome { value } else { Raw::Null }
 }
 
-/// A value as a sentence shows it: cut where it is long.
+/// Formats a value for a sentence, truncating it if it is long.
 pub(super) fn brief(value: Raw<'_>) -> String {
     const MAX: usize = 60;
     let text = value.to_value().to_string();

@@ -1,4 +1,4 @@
-//! Fields that recorders name differently, and those that are skipped.
+//! Resolves alternative field names, and tracks the fields that are skipped.
 
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ const SKIPPED_MAX: usize = 32;
 #[derive(Default)]
 pub(crate) struct Synonyms(Vec<(String, Value)>);
 
-/// The key and the value of an event, and for a whole operation in one record the value of its invocation.
+/// The key and value of an event. For a record that is a whole operation, `input` is the value of its invocation.
 #[derive(Default)]
 pub(super) struct Values {
     pub(super) key: Option<Value>,
@@ -22,23 +22,23 @@ pub(super) struct Values {
     pub(super) input: Value,
 }
 
-/// How the events of a file have used other names so far.
+/// The alternative field names that the events of a file have used so far.
 #[derive(Default)]
 pub(super) struct Usage {
-    /// Names that stood beside the usual one, and so mean something else.
+    /// Names that appeared together with the standard name, and so must mean something else.
     unrelated: Vec<String>,
     pub(super) used: Vec<Used>,
     /// The fields of clients' events that were not read.
     skipped: Vec<String>,
-    /// The names in the last event that stand for the same field in every event of its shape.
+    /// The alternative names in the last event that map to the same field in every event of its shape.
     pub(super) last: Vec<(String, Field)>,
 }
 
-/// A name that stood for a field.
+/// An alternative name that was used for a field.
 pub(super) struct Used {
     pub(super) name: String,
     pub(super) role: Role,
-    /// The events that took their value from it.
+    /// The events that took their value from this name.
     pub(super) events: Vec<usize>,
 }
 
@@ -66,8 +66,8 @@ impl Usage {
         self.used.iter().any(|used| used.role.field() == Field::Time)
     }
 
-    /// The names that stood for a field rightly, those of values that a later event showed to mean something else, and
-    /// the skipped fields.
+    /// Returns the names that were mapped correctly, the value names that a later event showed to mean something else,
+    /// and the skipped fields.
     pub(super) fn finish(self) -> (Vec<Used>, Vec<Used>, Vec<String>) {
         let is_right =
             |used: &Used| used.role.field() != Field::Value || !self.unrelated.contains(&used.name);
@@ -76,15 +76,15 @@ impl Usage {
     }
 }
 
-/// One event while its other fields are resolved.
+/// An event whose alternatively named fields are being resolved.
 pub(super) struct Event<'e, 'a> {
     pub(super) fields: &'e mut Fields<'a>,
     pub(super) values: &'e mut Values,
-    /// The bits of the fields that it has under their own names.
+    /// The bit set of the fields that the event has under their standard names.
     pub(super) named: u32,
     /// Its position in the history.
     pub(super) index: usize,
-    /// Whether a record was an invocation, so that no record is a whole operation.
+    /// Whether an earlier record was an invocation. If so, no record is a whole operation.
     pub(super) has_invocations: bool,
 }
 
@@ -121,7 +121,7 @@ impl Synonyms {
         for one in found {
             skipped.extend(event.take_field(one, usage));
         }
-        // An outcome that is not understood, such as "timeout", must not pass for ok.
+        // An unrecognized outcome, such as "timeout", must not be taken for ok.
         if event.fields.is_whole && has_outcome {
             event.fields.kind.get_or_insert(Type::Info);
         }
@@ -133,8 +133,8 @@ impl Synonyms {
         skipped.into_iter().for_each(|name| usage.skip(name));
     }
 
-    /// The fields, where objects are replaced by their entries if the user has named one of those, or if the function
-    /// stands in the input, as with Porcupine.
+    /// Returns the fields, flattening an object into its entries if the user has named one of those entries, or if the
+    /// function is inside the input, as with Porcupine.
     fn unnested(self, event: &mut Event<'_, '_>, options: &ReadOptions) -> Vec<(String, Value)> {
         let is_call = |(name, value): &(String, Value)| {
             let mut entries = value.as_object().into_iter().flatten();
@@ -215,7 +215,7 @@ impl Event<'_, '_> {
         }
         let mut skipped = Vec::new();
         for (role, name, found) in found {
-            // A record may have all fields always, with null for those that say nothing.
+            // Some recorders always write every field, with null for the unused ones.
             let is_in_place = values.value.is_null() && (returns || found.is_null());
             // In a whole operation with an argument, the value is that argument.
             let is_only_result = role == Role::Output && (is_in_place || (fields.is_whole && !returns));

@@ -7,7 +7,7 @@ use crate::History;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// The units, in nanoseconds, with their names and the endings of the names of fields that have them.
+/// Each unit's length in nanoseconds, its name, and the field-name suffix that implies it.
 const UNITS: [(u64, &str, &str); 4] = [
     (SECOND_NS, "seconds", "_s"),
     (1_000_000, "milliseconds", "ms"),
@@ -18,10 +18,10 @@ const UNITS: [(u64, &str, &str); 4] = [
 /// The years 2014 to 2039, in seconds since 1970.
 const TODAY_S: Range<u64> = 1_400_000_000..2_200_000_000;
 
-/// No history lasts longer than this many seconds. A longer span of numbers is one of a smaller unit.
+/// The longest plausible history, in seconds. If the timestamps span more, their unit must be smaller.
 const SPAN_MAX_S: u64 = 100_000;
 
-/// A time in nanoseconds that is later than this counts from 1970.
+/// A larger time in nanoseconds is taken to be a Unix timestamp.
 const SINCE_1970_NS: u64 = 100_000_000 * SECOND_NS;
 
 /// The times of the events so far.
@@ -39,8 +39,8 @@ impl Times {
         Times { unit_ns, ..Times::default() }
     }
 
-    /// The time of the next event. Where it has none, that of the event before, or its position in a history without
-    /// any times.
+    /// The time of the next event. An event without a timestamp gets the time of the previous event, or its position if
+    /// no event has had a timestamp yet.
     #[inline]
     pub(super) fn next(&mut self, stamp: Option<Stamp>, history: &mut History) -> u64 {
         let time = match (stamp, history.records.last()) {
@@ -57,7 +57,7 @@ impl Times {
         time
     }
 
-    /// A number with a fraction is of the largest unit in which it is a plausible time.
+    /// Converts a fractional timestamp. An unknown unit is inferred as the largest one that gives a plausible time.
     #[cold]
     fn of_fraction(&mut self, number: f64, history: &mut History) -> u64 {
         let unit_ns = self.unit_ns.unwrap_or_else(|| {
@@ -72,7 +72,7 @@ impl Times {
             .saturating_add((number.fract() * unit_ns as f64).round() as u64)
     }
 
-    /// Takes the unit from the name of a field, such as `time_ms`, unless it is known.
+    /// Takes the unit from a field name such as `time_ms`, unless the unit is already known.
     pub(super) fn note_name(&mut self, name: &str) {
         let name = name.to_ascii_lowercase();
         let unit = UNITS.iter().find(|(.., ending)| name.ends_with(ending)).filter(|_| self.first.is_none());
@@ -90,8 +90,9 @@ impl Times {
         }
     }
 
-    /// Makes times since 1970 count from the first event, and returns a warning if their unit was a guess. Integers are
-    /// nanoseconds if the file `is_indexed`, as those of squall and Jepsen are, or if they are no date in any unit.
+    /// Makes Unix timestamps relative to the first event, and returns a warning if their unit was inferred. Integers
+    /// are nanoseconds if the file `is_indexed` (as squall's and Jepsen's are), or if no unit makes them a plausible
+    /// date.
     pub(super) fn finish(&mut self, is_indexed: bool, history: &mut History) -> Option<String> {
         let first = self.first?;
         let is_date = |unit_ns: &u64| {

@@ -1,7 +1,7 @@
-//! Text in UTF-16, as PowerShell saves what a command prints.
+//! Decodes UTF-16, in which PowerShell saves the output of commands.
 
-/// Whether the text is in UTF-16 and the first byte of a character is the high one. Without a byte-order mark, it must
-/// begin with four characters of ASCII.
+/// Detects UTF-16: `Some(true)` for big-endian, `Some(false)` for little-endian. A text without a byte-order mark must
+/// begin with four ASCII characters.
 pub(crate) fn byte_order(text: &[u8]) -> Option<bool> {
     let is_ascii = |decode: fn([u8; 2]) -> u16| {
         let first = text.as_chunks().0.first_chunk::<4>();
@@ -16,8 +16,8 @@ pub(crate) fn byte_order(text: &[u8]) -> Option<bool> {
     }
 }
 
-/// The same text in UTF-8, without the mark. What is no character becomes a replacement character, which no format
-/// takes.
+/// Converts the text to UTF-8 and drops the byte-order mark. Invalid code units become the replacement character, which
+/// no format accepts.
 pub(crate) fn to_utf8(text: &[u8], big_endian: bool) -> Vec<u8> {
     let unit =
         |pair: &[u8; 2]| if big_endian { u16::from_be_bytes(*pair) } else { u16::from_le_bytes(*pair) };

@@ -1,4 +1,4 @@
-//! Small numbers for values, so that the checkers compare integers.
+//! Interns values as small ids, so that checkers can compare integers.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher};
@@ -7,28 +7,28 @@ use serde_json::Value;
 
 use crate::Raw;
 
-/// No number.
+/// The sentinel for an empty slot.
 const NONE: u32 = u32::MAX;
 
-/// Entries of a table that may be sparse: 16 MiB.
+/// The maximum number of entries in a sparsely filled table (16 MiB).
 const DENSE_MAX: usize = 1 << 22;
 
-/// Gives equal values equal numbers, from 0 up.
+/// Assigns consecutive ids from 0 to values; equal values get the same id.
 ///
-/// Integers that are about as large as they are many lie in a table; others in a hash map. The rest is kept as JSON
-/// text.
+/// Integers that are not much larger than the number of values are looked up in a table, other integers in a hash map.
+/// All other values are stored as JSON text.
 #[derive(Clone, Debug, Default)]
 #[doc(hidden)]
 pub struct Interner {
     dense: Vec<u32>,
     sparse: HashMap<i64, u32, FastBuild>,
     texts: Texts,
-    /// By number, the integers; of a text any.
+    /// The integer for each id. The entry for a text is a placeholder.
     ints: Vec<i64>,
 }
 
 impl Interner {
-    /// The number of `value`.
+    /// The id of `value`.
     #[doc(hidden)]
     pub fn intern(&mut self, value: &Value) -> u32 {
         match value.as_i64() {
@@ -37,7 +37,7 @@ impl Interner {
         }
     }
 
-    /// The number of `value`: the same as [`intern`](Interner::intern) gives it.
+    /// The id of `value`, the same as [`intern`](Interner::intern) returns.
     #[inline]
     #[doc(hidden)]
     pub fn intern_raw(&mut self, value: Raw<'_>) -> u32 {
@@ -59,7 +59,7 @@ impl Interner {
         self.rare_int(int, at)
     }
 
-    /// A new integer, or one that is not in the table.
+    /// The slow path, for an integer that is new or not in the table.
     fn rare_int(&mut self, int: i64, at: usize) -> u32 {
         if !self.sparse.is_empty()
             && let Some(&id) = self.sparse.get(&int)
@@ -79,8 +79,8 @@ impl Interner {
         id
     }
 
-    /// Integers below this lie in the table: it takes little for each value, or is not large. Sessions that are
-    /// recorded one after the other use a few values of the whole range each.
+    /// Integers below this bound go into the table, which then either costs little per value or is small. The second
+    /// case is for sessions recorded one after the other, each of which uses a few values from the whole range.
     fn tabled_below(&self) -> usize {
         let known = self.ints.len();
         (4 * known + 1024).max((64 * known).min(DENSE_MAX))
@@ -95,7 +95,7 @@ impl Interner {
         id
     }
 
-    /// The value that has this number.
+    /// The value with this id.
     #[doc(hidden)]
     pub fn value(&self, id: u32) -> Value {
         match self.texts.numbered(id) {
@@ -114,7 +114,7 @@ impl Interner {
         self.ints.is_empty()
     }
 
-    /// Bytes that it takes.
+    /// The memory used, in bytes.
     #[doc(hidden)]
     pub fn memory_bytes(&self) -> usize {
         // A hash table keeps an eighth of its slots free and a control byte for each.
@@ -126,7 +126,7 @@ impl Interner {
     }
 }
 
-/// Distinct texts with a number each: open addressing over texts that lie one after the other.
+/// Distinct texts, each with an id: an open-addressing hash table over texts that are stored contiguously.
 #[derive(Clone, Debug, Default)]
 #[doc(hidden)]
 pub struct Texts {
@@ -138,7 +138,7 @@ pub struct Texts {
 }
 
 impl Texts {
-    /// The number of a text, which is `number` if it is new, and its position.
+    /// Returns the id of a text and its position. A new text gets the id `number`.
     #[doc(hidden)]
     pub fn intern(&mut self, text: &[u8], number: u32) -> (u32, u32) {
         if self.ends.len() * 2 >= self.table.len() {
@@ -173,21 +173,20 @@ impl Texts {
         &self.bytes[start..self.ends[at as usize].0]
     }
 
-    /// The text that has this number, if one has.
+    /// The text with this id, if any.
     fn numbered(&self, number: u32) -> Option<&[u8]> {
         let at = self.ends.binary_search_by_key(&number, |(_, number)| *number).ok()?;
         Some(self.text(at as u32))
     }
 }
 
-/// Looks up the position of an item in a table of open addressing, whose length is a power of two and which is never
-/// full.
+/// Looks up the position of an item in an open-addressing table. The table's length must be a power of two, and it must
+/// never be full.
 ///
-/// The bits of an entry that no position needs hold a tag from the hash, so that other items are rarely fetched from
-/// memory.
+/// The spare high bits of an entry hold a tag from the hash, so that non-matching items are rarely fetched from memory.
 ///
 /// # Errors
-/// The free slot and the tag of an item that is new: its entry is `tag | position`.
+/// If the item is new: the free slot and the tag. The caller stores `tag | position` in that slot.
 #[inline]
 #[doc(hidden)]
 pub fn probe(table: &[u32], item: impl Hash, is_at: impl Fn(u32) -> bool) -> Result<u32, (usize, u32)> {

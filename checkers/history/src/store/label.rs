@@ -9,7 +9,7 @@ use crate::op::Type;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Labels {
     labels: Vec<Label>,
-    /// For each how many events have it.
+    /// The number of events with each label.
     events: Vec<u32>,
     index: HashMap<Label, u32>,
     names: Names,
@@ -29,7 +29,7 @@ struct Label {
 const NONE: u32 = u32::MAX;
 
 impl Labels {
-    /// The label of a triple; `own` makes the name that is kept if `f` is new.
+    /// Interns a triple. If `f` is new, `own` is called to make the copy that is stored.
     #[inline]
     pub(crate) fn intern(
         &mut self,
@@ -70,7 +70,7 @@ impl Labels {
         *slot
     }
 
-    /// One more event has this label.
+    /// Counts one more event with this label.
     #[inline]
     pub(crate) fn count(&mut self, id: u32) {
         self.events[id as usize] += 1;
@@ -134,9 +134,9 @@ struct Names {
 
 impl Names {
     fn intern(&mut self, name: &str, own: impl FnOnce() -> Cow<'static, str>) -> u32 {
-        /// A few names make up most of a history, and are found sooner by looking at each.
+        /// A few names make up most of a history, and a linear search finds them faster than hashing.
         const COMMON: usize = 8;
-        // Names are too short for a call of memcmp to pay.
+        // Names are too short for a `memcmp` call to pay off.
         let is_same =
             |known: &str| known.len() == name.len() && known.bytes().zip(name.bytes()).all(|(a, b)| a == b);
         if let Some(id) = self.names.iter().take(COMMON).position(|known| is_same(known)) {

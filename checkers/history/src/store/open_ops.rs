@@ -5,7 +5,7 @@ use std::collections::HashMap;
 /// Ids below this have a slot in a table. Processes are numbered from 0, so nearly all do.
 const DENSE_MAX: u32 = 1 << 16;
 
-/// What each process has open, by process id.
+/// The open operation of each process, by process id.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenOps<T> {
     dense: Vec<Option<T>>,
@@ -41,7 +41,7 @@ impl<T> OpenOps<T> {
         self.dense.get(process as usize)?.as_ref()
     }
 
-    /// Closes what the process has open.
+    /// Removes and returns the open operation of a process.
     #[inline]
     pub(crate) fn remove(&mut self, process: u32) -> Option<T> {
         if process >= DENSE_MAX {

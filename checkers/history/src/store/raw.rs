@@ -1,4 +1,4 @@
-//! Values as they lie in memory.
+//! Borrowed views of values in their stored form.
 
 use std::borrow::Cow;
 
@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use crate::syntax::json;
 
-/// A value that is looked at without building a [`Value`]: for checkers that must be fast. Equal values are equal.
+/// A view of a value that avoids building a [`Value`], for checkers that must be fast. Equal values have equal views.
 ///
-/// Its parts lie in three machine words, so that it is copied word by word.
+/// The fields are aligned to three machine words, so that a copy moves whole words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u64)]
 pub enum Raw<'a> {
@@ -24,12 +24,12 @@ pub enum Raw<'a> {
     Text(&'a [u8]),
 }
 
-/// The items of an array, one after the other.
+/// An iterator over the items of an array.
 #[derive(Clone, Debug)]
 pub enum Items<'a> {
-    /// Of a pair: what is left of it.
+    /// A pair, and the index of its next item.
     Pair([Option<i32>; 2], usize),
-    /// Of a text: what follows the bracket or the comma.
+    /// The remaining JSON text, after the opening bracket or the last comma.
     Text(&'a [u8]),
 }
 
@@ -43,7 +43,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The same of a text that may be an integer or a pair.
+    /// Like `of_text`, for a text that may be an integer or a pair.
     fn of_short_text(text: &'a [u8]) -> Raw<'a> {
         match text {
             b"null" => Raw::Null,
@@ -55,7 +55,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The pair of nulls or small integers that this array is.
+    /// Parses this array as a pair of nulls or small integers, if it is one.
     fn halves(text: &'a [u8]) -> Option<Raw<'a>> {
         let mut items = Items::Text(&text[1..]);
         let pair = Raw::Pair(items.next()?.half()?, items.next()?.half()?);
@@ -102,7 +102,8 @@ impl<'a> Raw<'a> {
         items.next().is_none().then_some(pair)
     }
 
-    /// The names and values, if it is an object. A name that is an integer is one: EDN's maps may have such keys.
+    /// The entries, if this is an object. A name that spells an integer is returned as an integer, because EDN maps may
+    /// have integer keys.
     #[inline]
     pub fn entries(self) -> Option<Entries<'a>> {
         match self {
@@ -137,7 +138,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The value, built.
+    /// Builds an owned [`Value`].
     pub fn to_value(self) -> Value {
         let half = |half: Option<i32>| half.map_or(Value::Null, Value::from);
         match self {
@@ -157,7 +158,8 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The same, where a string that holds an integer is one: the names of objects are strings in JSON.
+    /// Converts a string that spells an integer to that integer, because JSON object keys are always strings. Any other
+    /// value is unchanged.
     #[doc(hidden)]
     pub fn unquoted(self) -> Raw<'a> {
         match self {
@@ -166,7 +168,8 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The pair of small integers that a text begins with, and its length: what items are most often besides integers.
+    /// Parses a leading pair of small integers and returns it with its length. After integers, these are the most
+    /// common items.
     #[inline(always)]
     pub(crate) fn small_pair(text: &'a [u8]) -> Option<(Raw<'a>, usize)> {
         let inner = text.strip_prefix(b"[")?;
@@ -190,11 +193,12 @@ impl<'a> Raw<'a> {
 }
 
 impl<'a> Items<'a> {
-    /// None.
+    /// An iterator with no items.
     #[doc(hidden)]
     pub const EMPTY: Items<'static> = Items::Text(&[]);
 
-    /// The next item, if it is a pair of small integers: without a [`Raw`], which would go through memory.
+    /// The next item, if it is a pair of small integers. This avoids returning a [`Raw`], which would go through
+    /// memory.
     #[inline(always)]
     #[doc(hidden)]
     pub fn next_small_pair(&mut self) -> Option<(i64, i64)> {
@@ -204,7 +208,7 @@ impl<'a> Items<'a> {
         Some((first.into(), second.into()))
     }
 
-    /// What `of` makes of the next item. Quicker than [`next`](Iterator::next): see [`item_to`].
+    /// Applies `of` to the next item. Faster than [`next`](Iterator::next): see [`item_to`].
     #[inline]
     #[doc(hidden)]
     pub fn next_to<R>(&mut self, of: impl FnOnce(Raw<'a>) -> R) -> Option<R> {
@@ -223,7 +227,7 @@ impl<'a> Items<'a> {
     }
 }
 
-/// The names and values of an object, one after the other.
+/// An iterator over the names and values of an object.
 #[derive(Clone, Debug)]
 pub struct Entries<'a>(Items<'a>);
 
@@ -259,9 +263,9 @@ impl<'a> Iterator for Items<'a> {
     }
 }
 
-/// The result of `of` for the item at the start of a text, and the byte after it: a comma, a bracket or nothing.
-/// Most items are integers or pairs of them: for these `of` is compiled by itself, so that they do not go through
-/// memory.
+/// Applies `of` to the item at the start of a text. Also returns the remaining text, which is empty or starts with a
+/// comma or a bracket. Most items are integers or pairs of integers; `of` is inlined separately for those, so that they
+/// stay in registers.
 #[inline]
 pub(crate) fn item_to<'a, R>(text: &'a [u8], of: impl FnOnce(Raw<'a>) -> R) -> Option<(R, &'a [u8])> {
     match text.first()? {
@@ -310,12 +314,12 @@ fn item_end(text: &[u8]) -> usize {
     at.min(text.len())
 }
 
-/// Where the quote at `at` is closed.
+/// The offset of the quote that closes the string opened at `at`.
 #[inline]
 pub(crate) fn string_end(text: &[u8], mut at: usize) -> usize {
     const ONES: u64 = u64::from_le_bytes([1; 8]);
     at += 1;
-    // Eight bytes at a time, up to the first quote or backslash: the lowest mark is exact.
+    // Scan eight bytes at a time for the first quote or backslash. The lowest marked byte is never a false positive.
     while let Some(word) = text.get(at..).and_then(<[u8]>::first_chunk) {
         let marks = |byte: u8| {
             let rest = u64::from_le_bytes(*word) ^ (ONES * u64::from(byte));
@@ -338,12 +342,12 @@ pub(crate) fn string_end(text: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// An integer as it is printed: `07`, `-0` and `+7` are none, but names of their own.
+/// Parses an integer in canonical form. `07`, `-0` and `+7` are not integers here, but distinct names.
 fn integer(text: &[u8]) -> Option<i64> {
     match json::small_integer(text) {
         Some((n, len)) => (len == text.len()).then_some(n),
         None if matches!(text, [b'0', ..] | [b'-', b'0', ..] | [b'+', ..]) => None,
-        // Longer ones, and what is no integer.
+        // Long integers, and texts that are not integers.
         None => std::str::from_utf8(text).ok()?.parse().ok(),
     }
 }

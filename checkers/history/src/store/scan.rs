@@ -2,7 +2,7 @@
 
 use super::raw::{Raw, item_to, string_end};
 
-/// What a micro-operation of a transaction does.
+/// The kind of a micro-operation in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum Does {
@@ -12,7 +12,7 @@ pub enum Does {
 }
 
 impl Does {
-    /// By its name: a keyword may have kept its colon.
+    /// Parses the name of a micro-operation. An EDN keyword may still have its colon.
     #[inline]
     #[doc(hidden)]
     pub fn of(name: &[u8]) -> Option<Does> {
@@ -26,8 +26,8 @@ impl Does {
 }
 
 impl Raw<'_> {
-    /// Whether it is a list of micro-operations on registers or lists, such as `[["r", 1, null]]`: whatever the
-    /// operation is called, it is a transaction.
+    /// Whether this is a list of micro-operations on registers or lists, such as `[["r", 1, null]]`. An operation with
+    /// such a value is a transaction, whatever its function is called.
     #[inline]
     #[doc(hidden)]
     pub fn is_transaction(self) -> bool {
@@ -40,7 +40,7 @@ impl Raw<'_> {
     }
 }
 
-/// A walk over the JSON text of a [`Raw`] value in one pass, into arrays and out of them.
+/// A single-pass scanner over the JSON text of a [`Raw`] value, which can enter and leave arrays.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct Scan<'a> {
@@ -76,7 +76,7 @@ impl<'a> Scan<'a> {
         rest.is_some()
     }
 
-    /// What `of` makes of the next value, whatever it is; none at a bracket that closes and at the end. Quicker than
+    /// Applies `of` to the next value, of any type. Returns `None` at a closing bracket and at the end. Faster than
     /// [`item`](Scan::item).
     #[inline]
     #[doc(hidden)]
@@ -86,7 +86,7 @@ impl<'a> Scan<'a> {
         Some(result)
     }
 
-    /// Steps over one value, whatever it is; none at a bracket that closes and at the end.
+    /// Consumes the next value, of any type. Returns `None` at a closing bracket and at the end.
     #[doc(hidden)]
     pub fn item(&mut self) -> Option<Raw<'a>> {
         self.item_to(|item| item)
@@ -105,8 +105,8 @@ impl<'a> Scan<'a> {
         Some(does)
     }
 
-    /// Steps over the name of an entry of an object, and the colon. A name that is an integer is one, as in
-    /// [`Raw::entries`].
+    /// Consumes the name of an object entry and its colon. A name that spells an integer is returned as an integer, as
+    /// in [`Raw::entries`].
     #[inline]
     #[doc(hidden)]
     pub fn name(&mut self) -> Option<Raw<'a>> {

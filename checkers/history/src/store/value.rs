@@ -98,7 +98,7 @@ impl Arena {
         }
     }
 
-    /// Reads the JSON value under the cursor. The usual ones never become a [`Value`].
+    /// Reads the JSON value under the cursor. Common values are stored without building a [`Value`].
     pub(crate) fn read_json(&mut self, c: &mut Cursor<'_>) -> Parse<PackedValue> {
         let before = self.len();
         if let Some((word, len)) = self.read_plain(c.rest(), Language::Json) {
@@ -109,8 +109,8 @@ impl Arena {
         Ok(self.encode(&json::value(c, DEPTH_MAX)?))
     }
 
-    /// Reads a plain value at the start of `text`, and how long it is there. After a `None` what was stored is to be
-    /// taken back.
+    /// Reads a plain value at the start of `text`, and returns it with its length in `text`. After `None`, the caller
+    /// must truncate the arena to its previous length.
     #[inline]
     pub(crate) fn read_plain(&mut self, text: &[u8], language: Language) -> Option<(PackedValue, usize)> {
         if let Some(found) = inline_word(text, language) {
@@ -128,7 +128,7 @@ impl Arena {
         at
     }
 
-    /// Appends the plain value at the start of `text` to the pair that was begun, and tells how long it is there.
+    /// Appends the plain value at the start of `text` to the open pair, and returns its length in `text`.
     pub(crate) fn item(&mut self, text: &[u8], language: Language) -> Option<usize> {
         let len = plain::copy(text, language, &mut self.bytes)?;
         self.bytes.push(b',');
@@ -149,7 +149,7 @@ impl Arena {
         at
     }
 
-    /// The word for the text that was begun at this place; what fits a word is not kept.
+    /// Finishes the text begun at `at` and returns its word. A value that fits in a word is removed from the arena.
     fn end(&mut self, at: usize) -> PackedValue {
         let text = &self.bytes[at + LENGTH_BYTES..];
         match inline_word(text, Language::Json) {
@@ -161,7 +161,7 @@ impl Arena {
         }
     }
 
-    /// Takes back what was stored since it had this length.
+    /// Discards everything stored after the first `len` bytes.
     #[inline]
     pub(crate) fn truncate(&mut self, len: usize) {
         self.bytes.truncate(len);
@@ -182,7 +182,7 @@ impl Arena {
         self.bytes.len()
     }
 
-    /// The JSON text behind a word with that tag.
+    /// The JSON text that a word tagged `TAG_ARENA` refers to.
     #[inline]
     fn stored(&self, word: PackedValue) -> &[u8] {
         let at = (word.0 >> 2) as usize;

@@ -4,13 +4,13 @@ use std::borrow::Cow;
 
 use super::error::{Misread, Parse};
 
-/// Nesting beyond this is an error: no recorded value comes near, and what uses a value may recurse.
+/// Deeper nesting is an error. No real value comes close, and code that uses a value may recurse.
 pub(crate) const DEPTH_MAX: usize = 512;
 
 /// Longest piece of input that an error message quotes, in characters.
 const SNIPPET_MAX: usize = 40;
 
-/// A place in a text, with the moves that every parser of this crate needs.
+/// A position in a text, with the basic operations that every parser in this crate needs.
 #[derive(Clone, Debug)]
 pub(crate) struct Cursor<'a> {
     pub(crate) text: &'a [u8],
@@ -46,7 +46,7 @@ impl<'a> Cursor<'a> {
         if self.eat(byte) { Ok(()) } else { Err(self.misread(expected)) }
     }
 
-    /// Steps over `word` or faults at the first byte that differs.
+    /// Consumes `word`, or fails at the first byte that differs.
     pub(crate) fn literal(&mut self, word: &'static str) -> Parse<()> {
         for &byte in word.as_bytes() {
             if !self.eat(byte) {
@@ -75,7 +75,7 @@ impl<'a> Cursor<'a> {
         self.at - start
     }
 
-    /// The misread of not finding `expected` here.
+    /// The error for not finding `expected` at the cursor.
     #[cold]
     pub(crate) fn misread(&self, expected: impl Into<Cow<'static, str>>) -> Box<Misread> {
         let mut misread = Misread::new(self.at, expected, self.describe(self.at));
@@ -83,14 +83,14 @@ impl<'a> Cursor<'a> {
         misread
     }
 
-    /// The misread of not finding `expected` at `start`, where a whole token stands that ends here.
+    /// The error for finding the token from `start` to the cursor instead of `expected`.
     #[cold]
     pub(crate) fn misread_since(&self, start: usize, expected: impl Into<Cow<'static, str>>) -> Box<Misread> {
         let got = if start < self.at { quote(&self.text[start..self.at]) } else { self.describe(start) };
         Misread::new(start, expected, got)
     }
 
-    /// What stands at `at`, up to where a token would end.
+    /// Describes the token at `at` for an error message.
     fn describe(&self, at: usize) -> String {
         let rest = &self.text[at.min(self.text.len())..];
         match rest.first() {
@@ -109,7 +109,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Input as an error shows it: as it stands, but cut, and without control characters.
+/// Quotes input for an error message: truncated, and with control characters escaped.
 fn quote(token: &[u8]) -> String {
     let text = String::from_utf8_lossy(&token[..token.len().min(4 * SNIPPET_MAX)]);
     let mut out = String::new();

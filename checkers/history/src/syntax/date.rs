@@ -6,7 +6,8 @@ const SECOND: i128 = 1_000_000_000;
 
 /// Nanoseconds since 1970. There may be a space or a `t` in the place of the `T`; without a zone it is UTC.
 pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
-    // `humantime` reads the calendar. It supports neither zones nor decimal commas, and repeats a leap second.
+    // `humantime` parses the date and time. It supports neither zones nor decimal commas, and reads a leap second as
+    // :59.
     let (whole, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
     let seconds =
         humantime::parse_rfc3339_weak(&whole.replace('t', "T")).ok()?.duration_since(UNIX_EPOCH).ok()?;

@@ -154,7 +154,7 @@ fn close(c: &mut Cursor<'_>, stack: &mut Vec<Frame>) -> Parse<Value> {
     Ok(done)
 }
 
-/// A key of a map with a namespace. Numbers and keys with a namespace of their own keep their names.
+/// Qualifies a key of a namespaced map. Numbers and keys that already have a namespace are unchanged.
 fn qualified(namespace: &str, key: String) -> String {
     match key.strip_prefix("_/") {
         Some(plain) => plain.to_owned(),
@@ -223,12 +223,12 @@ fn text<'a>(c: &mut Cursor<'a>) -> Parse<&'a str> {
     }
 }
 
-/// A character, such as `\a`, `\newline` or `\u00e9`: a string of one.
+/// Parses a character, such as `\a` or `\u00e9`, or a named one such as `\space`, as a one-character string.
 fn character(c: &mut Cursor<'_>) -> Parse<Value> {
     let start = c.at;
     c.at += 1;
     let rest = c.rest();
-    // The first may be a bracket.
+    // The first character may be a bracket.
     let len = (1..=4).find(|&n| rest.len() >= n && str::from_utf8(&rest[..n]).is_ok());
     c.at += len.ok_or_else(|| c.misread("a character"))?;
     token(c);

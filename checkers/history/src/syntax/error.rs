@@ -8,7 +8,7 @@ use std::fmt;
 pub struct ReadError {
     /// Name of the file, as the caller gave it.
     pub file: String,
-    /// Line, from 1. In a compressed file: of the text inside.
+    /// The line, from 1. For a compressed file, this is the line in the decompressed text.
     pub line: usize,
     /// Column, from 1, in characters.
     pub column: usize,
@@ -27,14 +27,14 @@ impl fmt::Display for ReadError {
 
 impl std::error::Error for ReadError {}
 
-/// A [`ReadError`] before its offset became a line and a column.
+/// A parse error with a byte offset. It becomes a [`ReadError`] once the line and column are computed.
 #[derive(Debug)]
 pub(crate) struct Misread {
     /// Byte offset into the text under the cursor.
     pub(crate) at: usize,
     pub(crate) expected: Cow<'static, str>,
     pub(crate) got: String,
-    /// The text ended where more was needed: what a torn line looks like.
+    /// The text ended where more was expected, as a torn line does.
     pub(crate) at_end: bool,
 }
 
@@ -50,7 +50,7 @@ impl Misread {
         Box::new(Misread { at, expected: expected.into(), got: got.into(), at_end: false })
     }
 
-    /// The error of a misread in `text`, whose first line is line `first_line` of `file`.
+    /// Converts to a [`ReadError`]. The offset refers to `text`, which starts at line `first_line` of `file`.
     pub(crate) fn locate(self, file: &str, text: &[u8], first_line: usize) -> ReadError {
         let before = &text[..self.at.min(text.len())];
         let line_start = before.iter().rposition(|&b| b == b'\n').map_or(0, |at| at + 1);
@@ -69,7 +69,7 @@ pub(crate) fn unreadable(name: &str, error: &std::io::Error) -> ReadError {
     Misread::new(0, "a readable file", error.to_string()).locate(name, b"", 1)
 }
 
-/// The line of an offset, for offsets that rise.
+/// Computes line numbers incrementally, for offsets in ascending order.
 #[derive(Debug)]
 pub(crate) struct LineCounter {
     line: usize,
@@ -89,6 +89,6 @@ impl LineCounter {
 }
 
 fn count_newlines(text: &[u8]) -> usize {
-    // On the length of a line, finding each is faster than memchr's `count`.
+    // For texts about one line long, iterating over the matches is faster than memchr's `count`.
     memchr::memchr_iter(b'\n', text).fold(0, |lines, _| lines + 1)
 }

@@ -1,7 +1,7 @@
-//! Fressian, the binary notation in which Jepsen stores tests: its values as the JSON that the same values in EDN give.
+//! Parses Fressian, the binary format in which Jepsen stores tests, into the same JSON that the equivalent EDN gives.
 //!
-//! A byte tells what follows, and often how long it is. A value or a tag that comes again is written as its place among
-//! those before. Read without recursion.
+//! Each value starts with a code byte that gives its type and often its length. A repeated value or tag is written as
+//! an index into a cache of earlier ones. The parser does not recurse.
 
 use std::borrow::Cow;
 
@@ -11,32 +11,32 @@ use super::cursor::DEPTH_MAX;
 use super::error::{Misread, Parse};
 use super::fressian_tags;
 
-/// A list without a length ends with a byte of its own.
+/// The length of an open list, which is terminated by an end marker.
 const UNTIL_END: usize = usize::MAX;
 
-/// What begins a struct whose tag is new.
+/// The code that begins a struct with a new tag.
 pub(crate) const NEW_STRUCT: u8 = 0xEF;
 
-/// A file may name one value again and again, each time in a byte. So much memory may the copies take, and so much more
-/// for each byte of the data.
+/// A file can refer to a cached value repeatedly, at one byte per reference. The copies may take `COPIES_BYTES` of
+/// memory, plus `COPIES_PER_BYTE` for each byte of input.
 const COPIES_BYTES: usize = 1 << 24;
 const COPIES_PER_BYTE: usize = 64;
 
-/// Reads one value after the other.
+/// A reader of consecutive Fressian values.
 pub(crate) struct Fressian<'a> {
     /// The file up to the end of the data.
     bytes: &'a [u8],
     pub(crate) at: usize,
-    /// Values that may come again; none where one is being read.
+    /// The value cache. An entry is `None` while its value is still being read.
     values: Vec<Option<Value>>,
-    /// Tags that may come again, with their numbers of components.
+    /// The tag cache, with each tag's number of components.
     tags: Vec<(String, usize)>,
     copies_left: usize,
-    /// The first struct that could not be understood; null stands in its place.
+    /// The error for the first struct that could not be decoded. The struct itself is read as null.
     pub(crate) unknown: Option<Box<Misread>>,
 }
 
-/// A value that is made of those that follow.
+/// A composite value whose components are still being read.
 struct Frame {
     parts: Vec<Value>,
     left: usize,
@@ -46,7 +46,7 @@ struct Frame {
 enum To {
     List,
     Struct(Cow<'static, str>),
-    /// One value, which is kept at this place.
+    /// A single value, to be cached at this index.
     Kept(usize),
 }
 
@@ -57,7 +57,7 @@ enum Form {
 }
 
 impl<'a> Fressian<'a> {
-    /// The values that begin at `at` and end with `bytes`.
+    /// Reads the values from offset `at` to the end of `bytes`.
     pub(crate) fn new(bytes: &'a [u8], at: usize) -> Fressian<'a> {
         let copies_left = COPIES_BYTES.saturating_add(COPIES_PER_BYTE.saturating_mul(bytes.len() - at));
         Fressian { bytes, at, values: Vec::new(), tags: Vec::new(), copies_left, unknown: None }
@@ -118,7 +118,7 @@ impl<'a> Fressian<'a> {
                 let value = frame.parts.pop().unwrap_or_default();
                 let copy = copy(&value, DEPTH_MAX - depth, &mut self.copies_left);
                 let copy = copy.ok_or_else(|| Misread::new(self.at, too_deep(), "too much that repeats"))?;
-                // The places may have been cleared since.
+                // The cache may have been cleared in the meantime.
                 if let Some(kept) = self.values.get_mut(place) {
                     *kept = Some(copy);
                 }
@@ -135,11 +135,11 @@ impl<'a> Fressian<'a> {
         }
     }
 
-    /// What the next byte begins, inside so many others.
+    /// Reads the next code and the form that it begins, at nesting depth `depth`.
     fn form(&mut self, depth: usize) -> Parse<Form> {
         let mut start = self.at;
         let mut code = self.byte()?;
-        // A footer, whose checksum repeats that of the block, or the byte that clears both lists.
+        // Skip a footer (its checksum is redundant with the block's) or a cache reset. Both clear the two caches.
         while matches!(code, 0xCF | 0xFE) {
             self.take(if code == 0xCF { 11 } else { 0 })?;
             self.values.clear();
@@ -197,7 +197,7 @@ impl<'a> Fressian<'a> {
             0xF7 => Form::Value(Value::Null),
             0xF9 => {
                 let single = f32::from_be_bytes(*self.array()?);
-                // As it is printed: 0.1 stays 0.1.
+                // Convert via the printed form, so that 0.1 stays 0.1.
                 Form::Value(double(single.to_string().parse().unwrap_or(f64::NAN)))
             }
             0xFA => Form::Value(double(f64::from_be_bytes(*self.array()?))),
@@ -240,7 +240,8 @@ impl<'a> Fressian<'a> {
         self.array::<1>().map(|byte| byte[0])
     }
 
-    /// An integer of up to 7 more bytes has its highest bits in the code, around a middle one that stands for zero.
+    /// Decodes a packed integer. The code holds the highest bits, as an offset from the code for zero, and the
+    /// remaining bytes follow it.
     fn integer_of(&mut self, code: u8) -> Parse<i64> {
         let (zero, more) = match code {
             0x00..=0x3F => return Ok(code.into()),
@@ -257,7 +258,7 @@ impl<'a> Fressian<'a> {
         Ok(self.take(more)?.iter().fold(high, |n, &byte| n << 8 | i64::from(byte)))
     }
 
-    /// A length or a place.
+    /// Reads a length or a cache index.
     fn count(&mut self) -> Parse<usize> {
         let start = self.at;
         let count = match self.byte()? {
@@ -267,13 +268,13 @@ impl<'a> Fressian<'a> {
         count.ok_or_else(|| Misread::new(start, "a length: an integer from 0", "another value"))
     }
 
-    /// The length that a code holds if it is one of the `short` ones from `first` on, or that follows it.
+    /// Reads a length. The `short` codes starting at `first` encode it directly; after any other code it follows.
     fn len(&mut self, code: u8, first: u8, short: u8) -> Parse<usize> {
         if code - first < short { Ok(usize::from(code - first)) } else { self.count() }
     }
 
-    /// Bytes or text, which may come in chunks: from `first` on there are eight codes for short ones, one for a chunk
-    /// that others follow, and one for the last.
+    /// Reads bytes or text, which may be split into chunks. Starting at `first` there are eight codes for short
+    /// lengths, one for a non-final chunk, and one for the final chunk.
     fn chunks(&mut self, mut code: u8, first: u8) -> Parse<Vec<u8>> {
         let mut whole = Vec::new();
         loop {
@@ -317,7 +318,7 @@ fn double(n: f64) -> Value {
     Number::from_f64(n).map_or_else(|| special.into(), Value::Number)
 }
 
-/// Java writes each half of a character beyond 16 bits by itself.
+/// Decodes Java's variant of UTF-8, which encodes each half of a surrogate pair separately.
 fn from_java(mut bytes: &[u8]) -> Option<String> {
     let mut units = Vec::new();
     while let Some((&first, rest)) = bytes.split_first() {
@@ -334,13 +335,13 @@ fn from_java(mut bytes: &[u8]) -> Option<String> {
     Some(String::from_utf16_lossy(&units))
 }
 
-/// A copy, if it has at most so many levels and takes at most so many bytes.
+/// Clones a value if it nests at most `levels` deep and takes at most `left` bytes. Deducts its size from `left`.
 fn copy(value: &Value, levels: usize, left: &mut usize) -> Option<Value> {
     *left = spend(value, levels, *left)?;
     Some(value.clone())
 }
 
-/// What is left of so many bytes.
+/// `left` minus the size of the value. `None` if the value is too large or too deeply nested.
 fn spend(value: &Value, levels: usize, left: usize) -> Option<usize> {
     let left = left.checked_sub(size_of::<Value>())?;
     match value {

@@ -1,4 +1,4 @@
-//! The structs that Fressian, Clojure and Jepsen write, as the JSON that the same values in EDN give.
+//! Converts the structs that Fressian, Clojure and Jepsen write into the same JSON that the equivalent EDN gives.
 
 use serde_json::{Map, Number, Value};
 
@@ -8,7 +8,7 @@ use super::edn::printed;
 /// The fields of `jepsen.history.Op` before the map of all others.
 const OP: [&str; 6] = ["index", "time", "type", "process", "f", "value"];
 
-/// The value that this tag makes of its components; none if it is not known or has others.
+/// Builds the value of a tagged struct. `None` if the tag is unknown or has unexpected components.
 pub(crate) fn value(tag: &str, mut parts: Vec<Value>) -> Option<Value> {
     if tag == "jepsen.history.Op" {
         let more = parts.pop()?;
@@ -20,7 +20,7 @@ pub(crate) fn value(tag: &str, mut parts: Vec<Value>) -> Option<Value> {
     let parts = (parts.next()?, parts.next());
     Some(match (tag, parts) {
         ("map", (Value::Array(entries), None)) => Value::Object(map(entries)?),
-        // An empty set has no elements at all.
+        // An empty set is written with null instead of a list of elements.
         ("set" | "persistent-hash-set" | "persistent-sorted-set", (Value::Null, None)) => {
             Value::Array(Vec::new())
         }
@@ -61,7 +61,7 @@ pub(crate) fn value(tag: &str, mut parts: Vec<Value>) -> Option<Value> {
     })
 }
 
-/// Under which a reference to a block has its number.
+/// The object key under which a block reference stores the block's number.
 const BLOCK: &str = "block-ref";
 
 /// The number of the block that a value refers to.
@@ -76,7 +76,7 @@ fn object_of(value: Value) -> Option<Map<String, Value>> {
     }
 }
 
-/// Keys and values in turn.
+/// Builds a map from alternating keys and values.
 fn map(entries: Vec<Value>) -> Option<Map<String, Value>> {
     let (mut map, mut entries) = (Map::new(), entries.into_iter());
     while let Some(key) = entries.next() {
@@ -85,8 +85,8 @@ fn map(entries: Vec<Value>) -> Option<Map<String, Value>> {
     Some(map)
 }
 
-/// An integer of any length in two's complement. Beyond 64 bits it is the string of its digits, beyond 128 in
-/// hexadecimal.
+/// Decodes a two's-complement integer of any length. Beyond 64 bits the result is a decimal string, and beyond 128 bits
+/// a hexadecimal string.
 fn integer(hex: &str) -> Option<Value> {
     if hex.len() > 32 {
         return Some(format!("0x{hex}").into());

@@ -12,8 +12,8 @@ enum Frame {
     Object(Map<String, Value>, String),
 }
 
-/// The next value. An integer beyond 64 bits becomes the string of its digits, as in [`edn`](super::edn): a
-/// floating-point number would be one with its neighbours.
+/// The next value. An integer beyond 64 bits becomes the string of its digits, as in [`edn`](super::edn), because a
+/// floating-point number could not be distinguished from its neighbours.
 pub(crate) fn value(c: &mut Cursor<'_>, depth_max: usize) -> Parse<Value> {
     let mut stack = Vec::new();
     loop {
@@ -134,7 +134,7 @@ pub(crate) fn string<'a>(c: &mut Cursor<'a>, expected: &'static str) -> Parse<Co
     quoted(c, expected, true)
 }
 
-/// As [`string`]; control characters may stand in it unless it is `strict`.
+/// As [`string`], but allows unescaped control characters unless `strict` is set.
 pub(crate) fn quoted<'a>(c: &mut Cursor<'a>, expected: &'static str, strict: bool) -> Parse<Cow<'a, str>> {
     c.expect(b'"', expected)?;
     let start = c.at;
@@ -254,14 +254,15 @@ pub(crate) fn small_integer(text: &[u8]) -> Option<(i64, usize)> {
     Some((if negative { -n } else { n }, start + at))
 }
 
-/// The number that these bytes begin with, and how many digits it has: all of them at once, in one machine word.
+/// Parses the leading digits of these bytes in parallel within one machine word. Returns the number and the digit
+/// count.
 #[inline(always)]
 fn leading_digits(bytes: [u8; 8]) -> (i64, usize) {
     let digits = u64::from_le_bytes(bytes) ^ 0x3030_3030_3030_3030;
-    // The high bit of a byte that is no digit. What carries into a byte comes from one that is none.
+    // Set the high bit of each non-digit byte. Only a non-digit can carry into the next byte.
     let others = (digits | digits.wrapping_add(0x7676_7676_7676_7676)) & 0x8080_8080_8080_8080;
     let len = others.trailing_zeros() / 8;
-    // The first digit, which weighs most, is the lowest byte: the zeros that are missing come in there.
+    // The most significant digit is in the lowest byte, so the shift inserts leading zeros there.
     let digits = digits.checked_shl(64 - 8 * len).unwrap_or(0);
     let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
     let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;

@@ -1,5 +1,5 @@
-//! Values as most writers give them: arrays of integers, short names and nulls. They are copied as JSON text, and never
-//! become a [`serde_json::Value`].
+//! A fast path for *plain* values, which most writers produce: arrays of integers, short names and nulls. These are
+//! copied as JSON text without building a [`serde_json::Value`].
 
 use super::cursor::DEPTH_MAX;
 use super::json::small_integer;
@@ -12,11 +12,11 @@ pub(crate) enum Language {
     Edn,
 }
 
-/// Appends the value at the start of `text`, if it is a plain one, to `out`, as `serde_json` would write it: no white
-/// space, ASCII strings without escapes, integers of at most 17 digits, no objects. Returns the length of what was
-/// read; where that is `None`, the caller takes back what was appended.
+/// If `text` starts with a plain value, appends it to `out` as `serde_json` would write it, without white space. Plain
+/// means ASCII strings without escapes, integers of at most 17 digits, and no objects. Returns the number of bytes
+/// read. After `None`, the caller must discard what was appended.
 ///
-/// The text behind it is not looked at: a value is whole only if it cannot go on there.
+/// The text after the value is not examined, so the caller must check that the value really ends there.
 pub(crate) fn copy(text: &[u8], language: Language, out: &mut Vec<u8>) -> Option<usize> {
     if let Some(string) = quoted(text) {
         out.extend_from_slice(&text[..string.len() + 2]);
@@ -61,11 +61,11 @@ pub(crate) fn copy(text: &[u8], language: Language, out: &mut Vec<u8>) -> Option
     }
 }
 
-/// A text on its way into another, which takes long pieces of it as they are.
+/// Copies a text to `out` with small edits, moving unchanged stretches in bulk.
 struct Copy<'a> {
     text: &'a [u8],
     at: usize,
-    /// Where the piece begins that is not in `out` yet.
+    /// The start of the stretch that has not been copied to `out` yet.
     from: usize,
     out: &'a mut Vec<u8>,
 }
@@ -76,13 +76,13 @@ impl Copy<'_> {
         self.from = self.at;
     }
 
-    /// Appends what does not stand in the text.
+    /// Appends bytes that are not in the text.
     fn put(&mut self, bytes: &[u8]) {
         self.flush();
         self.out.extend_from_slice(bytes);
     }
 
-    /// Leaves out so many bytes of the text.
+    /// Omits the next `len` bytes of the text.
     fn skip(&mut self, len: usize) {
         if len > 0 {
             self.flush();
@@ -91,7 +91,7 @@ impl Copy<'_> {
         }
     }
 
-    /// Leaves out what only separates; whether there was any.
+    /// Omits spaces, and commas in EDN. Returns whether there were any.
     fn skip_blank(&mut self, language: Language) -> bool {
         let is_blank = |b: &&u8| **b == b' ' || language == Language::Edn && **b == b',';
         let len = self.text[self.at..].iter().take_while(is_blank).count();
@@ -99,7 +99,7 @@ impl Copy<'_> {
         len > 0
     }
 
-    /// Takes a value that is no array.
+    /// Copies a value that is not an array.
     fn scalar(&mut self, language: Language) -> Option<()> {
         let rest = &self.text[self.at..];
         let word = |word: &[u8]| rest.starts_with(word).then_some(word.len());
@@ -156,7 +156,7 @@ pub(crate) fn as_str(name: &[u8]) -> Option<&str> {
     })
 }
 
-/// The client at the start of `text`, and how long its number is.
+/// The client id at the start of `text`, and its length in bytes.
 #[inline]
 pub(crate) fn client(text: &[u8]) -> Option<(Process, usize)> {
     let (n, len) = small_integer(text)?;
@@ -164,7 +164,7 @@ pub(crate) fn client(text: &[u8]) -> Option<(Process, usize)> {
     Some((Process::Client(id), len))
 }
 
-/// The name of a client at the start of `text`, and how long it is there.
+/// The client name at the start of `text`, and its length including the quotes or colon.
 pub(crate) fn client_name(text: &[u8], language: Language) -> Option<(&str, usize)> {
     let (name, marks) = match text {
         [b':', rest @ ..] if language == Language::Edn => (name(rest)?, 1),
@@ -174,7 +174,7 @@ pub(crate) fn client_name(text: &[u8], language: Language) -> Option<(&str, usiz
     Some((name, name.len() + marks))
 }
 
-/// The integer from 0 at the start of `text`, and its length. Nanoseconds since 1970 have 19 digits.
+/// The non-negative integer at the start of `text`, and its length. Nanoseconds since 1970 have 19 digits.
 #[inline]
 pub(crate) fn natural(text: &[u8]) -> Option<(u64, usize)> {
     if let Some((n, len)) = small_integer(text) {

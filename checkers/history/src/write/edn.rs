@@ -10,13 +10,13 @@ use crate::{History, OpRef, Process};
 /// Text is handed to the output in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Micro-operations of a transaction, which Elle knows by these keywords.
+/// The micro-operations that Elle expects as keywords.
 const MICRO_OPS: [&str; 3] = ["append", "r", "w"];
 
-/// Writes a history as EDN that Jepsen's tools read: one map a line.
+/// Writes a history as EDN that Jepsen's tools can read, with one map per line.
 ///
-/// Types, functions, errors that look like a name and micro-operations are keywords; other strings stay strings.
-/// Keys of maps that look like an integer or a name become one.
+/// Types, functions, micro-operations and errors that look like names are written as keywords; other strings stay
+/// strings. Map keys that look like integers or names are written as integers or keywords.
 pub fn write_edn(history: &History, mut out: impl Write) -> io::Result<()> {
     let mut text = String::with_capacity(2 * PIECE_BYTES);
     for op in history.iter() {
@@ -83,7 +83,7 @@ enum Frame<'a> {
     Map(map::Iter<'a>),
 }
 
-/// Writes without recursion: a client may return what nests deeply.
+/// Writes a value without recursion, because a client may return a deeply nested one.
 fn write_value(out: &mut String, value: &Value) {
     let mut stack = Vec::new();
     let mut next = Some(value);

@@ -9,7 +9,7 @@ use crate::read::formats::jsonl::HEADER;
 use crate::store::value::write_integer;
 use crate::{History, Keying, Op, Origin, Process, Raw, Type};
 
-/// A frame is closed when its text reaches this.
+/// A frame is closed when its text reaches this size.
 const FRAME_BYTES: usize = 64 << 10;
 
 /// The text of a history of a million events shrinks to a tenth at this level, at several hundred MB/s.
@@ -17,9 +17,9 @@ const LEVEL: i32 = 1;
 
 /// Appends events as JSON lines in independent zstd frames, each handed to the output in one write.
 ///
-/// After a crash the file is readable up to its last whole frame; call [`flush`](JsonlWriter::flush) at least each
-/// second to bound what may be lost. Once a write has failed the writer refuses all others: what followed a broken
-/// frame could not be read.
+/// After a crash the file is readable up to its last complete frame; call [`flush`](JsonlWriter::flush) at least once
+/// per second to bound the loss. After a failed write all further writes fail, because data after a broken frame would
+/// be unreadable.
 pub struct JsonlWriter<W: Write> {
     out: W,
     text: Vec<u8>,
@@ -29,7 +29,7 @@ pub struct JsonlWriter<W: Write> {
 }
 
 impl<W: Write> JsonlWriter<W> {
-    /// A writer of a new history to `out`, which needs no buffer of its own.
+    /// Creates a writer for a new history. `out` does not need to be buffered.
     pub fn new(out: W) -> io::Result<JsonlWriter<W>> {
         let mut compressor = Compressor::new(LEVEL)?;
         compressor.set_parameter(CParameter::ChecksumFlag(true))?;
@@ -50,7 +50,7 @@ impl<W: Write> JsonlWriter<W> {
         Ok(writer)
     }
 
-    /// Appends an event. Its `index` is ignored: the position decides. Writes if that fills the frame.
+    /// Appends an event, and writes the frame if it is then full. The event's `index` is replaced by its position.
     pub fn push(&mut self, op: &Op) -> io::Result<()> {
         let head = Head {
             index: self.next_index,
@@ -85,7 +85,7 @@ impl<W: Write> JsonlWriter<W> {
 }
 
 impl<W: Write> Drop for JsonlWriter<W> {
-    /// Writes what is left. The error is lost: call [`flush`](JsonlWriter::flush) to see it.
+    /// Flushes the remaining events and ignores any error. Call [`flush`](JsonlWriter::flush) first to see errors.
     fn drop(&mut self) {
         if !self.failed {
             let _ = self.flush();
@@ -93,7 +93,7 @@ impl<W: Write> Drop for JsonlWriter<W> {
     }
 }
 
-/// Writes a history as plain JSON lines. What is to be said of the whole goes before them, where there is something.
+/// Writes a history as uncompressed JSON lines, preceded by a header line if the history has metadata.
 pub fn write_jsonl(history: &History, mut out: impl Write) -> io::Result<()> {
     let mut text = Vec::with_capacity(FRAME_BYTES * 2);
     write_header(history, &mut text);
