@@ -1,18 +1,19 @@
-//! Convergence: when all is quiet, all replicas say the same.
+//! Convergence: once updates stop, all replicas return the same state.
 //!
-//! **Operations.** `read` returns what a process's replica holds; everything else is an update. *Final reads* are those
-//! that began after the last event of an update; the last one of each process counts. Lists are compared without
-//! their order, all else as it is. Jepsen has no such checker; Maelstrom's `broadcast` and `g-set` workloads judge
-//! final reads in this way.
+//! **Operations.** `read` returns the state of a process's replica; every other function is an update. *Final reads*
+//! are the reads that began after the last update event; only the last one of each process counts. Lists are compared
+//! ignoring order, and other values exactly. Jepsen has no such checker; Maelstrom's `broadcast` and `g-set` workloads
+//! judge final reads in this way.
 //!
 //! **Failures.**
-//! - `divergence`: a process's final read differs from the most common one (of several, from the one that ended first);
-//! - `lost-update`: a final read is a list that lacks an element that an acknowledged `add` added, and that nobody
-//!   tried to `remove`.
+//! - `divergence`: a process's final read differs from the most common one (on a tie, the one that completed first);
+//! - `lost-update`: a final read is a list that lacks the element of an acknowledged `add`, although no operation tried
+//!   to `remove` it.
 //!
-//! [`counter`](super::counter) compares final counters with their adds. An update of unknown outcome may show or not,
-//! but in all replicas alike. Where the recorder marks final reads, no earlier one counts. Unknown if fewer than two
-//! processes have a final read, unless only one has tried to read. One pass, and one over the final reads.
+//! [`counter`](super::counter) compares final counters with their adds. An indeterminate update may or may not be
+//! visible, but all replicas must agree. If the recorder marks final reads, no earlier read counts. The verdict is
+//! unknown if fewer than two processes have a final read, unless only one process tried to read. The check takes one
+//! pass over the history and one over the final reads.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -116,7 +117,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     Ok(verdict.stat("final_reads", finals.len()).stat("updates", updates.count))
 }
 
-/// An element of one read that the other lacks, in a sentence, where the list is too long to be shown.
+/// If the list that `read` returned is too long to print, a sentence that names one of its elements that `other` lacks.
 fn lacking(calls: &Calls<'_>, read: u32, other: u32) -> Option<String> {
     let list = Some(returned(calls, read)).filter(|&list| brief(list).ends_with('…'))?;
     let text = |item: Raw<'_>| item.to_value().to_string();
@@ -125,7 +126,7 @@ fn lacking(calls: &Calls<'_>, read: u32, other: u32) -> Option<String> {
     Some(format!("{} has {}, which {} lacks", calls.did(read), brief(element), calls.did(other)))
 }
 
-/// What a read returned.
+/// The value that a read returned.
 fn returned<'a>(calls: &Calls<'a>, read: u32) -> Raw<'a> {
     calls.call(read).output().map_or(Raw::Null, |(told, _)| told)
 }
@@ -134,14 +135,14 @@ fn returned<'a>(calls: &Calls<'a>, read: u32) -> Raw<'a> {
 #[derive(Default)]
 struct Updates {
     ids: Interner,
-    /// By element: an acknowledged add of it, or `NONE`; and whether somebody tried to remove it.
+    /// For each element: an acknowledged add of it (or `NONE`), and whether any operation tried to remove it.
     added: Vec<u32>,
     removed: Vec<bool>,
     last: HashMap<Process, u32, FastBuild>,
-    /// The event after the last of an update.
+    /// The index just after the last update event.
     quiet: u32,
     count: usize,
-    /// Whether a read returned something that is neither a list nor null: it is of no set.
+    /// Whether a read returned neither a list nor null, which shows that the object is not a set.
     others: bool,
 }
 
@@ -190,7 +191,7 @@ impl Updates {
         id
     }
 
-    /// The value that a read returned. Null is the empty set where elements are added.
+    /// The value that a read returned. If the history adds elements, null is treated as the empty set.
     fn output<'a>(&self, calls: &Calls<'a>, read: u32) -> Raw<'a> {
         match returned(calls, read) {
             Raw::Null if !self.others && !self.added.is_empty() => Raw::Text(b"[]"),
@@ -198,7 +199,7 @@ impl Updates {
         }
     }
 
-    /// The elements of a list, sorted; of anything else itself, after a mark that no element has.
+    /// A comparable form of a value: the sorted element ids of a list, or else `NONE` followed by the value's id.
     fn state(&mut self, told: Raw<'_>) -> Vec<u32> {
         let Some(items) = told.items() else { return vec![NONE, self.element(told) as u32] };
         let mut state: Vec<u32> = items.map(|item| self.element(item) as u32).collect();

@@ -1,17 +1,17 @@
 //! Counters: every read is between what was certainly added and what may have been added.
 //!
-//! **Operations** (`jepsen.checker/counter`): `add n` (1 where no number is given) and `read`, which returns the
-//! number. The counter starts at 0. With [`Counter::independent`] every value is `[key, value]`, and each key is a
-//! counter of its own.
+//! **Operations** (`jepsen.checker/counter`): `add n` (1 if no number is given) and `read`, which returns the number.
+//! The counter starts at 0. With [`Counter::independent`] every value is `[key, value]`, and each key is a separate
+//! counter.
 //!
 //! **Failure.** A read is `too-low` if it is below the sum of the adds that it must have seen, and `too-high` if it is
-//! above what could have been added. An acknowledged add that completed before the read began counts in full. One that
-//! failed, or began after the read had ended, does not count. Any other may count or not: one that ran beside the read,
-//! or one of unknown outcome that began before the read ended. Jepsen allows no negative adds; here they widen the
-//! bounds on the other side, and for non-negative ones the bounds are Jepsen's.
+//! above the sum of the adds that it could have seen. An add that was acknowledged before the read began must count. An
+//! add that failed, or began after the read ended, must not. Any other add may or may not count: one that is concurrent
+//! with the read, or an indeterminate one that began before the read ended. Jepsen allows no negative adds; here they
+//! widen the opposite bound. With only non-negative adds the bounds are the same as Jepsen's.
 //!
-//! The bounds are necessary, not sufficient: each read is judged alone. `linearizable-counter` judges all together, at
-//! a higher price. This one takes one pass.
+//! The bounds are necessary but not sufficient, because each read is judged in isolation. `linearizable-counter` judges
+//! all reads together, at a higher cost. This checker takes one pass.
 
 use std::collections::HashMap;
 
@@ -115,8 +115,8 @@ impl Sums {
     }
 }
 
-/// One counter. Every non-failed add is in `possible` when it begins, and moves into `acknowledged` when it is
-/// acknowledged.
+/// The sums of one counter. An add that does not fail is counted in `possible` at its invocation, and also in
+/// `acknowledged` at its acknowledgement.
 #[derive(Clone, Copy, Debug, Default)]
 struct Adds {
     acknowledged: Sums,
@@ -128,7 +128,7 @@ struct Bounds<'a> {
     independent: bool,
     keys: Interner,
     counters: Vec<Adds>,
-    /// What was acknowledged when each open read began, by its invocation.
+    /// The acknowledged sums at the start of each open read, keyed by the read's invocation.
     open: HashMap<u32, Sums, FastBuild>,
     /// The value that each counter begins with.
     initial: i128,
@@ -195,7 +195,7 @@ impl<'a> Pass<'a> for Bounds<'a> {
 }
 
 impl Bounds<'_> {
-    /// The counter that an operation is on, its key, and what it did.
+    /// The counter that an operation targets, its key, and the operation without the key.
     #[inline(always)]
     fn counter<'e>(&mut self, call: Call<'e>) -> Result<(&mut Adds, Option<Raw<'e>>, RawCall<'e>), Stop> {
         let (key, call) = call.on(self.independent)?;
@@ -227,7 +227,7 @@ fn sentence(calls: &Calls<'_>, read: Call<'_>, value: i64, bound: &str, n: i128,
     format!("{} returned {value}, but {bound} {n} had been added{advice}", calls.did(read.at()))
 }
 
-/// The read, and as few acknowledged adds of that sign as already contradict it, the largest first.
+/// The witness: the read, and the fewest acknowledged adds of this sign that contradict it, largest first.
 fn adds(calls: &Calls<'_>, read: Call<'_>, key: Option<Raw<'_>>, value: i64, sign: i128) -> Vec<u32> {
     let counts = |call: &Call<'_>| call.f() == "add" && call.acknowledged() < read.at();
     let all = calls.iter().filter(counts).filter_map(|call| {

@@ -1,11 +1,11 @@
 //! Leader election: no term has two leaders.
 //!
-//! **Operations.** `read`, which returns the leader that a node knows, and its term: `{"term": 5, "leader": "n2"}`.
-//! Terms are integers; epochs, views and fencing tokens are the same by other names. Other functions are left out.
-//! Jepsen has no such checker.
+//! **Operations.** `read` returns the leader according to one node, and its term: `{"term": 5, "leader": "n2"}`. Terms
+//! are integers; epochs, views and fencing tokens are equivalent. Other functions are ignored. Jepsen has no such
+//! checker.
 //!
-//! **Failure.** `two-leaders`: two acknowledged reads name different leaders of one term, whenever they were made. An
-//! old leader that nobody has told is no failure: its term is an older one. One pass.
+//! **Failure.** `two-leaders`: two acknowledged reads, at any times, name different leaders for the same term. A
+//! deposed leader that has not yet noticed is not a failure, because its term is older. The check takes one pass.
 
 use std::collections::HashMap;
 
@@ -57,7 +57,8 @@ impl Checker for Election {
         true
     }
 
-    /// Stats: `terms` that a leader was seen in, and `two_leaders`, how many reads named another one than the first.
+    /// Stats: `terms` (terms in which a leader was seen) and `two_leaders` (reads that contradict a term's first
+    /// leader).
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         judged(NAME, Order::Any, history, budget, judge)
     }

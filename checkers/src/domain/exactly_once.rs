@@ -1,19 +1,20 @@
-//! Exactly once: what was submitted is processed, and not twice.
+//! Exactly-once processing: every submitted job is processed, and none twice.
 //!
-//! **Operations.** `submit id` hands in work. What became of it is seen in two ways, of which a history may have either
-//! or both: `process id` is a worker that says that it did the work, and `read` returns the list of the ids of all that
-//! was done, as often as it was done. An id may be submitted again, as clients do that retry: it is the same work.
-//! Jepsen has no such checker.
+//! **Operations.** `submit id` submits a job. Its processing can be observed in two ways, and a history may have either
+//! or both: with `process id` a worker reports that it did the job, and `read` returns the ids of all finished jobs,
+//! once per execution. A client that retries may submit an id again; it is still the same job. Jepsen has no such
+//! checker.
 //!
 //! **Failures.**
-//! - `lost`: the last read (that began last) lacks an id whose submission was acknowledged, or that another read had,
-//!   before the read began: so read when all is done;
-//! - `duplicate`: two `process` of one id were acknowledged, or a read has it twice;
-//! - `phantom`: an id was processed or read that nobody had begun to submit;
-//! - `aborted`: the same, but a submission of it had failed.
+//! - `lost`: the read that began last lacks an id that, before that read began, was acknowledged or returned by another
+//!   read. So make sure to read after all jobs are done;
+//! - `duplicate`: two `process` operations for one id were acknowledged, or a read contains an id twice;
+//! - `phantom`: an id was processed or read before any submission of it had begun;
+//! - `aborted`: like `phantom`, but a submission of the id had failed.
 //!
-//! A `process` of unknown outcome may or may not have been. Where there is no read, work that nobody says to have done
-//! makes the verdict unknown, for it may yet be done. One pass, and one over the ids.
+//! An indeterminate `process` may or may not have happened. If there is no read, an acknowledged job that no worker has
+//! reported makes the verdict unknown, because it may still be processed. The check takes one pass over the history and
+//! one over the ids.
 
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
@@ -78,7 +79,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     Ok(verdict.stat("submitted", submitted).stat("acknowledged", acknowledged).stat("done", done))
 }
 
-/// One id.
+/// The state of one job id.
 #[derive(Clone, Copy)]
 struct Work {
     /// The first submission that did not fail, and the last that did.
@@ -87,9 +88,9 @@ struct Work {
     /// The submission that was acknowledged first, and its acknowledgement.
     by: u32,
     acknowledged: u32,
-    /// Who processed it first.
+    /// The first `process` operation for this id.
     processed: u32,
-    /// The read that had it first, its completion, and 1 + the number of the last read that has it.
+    /// The first read that contained the id, that read's completion, and the number (from 1) of the last such read.
     reader: u32,
     read: u32,
     seen: u32,
@@ -181,7 +182,7 @@ impl<'a> Works<'a> {
         &mut self.works[id]
     }
 
-    /// Says so if an id was done that nobody had submitted.
+    /// Reports an anomaly if an id was processed or read without a submission that could have taken effect.
     fn submitted(&mut self, at: u32, id: Raw<'a>) {
         let work = *self.work(id);
         if work.submit != NONE {
@@ -229,7 +230,7 @@ impl<'a> Works<'a> {
         self.submitted(at, id);
     }
 
-    /// Finds what was lost. Says why more may be.
+    /// Reports the lost jobs. Returns a reason if the verdict cannot be decided.
     fn finish(&mut self) -> Option<String> {
         let open = self.works.iter().filter(|work| work.acknowledged != NONE && !work.done()).count();
         let Some((last, _)) = self.last else {

@@ -1,20 +1,21 @@
-//! Locks with fencing tokens: tokens grow, and nothing is written with an old one.
+//! Locks with fencing tokens: tokens increase, and no write with a stale token is accepted.
 //!
-//! **Operations.** `acquire` returns a token, an integer or an object with one in the field `token`; `release` gives
-//! the lock back; `write`, with a token or an object that has one, writes to a store that should refuse old tokens.
-//! Jepsen has such locks in its Hazelcast tests (there the field is `fence`) and judges them as a model; the rules here
-//! are Kleppmann's, *How to do distributed locking*, 2016. An `acquire` that returns null has no token and is judged as
-//! a plain lock.
+//! **Operations.** `acquire` returns a token: an integer, or an object with an integer in the field `token`. `release`
+//! releases the lock. `write` takes a token in either form and writes to a store that should reject stale tokens.
+//! Jepsen's Hazelcast tests have such locks (with the field `fence`) and check them against a sequential specification;
+//! the rules here are from Kleppmann, *How to do distributed locking*, 2016. An `acquire` that returns null has no
+//! token and is judged as a plain lock.
 //!
 //! **Failures.**
 //! - `duplicate-token`: two acquires got the same token;
 //! - `token-regression`: an acquire got a lower token than one that had completed before it began;
-//! - `stale-write`: a write was accepted that began after one with a higher token had been accepted;
-//! - `overlapping-holders`: a process got the lock while another certainly held it: from the completion of its
-//!   acquire until it begins a release that does not fail, or an operation of unknown outcome (after which it may
-//!   have lost its session). [`Fencing::leases`] leaves this out where there are tokens, for locks that expire.
+//! - `stale-write`: a write was accepted although it began after a write with a higher token had been accepted;
+//! - `overlapping-holders`: a process got the lock while another certainly held it. A process holds the lock from the
+//!   completion of its acquire until it invokes a release that does not fail, or an indeterminate operation (after
+//!   which it may have lost its session). For locks that expire, [`Fencing::leases`] skips this check if there are
+//!   tokens.
 //!
-//! Operations of unknown outcome got nothing and prove nothing. One pass.
+//! Indeterminate operations return no token and prove nothing. The check takes one pass.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -65,18 +66,18 @@ impl Fencing {
         Fencing { name: "fencing", field: "token".into(), leases: false }
     }
 
-    /// With tokens in this field.
+    /// Sets the name of the field that holds the token.
     pub fn field(self, field: impl Into<String>) -> Fencing {
         Fencing { field: field.into(), ..self }
     }
 
-    /// A lock that expires: several may believe that they hold it, so only tokens are judged. A lock without tokens has
-    /// one holder all the same, for nothing else protects what it guards.
+    /// Treats the lock as a lease that can expire. Several processes may then believe that they hold it, so only tokens
+    /// are checked. A lock without tokens must still have a single holder, because nothing else protects the resource.
     pub fn leases(self) -> Fencing {
         Fencing { leases: true, ..self }
     }
 
-    /// With this name in its verdicts.
+    /// Sets the checker name that appears in verdicts.
     pub(super) fn named(self, name: &'static str) -> Fencing {
         Fencing { name, ..self }
     }
@@ -117,7 +118,7 @@ impl Checker for Fencing {
     }
 }
 
-/// The highest token of the operations that have completed, and what it was when each open one began.
+/// The highest token among completed operations, and its value at the start of each open operation.
 #[derive(Default)]
 struct Highest {
     now: Option<(i64, u32)>,
@@ -131,7 +132,7 @@ impl Highest {
         }
     }
 
-    /// Takes the token of a completed operation; returns a higher one of an operation before it.
+    /// Records the token of a completed operation. Returns a higher token, if one was seen before the operation began.
     fn complete(&mut self, at: u32, token: i64) -> Option<(i64, u32)> {
         if self.now.is_none_or(|(highest, _)| highest < token) {
             self.now = Some((token, at));
@@ -142,11 +143,11 @@ impl Highest {
 
 struct Locks<'a, 'b> {
     options: &'b Fencing,
-    /// Who got each token first.
+    /// The first acquire that got each token.
     owner: HashMap<i64, u32, FastBuild>,
     acquired: Highest,
     written: Highest,
-    /// The acquires of those who hold the lock now, and the same by process.
+    /// The acquires of the current lock holders: as a set, and by process.
     holders: BTreeSet<u32>,
     held: HashMap<Process, u32, FastBuild>,
     acquires: usize,

@@ -9,26 +9,26 @@ use crate::history::sentence::Part;
 use crate::history::{Raw, quantile};
 use crate::{Anomaly, Budget, History, Type, Valid, Verdict};
 
-/// Anomalies of one kind that are explained; further ones are counted.
+/// The maximum number of anomalies of one kind that are explained. Further ones are only counted.
 pub(super) const EXPLAINED_MAX: usize = 8;
 
-/// Further anomalies whose places are told.
+/// The maximum number of unexplained anomalies whose positions are recorded.
 const PLACED_MAX: usize = 1000;
 
-/// Events of all witnesses, beyond which further anomalies are only counted.
+/// Once the witnesses have this many events in total, further anomalies are only counted.
 const EVENTS_MAX: usize = 100_000;
 
-/// Events of a witness that are told step by step.
+/// The maximum number of witness events that are described as steps.
 const STEPS_MAX: usize = 64;
 
-/// Bytes of a witness's values, up to which it is made smaller.
+/// A witness is minimized only if its values take at most this many bytes.
 const SHRUNK_MAX: usize = 1 << 16;
 
-/// Counts anomalies by kind and explains the first of each.
+/// Counts anomalies by kind and explains the first few of each kind.
 pub(super) struct Findings<'a> {
     checker: &'static str,
     calls: &'a Calls<'a>,
-    /// Every kind that the checker knows, worst first.
+    /// Every kind that the checker can report, worst first.
     kinds: &'static [&'static str],
     counts: Vec<usize>,
     anomalies: Vec<(usize, Anomaly)>,
@@ -54,8 +54,8 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// Counts an anomaly. If it is one of the first of its kind, asks for its sentence and the invocations that show
-    /// it.
+    /// Counts an anomaly. For the first few of each kind, calls `tell` to get the sentence and the invocations of the
+    /// witness.
     pub(super) fn add(
         &mut self,
         kind: &'static str,
@@ -87,7 +87,8 @@ impl<'a> Findings<'a> {
         self.calls
     }
 
-    /// Invalid if anything was found; else unknown if there is a reason; else valid. Its stats are the counts.
+    /// The verdict: invalid if there are anomalies, else unknown if `undecided` is set, else valid. The counts become
+    /// its stats.
     pub(super) fn verdict(mut self, summary: String, undecided: Option<String>) -> Verdict {
         self.anomalies.sort_by_key(|(rank, _)| *rank);
         let anomalies: Vec<Anomaly> = self.anomalies.into_iter().map(|(_, anomaly)| anomaly).collect();
@@ -126,8 +127,8 @@ fn anomaly(
     Anomaly { kind: kind.into(), key: key.cloned(), sentence, witness, steps, edges: Vec::new() }
 }
 
-/// As `calls::judged`, where no operation can be left out of a witness without its kind of anomaly
-/// going: unless they are large. For checkers whose operations may show several anomalies of one kind.
+/// Like `calls::judged`, but minimizes each witness (unless it is large) until removing any operation would lose that
+/// kind of anomaly. This is for checkers in which the same operations may show several anomalies of one kind.
 pub(super) fn judged_minimal(
     name: &str,
     order: Order,
@@ -153,7 +154,7 @@ pub(super) fn judged_minimal(
     verdict.rendered()
 }
 
-/// An anomaly of the same kind that fewer of the operations show.
+/// An anomaly of the same kind whose witness is a proper subset of this one's.
 fn smaller(anomaly: &Anomaly, history: &History, judge: &dyn Fn(&History) -> Verdict) -> Option<Anomaly> {
     let bytes = |&at: &usize| if let Raw::Text(text) = history.get(at).raw() { text.len() } else { 0 };
     if anomaly.witness.iter().map(bytes).sum::<usize>() > SHRUNK_MAX {
@@ -188,7 +189,7 @@ pub(super) fn time(ns: u64) -> String {
 }
 
 impl Calls<'_> {
-    /// Who did an operation.
+    /// The process of an operation, as sentence markup.
     pub(super) fn by(&self, invoke: u32) -> String {
         self.history.get(invoke as usize).actor()
     }
@@ -199,13 +200,13 @@ impl Calls<'_> {
         self.history.moment(call.complete().unwrap_or(call.invoke()).index())
     }
 
-    /// `read by process 3 at 1.500 s`: an operation by its completion.
+    /// Describes an operation by its completion time: `read by process 3 at 1.500 s`.
     pub(super) fn did(&self, invoke: u32) -> String {
         format!("{} by {} at {}", self.call(invoke).f(), self.by(invoke), self.end(invoke))
     }
 }
 
-/// The distribution of times: `{p50, p95, p99, max}` in milliseconds, or null where there is none.
+/// The distribution of durations: `{p50, p95, p99, max}` in milliseconds, or null if there are none.
 pub(super) fn percentiles(times_ns: &mut [u64]) -> Value {
     if times_ns.is_empty() {
         return Value::Null;

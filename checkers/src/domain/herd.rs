@@ -1,11 +1,11 @@
-//! Thundering herds: a value that is cached is not computed more often than its copies grow old.
+//! Thundering herds: a cached value must not be recomputed more often than its cache entry expires.
 //!
-//! **Operations.** `read`, which returns how often the value had been computed when this answer was: an integer that
-//! grows. Other functions are left out. Jepsen has no such checker.
+//! **Operations.** `read` returns an increasing integer: the number of times that the value had been computed when this
+//! result was computed. Other functions are ignored. Jepsen has no such checker.
 //!
-//! **Failure.** `herd`: the value was computed again and again while a copy would have done. If a read that began at
-//! *a* returned *m*, and one that ended at *b* returned *n*, it was computed *n - m* times between *a* and *b*, and all
-//! but one of those times lie a [`lifetime`](Herd::lifetime) apart. One pass.
+//! **Failure.** `herd`: the value was recomputed while a cached copy was still fresh. If a read that began at *a*
+//! returned *m*, and a read that ended at *b* returned *n*, the value was computed *n - m* times between *a* and *b*.
+//! These computations must be at least a [`lifetime`](Herd::lifetime) apart. The check takes one pass.
 
 use std::time::Duration;
 
@@ -49,12 +49,12 @@ impl Default for Herd {
 }
 
 impl Herd {
-    /// The checker for copies that are good for a quarter of a second at least.
+    /// A checker that assumes that a cached copy stays fresh for at least a quarter of a second.
     pub fn new() -> Herd {
         Herd { lifetime_ns: 250_000_000 }
     }
 
-    /// The least time for which a copy is good.
+    /// Sets the minimum time for which a cached copy stays fresh.
     pub fn lifetime(self, lifetime: Duration) -> Herd {
         Herd { lifetime_ns: lifetime.as_nanos() as i128 }
     }
@@ -78,7 +78,7 @@ impl Checker for Herd {
         true
     }
 
-    /// Stats: `reads`, how often the value was `computed`, and `herd`, how many reads show that this was too often.
+    /// Stats: `reads`, `computed` (number of computations) and `herd` (reads that show too many computations).
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         judged(NAME, Order::RealTime, history, budget, |calls| self.judge(calls))
     }
@@ -86,7 +86,7 @@ impl Checker for Herd {
 
 struct Computed<'a> {
     lifetime_ns: i128,
-    /// The read that leaves the least room for later ones: its lifetimes less the time at which it began, and itself.
+    /// The read that bounds later reads most tightly: (count × lifetime − start time, count, invocation).
     first: Option<(i128, i64, u32)>,
     reads: usize,
     last: i64,

@@ -1,16 +1,17 @@
-//! Long forks: two readers who disagree on which of two writes came first.
+//! Long forks: two reads that disagree on which of two writes came first.
 //!
 //! **Operations** (`jepsen.tests.long-fork`): transactions, either a single write `[["w", k, v]]` or reads
 //! `[["r", x, 1], ["r", y, null]]`. Each key is written once, and reads of the same keys form a *group*. Transactions
 //! of another shape are left out.
 //!
-//! **Failures.** `long-fork`: of two reads of one group, the first has a key that the second lacks, and the second one
-//! that the first lacks. Then no order of the two writes explains both. Snapshot isolation forbids it, parallel
-//! snapshot isolation does not. `aborted-read`: a read has a value whose write failed.
+//! **Failures.** `long-fork`: two reads of one group each see a write that the other does not, so no order of the two
+//! writes explains both. Snapshot isolation forbids this; parallel snapshot isolation allows it. `aborted-read`: a read
+//! returned a value whose write failed.
 //!
-//! **Algorithm.** A group has no fork exactly if its reads, in the order of how many keys they have, each have all keys
-//! of the one before. So each read is compared with one other, where Jepsen compares all pairs. A key of which two
-//! values were written or read makes the verdict unknown, as in Jepsen, and so does a value that nobody wrote.
+//! **Algorithm.** Sort the reads of a group by the number of writes that they see. The group has no fork if and only if
+//! each read sees all the writes of the previous one. So each read is compared with one other, whereas Jepsen compares
+//! all pairs. As in Jepsen, the verdict is unknown if two different values of a key were written or read. It is also
+//! unknown if a value was read that no transaction wrote.
 
 use serde_json::Value;
 
@@ -25,7 +26,7 @@ use crate::{Budget, Checker, History, Type, Verdict};
 const NAME: &str = "long-fork";
 const KINDS: [&str; 2] = ["long-fork", "aborted-read"];
 
-/// Groups, or reads of one, between two looks at the budget.
+/// The number of groups, or of reads in one group, between two budget checks.
 const PACE: usize = 1 << 12;
 
 /// Looks for long forks: see the [module](super::long_fork).
@@ -77,7 +78,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     txns.initial = calls.history.initial().map(|initial| txns.values.intern(initial));
     let _held = calls.run(&mut txns)?;
     let mut found = Findings::new(NAME, &KINDS, calls);
-    // Without real time it is not known that the write that did not fail came later.
+    // Without real time, a successful write of the key may have preceded the read.
     let real_time = calls.history.has_real_time();
     let aborted = |key: u32| real_time || txns.keys[key as usize].writer == NONE;
     for &(at, key) in txns.aborted.iter().filter(|(_, key)| aborted(*key)) {
@@ -109,21 +110,21 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
 
 #[derive(Clone, Copy)]
 struct Key {
-    /// Its one value.
+    /// The key's only value.
     value: u32,
-    /// Its write, if that did not fail, and if it did.
+    /// The key's write that did not fail (`writer`), and its first write that did (`failed`).
     writer: u32,
     failed: u32,
-    /// The group of the last read of which it is the first key.
+    /// A cache: the group of the last read that had this key as its first key.
     group: u32,
 }
 
-/// A read of several keys. Those of the same keys are a group.
+/// A read of several keys. Reads of the same keys form a group.
 #[derive(Clone, Copy, Default)]
 struct Read {
     group: u32,
     at: u32,
-    /// Where the bits begin that say which of the group's keys it has.
+    /// The offset of this read's bit set, which marks the keys of the group that it saw as written.
     bits: usize,
 }
 
@@ -136,26 +137,26 @@ struct Txns {
     keys: Vec<Key>,
     /// The keys of each group, four bytes a key.
     groups: Texts,
-    /// How many reads each group has; then where they end.
+    /// The number of reads in each group. `grouped` turns these into the end offsets of the groups.
     ends: Vec<u32>,
     reads: Vec<Read>,
     bits: Vec<u64>,
     aborted: Vec<(u32, u32)>,
     twice: Option<String>,
     writes: usize,
-    /// The keys of the read at hand, and whether it has them.
+    /// The keys of the current read, each with whether it was seen as written.
     row: Vec<(u32, bool)>,
     row_keys: Vec<u8>,
 }
 
-/// The text of a transaction, from its first micro-operation on; none if it is no list.
+/// A scanner positioned at the first micro-operation of a transaction; `None` if the value is not a list.
 fn mops(txn: Raw<'_>) -> Option<Scan<'_>> {
     let Raw::Text(text) = txn else { return None };
     let mut scan = Scan::new(text);
     scan.eat(b'[').then_some(scan)
 }
 
-/// Goes on to the end of a micro-operation from that of its value.
+/// Skips from the end of a micro-operation's value to the end of the micro-operation.
 #[inline]
 fn end(scan: &mut Scan<'_>) -> Option<()> {
     while scan.eat(b',') {
@@ -164,7 +165,7 @@ fn end(scan: &mut Scan<'_>) -> Option<()> {
     scan.eat(b']').then_some(())
 }
 
-/// The key and the value of a transaction that is one write.
+/// The key and the value of a transaction that consists of a single write.
 fn only_write<'a>(mut scan: Scan<'a>) -> Option<(Raw<'a>, Raw<'a>)> {
     if scan.begin_mop()? != Does::Write {
         return None;
@@ -180,7 +181,7 @@ impl<'a> Pass<'a> for Txns {
         let write = |txn| mops(txn).and_then(only_write);
         let Some((id, mut value)) = write(call.input()) else { return Ok(()) };
         if value == Raw::Null {
-            // The server chose it.
+            // The server chose the value.
             value = call.complete().and_then(|end| write(end.raw())).map_or(value, |chosen| chosen.1);
         }
         self.writes += 1;
@@ -245,7 +246,7 @@ impl Txns {
         id
     }
 
-    /// Goes on behind a read: its key, and its value unless that is null; none if it is no read.
+    /// Parses a read micro-operation into its key and its value (`None` for null). Returns `None` if it is not a read.
     #[inline]
     fn read_mop(&mut self, scan: &mut Scan<'_>) -> Option<(u32, Option<u32>)> {
         if scan.begin_mop()? != Does::Read {
@@ -263,7 +264,7 @@ impl Txns {
         Some((key, value))
     }
 
-    /// The key has this value, and must have no other.
+    /// Records the value of a key, and notes a conflict if the key already has a different one.
     fn has_value(&mut self, id: u32, value: u32) {
         let key = &mut self.keys[id as usize];
         if key.value == NONE {
@@ -279,7 +280,7 @@ impl Txns {
         self.twice.get_or_insert_with(why);
     }
 
-    /// Why the verdict is unknown where nothing was found.
+    /// The reason for an unknown verdict, which applies if no anomaly was found.
     fn undecided(&self, reads: usize) -> Option<String> {
         let unwritten = |key: &Key| key.value != NONE && key.writer == NONE && key.failed == NONE;
         let nowhere = || {
@@ -293,7 +294,7 @@ impl Txns {
         self.twice.clone().or_else(nowhere).or_else(unread)
     }
 
-    /// Puts the row into its group.
+    /// Adds the current read (`row`) to its group.
     fn read(&mut self, at: u32) {
         self.row_keys.clear();
         self.row.iter().for_each(|(key, _)| self.row_keys.extend_from_slice(&key.to_ne_bytes()));
@@ -327,10 +328,10 @@ impl Txns {
         grouped
     }
 
-    /// Sorts the reads of a group by how many keys they have, and compares each with the next.
+    /// Sorts the reads of a group by the number of writes that they saw, and compares each with the next.
     fn judge(&self, group: &mut [Read], found: &mut Findings<'_>) {
         let keys = self.groups.text(group[0].group).as_chunks().0;
-        // Which of its group's keys a read has.
+        // The bit set of the keys that a read saw as written.
         let has = |read: Read| &self.bits[read.bits..][..keys.len().div_ceil(64)];
         group.sort_by_key(|read| has(*read).iter().map(|word| word.count_ones()).sum::<u32>());
         for pair in group.windows(2) {

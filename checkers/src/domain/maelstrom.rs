@@ -140,9 +140,9 @@ impl Checker for FinalSum {
     }
 }
 
-/// The verdict if one of these events reads a number that no choice among the adds of unknown outcome gives.
+/// An invalid verdict if one of these reads returned a number that no subset of the indeterminate adds explains.
 fn impossible_sums(calls: &Calls<'_>, reads: &[usize]) -> Option<Verdict> {
-    /// Sums that are kept; with more of them only the bounds are checked.
+    /// The maximum number of possible sums that are tracked. Beyond that, only the bounds are checked.
     const SUMS_MAX: usize = 1 << 14;
     let number = |value: Raw<'_>| if let Raw::Int(n) = value { Some(i128::from(n)) } else { None };
     let adds = || calls.iter().filter(|call| call.f() == "add" && call.kind() != Type::Fail);

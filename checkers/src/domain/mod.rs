@@ -1,18 +1,18 @@
-//! Checkers for what a system is used as: sets, counters, queues, ids, banks, logs, locks.
+//! Checkers for specific uses of a system: sets, counters, queues, ids, banks, logs and locks.
 //!
-//! Each takes one pass or a few over the history and judges it by the promises of that one use. Where Jepsen has such a
-//! checker, the operations and the failures are Jepsen's, so that its histories can be judged; the module says where
-//! this one goes further. What all have in common:
+//! Each checker takes one or a few passes over the history and checks the guarantees of that use. Where Jepsen has an
+//! equivalent checker, the operations and failures are Jepsen's, so that its histories can be checked; each module says
+//! where it goes further. These rules apply to all of them:
 //!
-//! - An operation of unknown outcome may have taken effect at any time from its invocation on, or never. Nothing is
-//!   called wrong that such an operation explains.
-//! - Where operations name keys, the ready-made checkers judge each key alone.
-//! - An anomaly's witness is whole operations, which fail by themselves. Unless its module says otherwise, no operation
-//!   can be left out.
-//! - The verdict is unknown, with the reason, where nothing was judged: no acknowledged read, no final read. So it is
-//!   where it rests on what ended before what began, and the history's format does not tell.
-//! - An operation that was recorded as failed and was seen all the same is an anomaly. Its sentence says that it should
-//!   have been recorded as `info` if it might have taken effect.
+//! - An indeterminate operation may have taken effect at any time after its invocation, or never. Anything that such an
+//!   operation can explain is not reported.
+//! - If operations name keys, the built-in checkers judge each key separately.
+//! - An anomaly's witness consists of whole operations, and fails the check on its own. Unless the module says
+//!   otherwise, it is minimal: no operation can be removed.
+//! - The verdict is unknown, with a reason, if there was nothing to judge (no acknowledged read, no final read). It is
+//!   also unknown if the checker needs the real-time order and the history's format does not record it.
+//! - An operation that was recorded as failed but whose effect was observed is an anomaly. The anomaly's sentence
+//!   advises recording such an operation as `info` if it might have taken effect.
 
 pub mod answered;
 pub mod bank;
@@ -61,7 +61,7 @@ fn set(facts: &Facts) -> SetFull {
     if facts.keyed_sets { SetFull::new().independent() } else { SetFull::new() }
 }
 
-/// The ready-made checkers of this family.
+/// The built-in domain checkers.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "set",

@@ -1,17 +1,16 @@
-//! Monotonic values: what only grows is never seen to shrink.
+//! Monotonic values: a value that only increases must never be seen to decrease.
 //!
 //! **Operations** (`jepsen.faunadb.monotonic`, and the increment-only registers of `jepsen.tests.monotonic-cycle`): any
-//! number of `inc` and `read`, of which the acknowledged ones return an integer, the value that they saw. Null is
-//! skipped, and other functions are left out. With [`Monotonic::timestamped`] they return FaunaDB's
-//! `[timestamp, value]`; then timestamps must not go back either. With [`Monotonic::independent`] every value is
-//! `[key, value]`.
+//! number of `inc` and `read`. When acknowledged, both return the integer that they saw. Null results and other
+//! functions are ignored. With [`Monotonic::timestamped`] they return FaunaDB's `[timestamp, value]`, and timestamps
+//! must not decrease either. With [`Monotonic::independent`] every value is `[key, value]`.
 //!
 //! **Failures.** `process-regression`: a process saw a lower value than it had seen before. `regression`: an operation
-//! saw a lower value than one that had completed before it began, of another process. Jepsen's checks are of the first
-//! kind; [`Monotonic::per_process`] leaves the second out, for systems that promise no real-time order.
+//! saw a lower value than another process's operation that had completed before it began. Jepsen checks only the first
+//! kind. [`Monotonic::per_process`] skips the second, for systems that do not guarantee real-time order.
 //!
-//! Only what was acknowledged was seen, so operations of unknown outcome change nothing, but that a process which goes
-//! on after one is another client. One pass.
+//! Only acknowledged operations observe a value, so indeterminate operations have just one effect: a process that
+//! continues after one counts as a new client. The check takes one pass.
 
 use std::collections::HashMap;
 
@@ -54,22 +53,23 @@ pub struct Monotonic {
 }
 
 impl Monotonic {
-    /// One value that never goes back, for nobody.
+    /// Checks a single value that must never decrease, across all processes.
     pub fn new() -> Monotonic {
         Monotonic::default()
     }
 
-    /// A value that never goes back for one process; another may be behind.
+    /// Requires monotonicity only within each process; one process may lag behind another.
     pub fn per_process(self) -> Monotonic {
         Monotonic { per_process: true, ..self }
     }
 
-    /// Operations return `[timestamp, value]`, both integers or timestamps in text that sort as they should.
+    /// Operations return `[timestamp, value]`. The value is an integer; the timestamp is an integer or a string that
+    /// sorts chronologically.
     pub fn timestamped(self) -> Monotonic {
         Monotonic { timestamped: true, ..self }
     }
 
-    /// Many values: all that operations take and return is `[key, value]`.
+    /// Checks one value per key: all arguments and results are `[key, value]`.
     pub fn independent(self) -> Monotonic {
         Monotonic { independent: true, ..self }
     }
@@ -112,7 +112,7 @@ impl Checker for Monotonic {
     }
 }
 
-/// The highest timestamp and value so far, each with who saw it.
+/// The highest timestamp and value so far, each with the operation that saw it.
 type Highest<'a> = [(Raw<'a>, u32); 2];
 
 const NOTHING: Highest<'_> = [(Raw::Null, NONE); 2];
@@ -121,13 +121,13 @@ const WHAT: [&str; 2] = ["timestamp ", ""];
 struct Values<'a> {
     options: Monotonic,
     keys: Interner,
-    /// By key: what was seen by operations that have completed.
+    /// For each key: the highest values seen by completed operations.
     highest: Vec<Highest<'a>>,
-    /// By client and key: what the client saw.
+    /// For each client and key: the highest values that the client saw.
     mine: HashMap<(Process, u32, u32), Highest<'a>, FastBuild>,
-    /// How many clients each process was before, if any: each ended with an operation of unknown outcome.
+    /// The number of indeterminate operations of each process so far. Each one starts a new client.
     clients: HashMap<Process, u32, FastBuild>,
-    /// What was highest when an open operation began, by its invocation.
+    /// The highest values at the start of each open operation, keyed by its invocation.
     open: HashMap<u32, Highest<'a>, FastBuild>,
     seen: usize,
     found: Findings<'a>,
@@ -203,7 +203,7 @@ impl<'a> Pass<'a> for Values<'a> {
 }
 
 impl<'a> Values<'a> {
-    /// The number of the key, and what was returned.
+    /// The interned id of the key, and the returned value.
     #[inline(always)]
     fn split(&mut self, call: Call<'a>) -> Result<(u32, Raw<'a>), Stop> {
         let (key, call) = call.on(self.options.independent)?;
@@ -240,7 +240,7 @@ impl<'a> Values<'a> {
     }
 }
 
-/// Integers before texts; each by their own order.
+/// Whether `a < b`. Integers sort before strings.
 fn less(a: Raw<'_>, b: Raw<'_>) -> bool {
     match (a, b) {
         (Raw::Int(a), Raw::Int(b)) => a < b,

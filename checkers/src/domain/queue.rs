@@ -1,24 +1,26 @@
-//! Queues without an order: what comes out was put in, and, if asked, what was put in comes out.
+//! Unordered queues: every dequeued element was enqueued and, optionally, every enqueued element is dequeued.
 //!
 //! **Operations** (`jepsen.checker/queue` and `total-queue`): `enqueue v`; `dequeue`, which returns an element, or null
-//! where the queue was empty; `drain`, which returns the list of all that it dequeued until the queue was empty. A
-//! value may be enqueued several times; then it may come out as often.
+//! if the queue was empty; and `drain`, which dequeues until the queue is empty and returns the list of elements. A
+//! value that is enqueued several times may be dequeued that many times.
 //!
 //! **Failures.**
-//! - `phantom-dequeue`: an element came out that nobody had tried to enqueue by then;
+//! - `phantom-dequeue`: an element was dequeued before any enqueue of it had begun;
 //! - `aborted-dequeue`: the same, but an enqueue of it had failed;
-//! - `duplicate-dequeue`: an element came out more often than it had been enqueued by then;
-//! - `lost-element`: an acknowledged element did not come out though the queue was *emptied* after that: by an
+//! - `duplicate-dequeue`: an element was dequeued more often than it had been enqueued by then;
+//! - `lost-element`: an acknowledged element was never dequeued, although the queue was later *emptied*: by an
 //!   acknowledged `drain`, by a `dequeue` that returned null, or by one that failed with the error `empty` or
-//!   `exhausted`, as Jepsen's clients say.
+//!   `exhausted`, which Jepsen's clients use.
 //!
-//! [`Queue`] is Jepsen's `queue` with an unordered queue: it judges the first three. [`Queue::total`] is `total-queue`:
-//! what goes in must come out, and, as in Jepsen, may come out twice (that is counted, not called wrong).
+//! [`Queue`] is Jepsen's `queue` with an unordered queue, and checks the first three. [`Queue::total`] is
+//! `total-queue`: every element must be dequeued. As in Jepsen it may be dequeued twice, which is counted but not a
+//! failure.
 //!
-//! **Where this is more exact than Jepsen.** An element that came out before anybody tried to enqueue it is a phantom
-//! even if it was enqueued later. A dequeue of unknown outcome may have taken one element, and a drain any number: if
-//! there are no more lost elements than such dequeues, the verdict is unknown. So it is where
-//! elements are left that were acknowledged after the queue was last emptied. One pass, and one over the enqueues.
+//! **Where this is more precise than Jepsen.** An element that was dequeued before any enqueue of it began is a
+//! phantom, even if it was enqueued later. An indeterminate dequeue may have taken one element, and an indeterminate
+//! drain any number; if these could account for all lost elements, the verdict is unknown. It is also unknown if
+//! elements remain that were acknowledged after the queue was last emptied. The check takes one pass over the history
+//! and one over the enqueues.
 
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
@@ -57,12 +59,12 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// A queue that gives out nothing that was not put in, nor more often.
+    /// Checks that every dequeued element was enqueued at least as many times.
     pub fn new() -> Queue {
         Queue::default()
     }
 
-    /// A queue that loses nothing, and may give out an element twice.
+    /// Checks that the queue loses nothing. An element may be dequeued twice.
     pub fn total() -> Queue {
         Queue { total: true }
     }
@@ -110,7 +112,7 @@ impl Checker for Queue {
         self.label()
     }
 
-    /// An element that seems lost may still come out.
+    /// Not for `total-queue`, because an element that seems lost may still be dequeued.
     fn judges_prefixes(&self) -> bool {
         !self.total
     }
@@ -124,16 +126,16 @@ impl Checker for Queue {
     }
 }
 
-/// What is known of the elements that are equal.
+/// The state of one distinct element value.
 #[derive(Clone, Copy)]
 struct Item {
-    /// Enqueues so far that did not fail, and the first.
+    /// The number of enqueues so far that did not fail, and the first of them.
     attempts: u32,
     first: u32,
     acknowledged: u32,
     /// A failed enqueue.
     failed: u32,
-    /// Dequeues, and the first.
+    /// The number of dequeues, and the first of them.
     dequeued: u32,
     first_out: u32,
 }
@@ -147,7 +149,7 @@ struct Items<'a> {
     items: Vec<Item>,
     /// Acknowledged enqueues: the element, and the invocation.
     enqueues: Vec<(u32, u32)>,
-    /// Who found the queue empty, and began last.
+    /// The latest operation, by invocation, that found the queue empty.
     emptied: Option<Call<'a>>,
     /// Dequeues of unknown outcome.
     crashed: usize,
@@ -254,14 +256,14 @@ impl<'a> Items<'a> {
         }
     }
 
-    /// Finds lost elements. Says why there may be others.
+    /// Reports the lost elements. Returns a reason if others may have been lost too.
     fn lost(&mut self) -> Option<String> {
         let Some(emptied) = self.emptied else {
             let left = self.items.iter().any(|item| item.acknowledged > item.dequeued);
             let why = "no drain, nor a dequeue that found it empty: drain the queue at the end";
             return left.then(|| format!("elements are left, but the queue was never emptied: {why}"));
         };
-        // What was acknowledged before the queue was emptied, less what came out.
+        // For each element: enqueues acknowledged before the queue was emptied, minus dequeues.
         let mut owed: Vec<i64> = self.items.iter().map(|item| -i64::from(item.dequeued)).collect();
         let mut lost = Vec::new();
         for &(id, at) in &self.enqueues {
@@ -305,7 +307,7 @@ impl<'a> Items<'a> {
         self.left(&owed)
     }
 
-    /// Says so if elements were acknowledged after the queue was emptied, and are still in it.
+    /// A reason for an unknown verdict, if elements that were acknowledged after the queue was emptied are still in it.
     fn left(&self, owed: &[i64]) -> Option<String> {
         let left = |(item, owed): (&Item, &i64)| item.acknowledged > item.dequeued && *owed <= 0;
         let left = self.items.iter().zip(owed).any(left);

@@ -7,14 +7,14 @@ use crate::domain::calls::NONE;
 use crate::history::Raw;
 use crate::intern::{FastBuild, Interner};
 
-/// An offset at which some message lies.
+/// An offset that is known to hold a message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
     pub(super) offset: i64,
-    /// The message, and an operation that shows it there.
+    /// The message, and an operation that observed it at this offset.
     pub(super) message: u32,
     pub(super) by: u32,
-    /// Another message that lies there too, and who shows that; `NONE` if there is none.
+    /// A second message at the same offset and the operation that observed it; `NONE` if there is none.
     pub(super) other: u32,
     pub(super) other_by: u32,
 }
@@ -22,9 +22,9 @@ pub(super) struct Slot {
 /// A value that was sent to the key or polled from it. Operations are named by their invocations.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Message {
-    /// Its number among the values.
+    /// The interned id of the value.
     value: u32,
-    /// The slots of its least and its greatest offset, and who shows it there; `NONE` if none is known.
+    /// The slots of the message's lowest and highest offset, each with the observing operation; `NONE` if unknown.
     pub(super) first: u32,
     pub(super) first_by: u32,
     pub(super) last: u32,
@@ -35,9 +35,9 @@ pub(super) struct Message {
     pub(super) latest: u32,
     /// A send that certainly took effect.
     pub(super) committed: u32,
-    /// The acknowledged poll of it that completed first.
+    /// The first acknowledged poll, by completion, that returned the message.
     pub(super) polled: u32,
-    /// Several sends of it may have taken effect.
+    /// Whether several sends of the message may have taken effect.
     pub(super) twice: bool,
 }
 
@@ -56,18 +56,18 @@ const NEW: Message = Message {
 };
 
 impl Message {
-    /// Whether it is known to lie at several offsets.
+    /// Whether the message was observed at more than one offset.
     pub(super) fn is_duplicate(&self) -> bool {
         self.first != self.last
     }
 }
 
-/// What a key is that is sent to. In what polls return it is a name: of all these there may be one of the same name.
+/// The type of a key in a send. Polls return keys as strings, so keys of different types can have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     Int,
     String,
-    /// The string `nil`, as which EDN's null is read where it is a name.
+    /// The string `nil`, which is also how a null map key in EDN is read.
     Nil,
     /// Null, a boolean, another number, a list or a map.
     Other,
@@ -76,14 +76,14 @@ pub(super) enum Form {
 /// A key's log.
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// Of the key that was sent to; and whether it was sent to another of the same name, so that nobody knows what
-    /// polls saw.
+    /// The type of the key in sends; and whether another key with the same name was sent to, which makes polls
+    /// ambiguous.
     pub(super) form: Option<Form>,
     pub(super) mixed: bool,
     offsets: Interner,
     pub(super) slots: Vec<Slot>,
     pub(super) messages: Vec<Message>,
-    /// For each slot the one of the next offset that is known, once all are.
+    /// For each slot, the slot of the next known offset. Filled in by `sort`.
     next: Vec<u32>,
 }
 
@@ -91,14 +91,14 @@ pub(super) struct Log {
 #[derive(Default)]
 pub(super) struct Values {
     ids: Interner,
-    /// By number: the first key to which the value was sent, and the message. Most are sent to one key.
+    /// For each value id: the first key that it was sent to, and its message there. Most values go to only one key.
     first: Vec<(u32, u32)>,
     /// The messages of other keys.
     others: HashMap<(u32, u32), u32, FastBuild>,
 }
 
 impl Values {
-    /// The message of a value in the log of a key; a new one is added.
+    /// The message for a value in a key's log. Adds the message if it is new.
     #[inline]
     pub(super) fn message(&mut self, value: Raw<'_>, key: u32, log: &mut Log) -> u32 {
         let id = self.ids.intern_raw(value);
@@ -123,7 +123,7 @@ impl Values {
     }
 }
 
-/// A log whose messages can be told.
+/// A log together with the value table, so that its messages can be printed.
 #[derive(Clone, Copy)]
 pub(super) struct Told<'l> {
     pub(super) log: &'l Log,
@@ -146,7 +146,7 @@ impl Deref for Told<'_> {
 }
 
 impl Log {
-    /// An operation shows a message at an offset: the slot.
+    /// Records that operation `by` observed a message at an offset. Returns the slot.
     pub(super) fn put(&mut self, offset: i64, message: u32, by: u32) -> u32 {
         let at = self.offsets.intern_raw(Raw::Int(offset));
         if at as usize == self.slots.len() {
@@ -170,7 +170,7 @@ impl Log {
         at
     }
 
-    /// Puts the slots in order.
+    /// Links the slots in offset order.
     pub(super) fn sort(&mut self) {
         let mut order: Vec<u32> = (0..self.slots.len() as u32).collect();
         order.sort_by_key(|&slot| self.slots[slot as usize].offset);
@@ -178,7 +178,7 @@ impl Log {
         order.windows(2).for_each(|pair| self.next[pair[0] as usize] = pair[1]);
     }
 
-    /// The slot of the next offset that is known, if it is below this one.
+    /// The slot of the next known offset after `from`, if that offset is less than `below`.
     pub(super) fn between(&self, from: u32, below: i64) -> Option<Slot> {
         let next = self.slots.get(self.next[from as usize] as usize)?;
         (next.offset < below).then_some(*next)
@@ -186,7 +186,7 @@ impl Log {
 
     pub(super) fn memory_bytes(&self) -> usize {
         self.offsets.memory_bytes()
-            // The order of the slots is made while their next ones are.
+            // `sort` holds both the sort order and `next` at the same time.
             + self.slots.capacity() * (size_of::<Slot>() + 2 * size_of::<u32>())
             + self.messages.capacity() * size_of::<Message>()
             + size_of::<Log>()

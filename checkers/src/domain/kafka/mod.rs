@@ -1,47 +1,51 @@
-//! Logs as Kafka has them: messages are appended to the log of a key, at growing offsets, and polled in that order.
+//! Kafka-style logs: messages are appended to a key's log at increasing offsets, and polled in that order.
 //!
-//! **Operations** (`jepsen.tests.kafka`): `send`, `poll` and `txn`, each a list of `["send", key, message]`, which
-//! an acknowledged operation returns as `["send", key, [offset, message]]` (the offset null where it is not known),
-//! and `["poll"]`, returned as `["poll", {key: [[offset, message], …], …}]`. A message is sent to a key once, and is
-//! no list. `assign` and `subscribe` take the list of keys that a consumer goes on with. All else (`crash`) is left
-//! out. In what a poll returns a key is a name: that of one that is no string is its JSON text. Logs of several keys
-//! of one name are not judged, nor such of a name that no key has where keys are other things than integers and
-//! strings: then the verdict is unknown, unless something else is wrong.
+//! **Operations** (`jepsen.tests.kafka`): `send`, `poll` and `txn`, each with a list of micro-operations. `["send",
+//! key, message]` completes as `["send", key, [offset, message]]`, with a null offset if it is unknown. `["poll"]`
+//! completes as `["poll", {key: [[offset, message], …], …}]`. Each message is sent to a key only once, and must not be
+//! a list. `assign` and `subscribe` take the list of keys that the consumer reads from then on. Other functions
+//! (`crash`) are ignored.
 //!
-//! **What is known of a log.** A poll shows its messages at their offsets, whatever became of its operation, for
-//! nothing that is not committed is ever polled. So does a send that was acknowledged, or of which an acknowledged
-//! poll shows some message of the same operation. Offsets at which nothing is known to lie are no gaps: transactions
-//! take some up.
+//! In a poll result keys are strings: a key of another type appears as its JSON text. A log is not checked if several
+//! keys have its name, or if no key has its name and some keys are neither integers nor strings. The verdict is then
+//! unknown, unless there is another anomaly.
 //!
-//! **Failures**, by Jepsen's names:
-//! - `lost-write`: a message whose send took effect was never polled by an acknowledged operation, and one that lies
-//!   at or after its offset was;
-//! - `G1a`: an acknowledged poll has a message whose send failed; `phantom-read`: one that nobody had begun to send
-//!   (Jepsen ends there with an error);
+//! **Reconstructing a log.** A poll proves the offsets of its messages regardless of its operation's outcome, because
+//! uncommitted messages are never polled. A send proves its offset if it was acknowledged, or if an acknowledged poll
+//! returned any message of the same operation. Offsets without a known message are not gaps, because transactions use
+//! up some offsets.
+//!
+//! **Failures**, with Jepsen's names:
+//! - `lost-write`: a message whose send took effect was never polled by an acknowledged operation, although a message
+//!   at the same or a later offset was;
+//! - `G1a`: an acknowledged poll returned a message whose send failed; `phantom-read`: it returned a message whose send
+//!   had not begun (Jepsen aborts with an error here);
 //! - `inconsistent-offsets`: two messages at one offset; `duplicate`: a message at two offsets;
 //! - `precommitted-read`: an operation polled a message that it had sent itself;
-//! - `nonmonotonic-poll`, `poll-skip`: a process polled a message, and the next one that it polled of this key in a
-//!   later operation does not lie after it, or lies beyond one that is known; `int-nonmonotonic-poll`,
+//! - `nonmonotonic-poll`, `poll-skip`: of two consecutive messages that a process polled from a key in different
+//!   operations, the second does not have a higher offset, or skips a known message; `int-nonmonotonic-poll`,
 //!   `int-poll-skip`: the same within one operation;
-//! - `nonmonotonic-send`, `int-nonmonotonic-send`: a process sent two messages, and the later one does not lie after.
+//! - `nonmonotonic-send`, `int-nonmonotonic-send`: a process sent two messages, and the later one does not have a
+//!   higher offset.
 //!
-//! The last two end with an operation of unknown outcome: the process is then a new client. So do polls with one that
-//! failed, for nobody knows what it got and how far the consumer is.
+//! The order checks for polls and sends restart after an indeterminate operation, because the process is then a new
+//! client. The check for polls also restarts after a failed poll, whose result and effect on the consumer's position
+//! are unknown.
 //!
-//! Only counted, as normal in such systems: `int_send_skip` (another's message lies between two of one operation),
-//! and what concerns the order of polls (`subscribed_polls`) where the process had subscribed, for then it may be
-//! moved to other keys and back. So is `unseen`, acknowledged messages that nobody polled, which for Jepsen are an
-//! error.
+//! Three things are normal in such systems and are only counted: `int_send_skip` (another message is between two sends
+//! of one operation); `subscribed_polls` (poll order anomalies of a process that has subscribed, since rebalancing may
+//! move it to other keys and back); and `unseen` (acknowledged messages that were never polled, which Jepsen treats as
+//! an error).
 //!
-//! **Other differences.** Histories lack the moves that Jepsen's clients log, so that those of a subscriber are
-//! never ruled out within an operation. Where a message lies is taken from the operation at hand, if it says so, and
-//! not looked up by value, so that a duplicate is not a cycle too. Assignments move a consumer, not what the process
-//! sends. Cycles of several operations (G1c) are not looked for. Where a message was sent twice the verdict is
-//! unknown, unless something else is wrong.
+//! **Other differences from Jepsen.** Histories lack the rebalance events that Jepsen's clients log, so a subscriber's
+//! rebalance can never be ruled out, even within an operation. A message's offset is taken from the current operation
+//! if it has one, not looked up by value, so that a duplicate is not also reported as a cycle. An assignment resets the
+//! consumer's position but not the order of the process's sends. Cycles of several operations (G1c) are not searched
+//! for. If a message was sent twice, the verdict is unknown unless there is another anomaly.
 //!
-//! **Cost.** One pass, which keeps 64 bytes for a message and its offset; what follows another message and is not
-//! its neighbour is looked at again when all offsets are known. Linear, besides the sorting of offsets that come out
-//! of order.
+//! **Cost.** One pass, which stores 64 bytes per message and its offset. Consecutive messages whose offsets are not
+//! adjacent are examined again once all offsets are known. The time is linear, apart from sorting offsets that arrive
+//! out of order.
 
 pub(crate) mod log;
 pub(crate) mod mops;
@@ -168,8 +172,8 @@ struct Judge<'a, 'b> {
 }
 
 impl<'b> Judge<'_, 'b> {
-    /// Something about a key, and the operations that show it: with those that prove that a send of theirs took
-    /// effect.
+    /// Records an anomaly on a key. The witness is the operations that `tell` returns, plus the operations that prove
+    /// that their sends took effect.
     fn add(
         &mut self,
         kind: &'static str,
@@ -200,7 +204,7 @@ impl<'b> Judge<'_, 'b> {
                 (sentence, vec![slot.by, slot.other_by])
             });
         }
-        // How far acknowledged polls came, and the message that shows it.
+        // Find the message with the highest offset that an acknowledged poll returned.
         let placed = |message: &&Message| message.polled != NONE && message.first != NONE;
         let offset = |slot: u32| log.slots[slot as usize].offset;
         let end = log.messages.iter().filter(placed).max_by_key(|message| offset(message.first));
@@ -231,7 +235,7 @@ impl<'b> Judge<'_, 'b> {
         });
     }
 
-    /// What a message shows by itself.
+    /// Checks for the anomalies that involve only one message.
     fn message(&mut self, key: u32, id: u32, message: &Message) {
         self.messages += usize::from(message.sent != NONE);
         self.polled += usize::from(message.polled != NONE);
@@ -251,13 +255,13 @@ impl<'b> Judge<'_, 'b> {
                 (sentence, vec![message.first_by, message.last_by])
             });
         }
-        // Nearly always it was sent before the poll began.
+        // Fast path: the send nearly always began before the poll.
         if message.polled != NONE && message.sent > message.polled {
             self.unsent(key, id, message);
         }
     }
 
-    /// A message that was polled before a send that did not fail began, if there is any.
+    /// Checks a polled message that has no non-failed send invoked before the poll began.
     fn unsent(&mut self, key: u32, id: u32, message: &Message) {
         let calls = self.found.calls();
         let end = match calls.history.has_real_time() {
@@ -281,7 +285,7 @@ impl<'b> Judge<'_, 'b> {
         }
     }
 
-    /// The slot of a message, and who shows it; by its value where its operation does not say.
+    /// The slot of a message and the operation that proves it. Looks it up by value if the operation gave no offset.
     fn slot(&self, key: u32, place: Place) -> Option<(u32, u32)> {
         if place.slot != NONE {
             return Some((place.slot, NONE));

@@ -1,27 +1,27 @@
-//! The messages that an operation on logs sends and polls, in one pass over its text.
+//! Parses the messages that a log operation sends and polls, in one pass over its JSON text.
 
 use crate::Spent;
 use crate::history::{Raw, Scan};
 
-/// Who is told of the messages.
+/// The receiver of the parsed messages.
 pub(super) trait Sink {
-    /// The number of the key of a send, or of its name in what a poll returns.
+    /// The id of a key, either from a send or from its name in a poll result.
     fn key(&mut self, sends: bool, key: Raw<'_>) -> u32;
 
-    /// The number of the value of a message.
+    /// The id of a message's value.
     fn value(&mut self, key: u32, value: Raw<'_>) -> u32;
 
-    /// The operation sends this to a key, or polls it from there; where it lies in the key's log, if that is known.
+    /// Called for each message that is sent to or polled from a key, with its offset if that is known.
     fn message(&mut self, sends: bool, key: u32, offset: Option<i64>, value: u32) -> Result<(), Spent>;
 
-    /// The operation polls, with messages or without.
+    /// Called for each poll, whether or not it returned messages.
     fn polls(&mut self);
 }
 
 /// Why the messages were not read.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Failure {
-    /// It is not of that shape: what was expected.
+    /// The value is malformed. Holds a description of the expected form.
     Malformed(&'static str),
     Spent(Spent),
 }
@@ -42,8 +42,8 @@ const POLL: Failure = Failure::Malformed(
 );
 const OFFSET: Failure = Failure::Malformed("an offset is an integer, or null where it is not known");
 
-/// Reads `[["send", key, value], ["poll", {key: [[offset, value], …], …}],
-/// …]`. Where the operation is done, `told`, a value that was sent is `[offset, value]`.
+/// Parses `[["send", key, value], ["poll", {key: [[offset, value], …], …}], …]`. In a completion (`told`), a sent value
+/// is `[offset, value]`.
 pub(super) fn read(text: &[u8], told: bool, sink: &mut impl Sink) -> Result<(), Failure> {
     let mut scan = Scan::new(text);
     eat(&mut scan, b'[', LIST)?;

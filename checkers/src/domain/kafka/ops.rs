@@ -1,4 +1,4 @@
-//! The operations on logs, one after the other: what they tell of the logs, and where consumers and producers went.
+//! The pass over log operations. It reconstructs the logs and tracks the positions of consumers and producers.
 
 use std::collections::HashMap;
 
@@ -12,10 +12,10 @@ use crate::history::Raw;
 use crate::intern::{FastBuild, Interner};
 use crate::{Budget, Process, Spent, Type};
 
-/// Messages between two looks at the budget, in one operation.
+/// The number of messages between two budget checks within one operation.
 const PACE: usize = 1 << 14;
 
-/// Where a message lies, if that is known from the operation that has it: else its slot is `NONE`.
+/// The position of a message as given by the operation that contains it. `slot` is `NONE` if it gives no offset.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) slot: u32,
@@ -23,31 +23,31 @@ pub(super) struct Place {
     pub(super) offset: i64,
 }
 
-/// The last message of a key that a client polled or sent, and by which operation.
+/// The last message that a client polled from or sent to a key, and the operation that did so.
 #[derive(Clone, Copy)]
 struct Last {
     place: Place,
     by: u32,
 }
 
-/// Which two messages of a key follow each other.
+/// The way in which two messages of a key are consecutive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// In the polls of one operation.
     IntPoll,
-    /// The last of one operation that polls, and the first of the next of the same process.
+    /// The last message that one operation polled, and the first that the same process polled in a later operation.
     Poll,
     /// In the sends of one operation.
     IntSend,
-    /// The last of one operation that sends, and the first of the next of the same process.
+    /// The last message that one operation sent, and the first that the same process sent in a later operation.
     Send,
 }
 
-/// Two messages of a key that follow each other, and may not be neighbours in its log.
+/// Two consecutive messages of a key that may not be adjacent in its log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Step {
     pub(super) kind: Kind,
-    /// The consumer had subscribed: it may be moved at any time.
+    /// The consumer had subscribed, so it may be rebalanced at any time.
     pub(super) subscribed: bool,
     pub(super) key: u32,
     pub(super) from: Place,
@@ -73,25 +73,25 @@ struct Client {
     sent: HashMap<u32, Last, FastBuild>,
 }
 
-/// All that the operations tell.
+/// Everything that is collected from the operations.
 pub(super) struct Ops<'a> {
     budget: &'a Budget,
     pub(super) keys: Interner,
     pub(super) logs: Vec<Log>,
     values: Values,
     pub(super) steps: Vec<Step>,
-    /// What operations polled that they had sent: the key, the message, the operation.
+    /// Messages that an operation both sent and polled: (key, message, operation).
     pub(super) own: Vec<(u32, u32, u32)>,
-    /// Operations of unknown outcome of which a message was polled, and by whom.
+    /// Maps an indeterminate operation to a poll that returned one of its messages.
     pub(super) provers: HashMap<u32, u32, FastBuild>,
-    /// Something was sent to a key that is no integer and no string.
+    /// Whether something was sent to a key that is neither an integer nor a string.
     pub(super) odd: bool,
     doubts: Vec<Doubt>,
-    /// By number of their process.
+    /// Indexed by the interned id of the process.
     clients: Vec<Client>,
     processes: Interner,
-    /// The messages that the operation at hand polled, and what to put back when it is done, since it failed: the last
-    /// that was sent to a key.
+    /// Scratch space for the current operation: the messages that it polled (`row`), and, if it failed, the previous
+    /// last send to each key, which is restored afterwards (`undo`).
     row: Vec<(u32, u32)>,
     undo: Vec<(u32, Option<Last>)>,
     held: usize,
@@ -127,13 +127,13 @@ impl<'a> Ops<'a> {
             "assign" | "subscribe" => self.assigned(call),
             _ => {}
         }
-        // The session is over: what the process does next need not come after this, nor go on from where it was.
+        // The session has ended: the process's next operation need not follow this one or continue from its position.
         if call.kind() == Type::Info {
             let client = self.client(call);
             client.polled.clear();
             client.sent.clear();
         }
-        // The logs are many: their bytes are added up when there is more of them.
+        // There can be many logs, so their memory is only recounted after they have grown.
         if self.known >= self.tally_at {
             self.tally_at = self.known + self.known / 8 + 1024;
             self.held = self.logs_bytes() + self.keys.memory_bytes();
@@ -141,7 +141,7 @@ impl<'a> Ops<'a> {
         Ok(())
     }
 
-    /// The client goes on where it was only with the keys that it has still.
+    /// Handles `assign` and `subscribe`. The client keeps its position only for the keys that it still has.
     fn assigned(&mut self, call: Call<'a>) {
         if !matches!(call.complete().map(|event| event.kind()), Some(Type::Ok | Type::Info)) {
             return;
@@ -159,7 +159,7 @@ impl<'a> Ops<'a> {
         client.polled.retain(|key, _| keys.binary_search(key).is_ok());
     }
 
-    /// The number of a key, which is that of its name in what polls return, and what it is.
+    /// The id of a key, which it shares with its name in poll results, and its type.
     fn key(&mut self, key: Raw<'_>) -> (u32, Form) {
         let printed;
         let (name, form) = match key {
@@ -202,7 +202,7 @@ impl<'a> Ops<'a> {
                 None => client.sent.remove(&key),
             };
         }
-        // What it got may be lost to the consumer, or be polled again: nobody told how far it came.
+        // After a failed poll the consumer's position is unknown: its messages may be skipped or polled again.
         if polls && kind == Type::Fail {
             client.polled.clear();
         }
@@ -216,7 +216,7 @@ impl<'a> Ops<'a> {
         Ok(())
     }
 
-    /// The process of an operation.
+    /// The state of the client that performed an operation.
     fn client(&mut self, call: Call<'_>) -> &mut Client {
         let process = match call.invoke().process() {
             Process::Client(id) => id.into(),
@@ -229,8 +229,8 @@ impl<'a> Ops<'a> {
         &mut self.clients[number]
     }
 
-    /// Once all is read: a send of unknown outcome took effect if a message of the same operation was polled. Then the
-    /// offsets are put in order.
+    /// Runs after the pass. Marks an indeterminate send as committed if any message of the same operation was polled,
+    /// and then sorts the offsets.
     pub(super) fn settle(&mut self, calls: &Calls<'_>) -> Result<(), Stop> {
         for group in self.doubts.chunk_by(|a, b| a.by == b.by) {
             let polled =
@@ -256,17 +256,17 @@ impl<'a> Ops<'a> {
         Ok(())
     }
 
-    /// The log of a key, whose messages can be told.
+    /// The log of a key, with the values needed to print its messages.
     pub(super) fn log(&self, key: u32) -> Told<'_> {
         Told { log: &self.logs[key as usize], values: &self.values }
     }
 
-    /// What the logs and the messages take.
+    /// The memory used by the logs and the messages, in bytes.
     pub(super) fn logs_bytes(&self) -> usize {
         self.logs.iter().map(Log::memory_bytes).sum::<usize>() + self.values.memory_bytes()
     }
 
-    /// Why the log of a key is not judged, if it is not.
+    /// The reason why a key's log cannot be checked, if there is one.
     pub(super) fn unclear(&self, key: u32) -> Option<String> {
         let log = &self.logs[key as usize];
         let unknown = self.odd && log.form.is_none() && !log.messages.is_empty();
@@ -289,7 +289,7 @@ impl<'a> Ops<'a> {
     }
 }
 
-/// An operation that is read.
+/// The operation that is being parsed.
 struct Transaction<'o, 'a> {
     ops: &'o mut Ops<'a>,
     by: u32,
@@ -329,7 +329,7 @@ impl Sink for Transaction<'_, '_> {
         }
         let (by, kind) = (self.by, self.kind);
         let log = &mut self.ops.logs[key as usize];
-        // What a send of unknown outcome says of its offset counts only if it took effect.
+        // The offset reported by an indeterminate send counts only if the send took effect.
         let known_offset = offset.filter(|_| !sends || kind == Type::Ok);
         let before = log.slots.len();
         let slot = known_offset.map_or(NONE, |offset| log.put(offset, message, by));
@@ -366,13 +366,13 @@ impl Sink for Transaction<'_, '_> {
 }
 
 impl Transaction<'_, '_> {
-    /// A client goes on from the last message of a key to this one.
+    /// Advances the client's position on a key to this message, and records the step if it needs checking.
     fn follow(&mut self, sends: bool, key: u32, to: Last) {
         let kind = self.kind;
         let lasts = if sends { &mut self.client.sent } else { &mut self.client.polled };
         let from = lasts.insert(key, to);
         let internal = from.is_some_and(|from| from.by == to.by);
-        // A send that failed is none. What follows another outcome than an acknowledgement has no last message.
+        // A failed send does not count, so the previous position is restored after this operation.
         if !internal && sends && kind == Type::Fail {
             self.ops.undo.push((key, from));
         }
@@ -394,7 +394,7 @@ impl Transaction<'_, '_> {
 }
 
 impl<'a> Pass<'a> for Ops<'a> {
-    /// An operation that never completes tells what it tells when it begins.
+    /// An operation that never completes is processed at its invocation.
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
         if call.complete().is_none() { self.operation(call) } else { Ok(()) }
     }

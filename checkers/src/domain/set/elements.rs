@@ -11,35 +11,35 @@ use crate::history::{Raw, adds};
 use crate::intern::Interner;
 use crate::operations::operation_on_elements;
 
-/// Elements of a read between two looks at the budget.
+/// The number of read elements between two budget checks.
 const PACE: usize = 1 << 16;
 
 /// One set: its reads and its elements.
 pub(super) struct Set {
     pub(super) key: Option<Value>,
     pub(super) ids: Interner,
-    /// Ok reads, those that began last first.
+    /// The ok reads, latest invocation first.
     pub(super) reads: Vec<Read>,
     pub(super) elements: Vec<Element>,
-    /// Elements that a read has more than once: the read and how often.
+    /// Elements that occur more than once in a read, with that read and the number of occurrences.
     pub(super) duplicated: BTreeMap<u32, (u32, u32)>,
-    /// Whether nothing was found that already says that the set is not linearizable.
+    /// Whether the order check is still needed, because no anomaly so far rules out linearizability.
     pub(super) may_be_out_of_order: bool,
     /// The completion of the last acknowledged add.
     last_add: Option<u32>,
 }
 
-/// An ok read, by its invocation.
+/// An ok read, identified by its invocation.
 #[derive(Clone, Copy)]
 pub(super) struct Read {
     pub(super) at: u32,
     /// Number of elements.
     pub(super) size: u32,
-    /// Its place among the reads by size.
+    /// The position of this read when all reads are sorted by size.
     pub(super) rank: u32,
 }
 
-/// An element that somebody added or read. What is not is `NONE`.
+/// An element that was added or read. A field is `NONE` if there is no such event.
 #[derive(Clone, Copy)]
 pub(super) struct Element {
     /// The first add that did not fail.
@@ -48,15 +48,15 @@ pub(super) struct Element {
     pub(super) acknowledged: u32,
     /// An add that failed.
     pub(super) failed: u32,
-    /// When the first read that has it ended.
+    /// The earliest completion of a read that contains the element.
     read: u32,
-    /// How many of the reads that began last, counted from the last, have it.
+    /// The number of consecutive reads that contain the element, counting back from the latest.
     run: u32,
-    /// The last-begun read that has it.
+    /// The latest read, by invocation, that contains the element.
     pub(super) last_present: u32,
-    /// 1 + the last read that was looked at and has it.
+    /// 1 + the index of the most recently scanned read that contains the element. Used to detect duplicates.
     seen: u32,
-    /// How many reads have it, and the smallest that does.
+    /// The number of reads that contain the element, and the rank of the smallest one.
     pub(super) count: u32,
     pub(super) lowest_rank: u32,
 }
@@ -73,19 +73,19 @@ const NEW: Element = Element {
     lowest_rank: NONE,
 };
 
-/// What became of an element. Reads are numbers into [`Set::reads`].
+/// The outcome for an element. Reads are indices into [`Set::reads`].
 pub(super) enum Fate {
-    /// Known, then absent for good: the first read without it, and how long it was there.
+    /// Known, then permanently absent: the first read without the element, and how long the element was present.
     Lost { without: usize, since_ns: u64 },
-    /// Present to the end, this long after it was known; and the last read that lacked it after that.
+    /// Present at the end: the delay from being known to being stable, and the last read that lacked it in between.
     Stable { after_ns: u64, without: Option<usize> },
-    /// No read says.
+    /// No read shows whether the element is present.
     NeverRead,
-    /// Its add failed, and no read has it.
+    /// The add failed, and no read contains the element.
     Failed,
-    /// Read before anybody had begun to add it.
+    /// The element was read before any add of it had begun.
     Phantom,
-    /// Read, though its add failed.
+    /// The element was read although its add failed.
     Aborted,
 }
 
@@ -94,7 +94,7 @@ impl Element {
         self.tried != NONE || self.failed != NONE
     }
 
-    /// Whether an add of it began before any read that has it ended.
+    /// Whether an add of the element began before the first read that contains it ended.
     pub(super) fn was_added(&self) -> bool {
         self.tried != NONE && self.tried < self.read
     }
@@ -112,12 +112,12 @@ impl Element {
         calls.completed(self.acknowledged).map_or(NONE, Call::at)
     }
 
-    /// The read that has it and ended first, if any has.
+    /// The first read to complete that contains the element, or `NONE`.
     pub(super) fn reader(&self, calls: &Calls<'_>) -> u32 {
         calls.completed(self.read).map_or(NONE, Call::at)
     }
 
-    /// What became of it: Jepsen's rules for an element of `set-full`.
+    /// Classifies the element by the rules of Jepsen's `set-full`.
     pub(super) fn fate(&self, calls: &Calls<'_>, set: &Set) -> Fate {
         if self.read() && !self.was_added() {
             return if self.failed < self.read { Fate::Aborted } else { Fate::Phantom };
@@ -127,7 +127,7 @@ impl Element {
             return if self.tried == NONE { Fate::Failed } else { Fate::NeverRead };
         }
         let ns = |event: u32| calls.history.get(event as usize).time_ns();
-        // Only a read that began after the element was known can be at fault for lacking it.
+        // A read must contain the element only if it began after the element was known.
         let without = |at: usize| set.reads.get(at).is_some_and(|read| read.at > known).then_some(at);
         if self.run > 0 {
             let without = without(self.run as usize);
@@ -137,8 +137,8 @@ impl Element {
         }
         match without(0) {
             Some(_) => {
-                // The reads that began after the last one that has it; the first of them tells most of when it was
-                // lost.
+                // Of the reads that began after the last one that contains the element, the earliest best shows when it
+                // was lost.
                 let end = set.reads.len().min(self.last_present as usize);
                 let without = set.reads[..end].partition_point(|read| read.at > known) - 1;
                 let last = set.reads.get(self.last_present as usize);
@@ -219,7 +219,7 @@ impl Set {
         self.reads.first().is_some_and(|read| self.last_add.is_none_or(|add| add < read.at))
     }
 
-    /// The element of this number, which may be new.
+    /// The element with this id, which is created if it is new.
     #[inline]
     fn element(&mut self, id: u32) -> &mut Element {
         if id as usize == self.elements.len() {
@@ -243,7 +243,7 @@ impl Set {
         element.acknowledged = element.acknowledged.min(acknowledged);
     }
 
-    /// Looks at the elements of all reads.
+    /// Scans the elements of all reads.
     pub(super) fn read_all<'a>(&mut self, calls: &Calls<'a>, independent: bool) -> Result<Lease<'a>, Stop> {
         let mut reads = std::mem::take(&mut self.reads);
         reads.reverse();
@@ -297,7 +297,7 @@ impl Set {
     }
 }
 
-/// The elements that an acknowledged read returned. Null is the empty set: a store says so of what it does not have.
+/// The elements that an acknowledged read returned. Null is the empty set, since stores return null for a missing key.
 pub(super) fn list(read: Call<'_>, independent: bool) -> Result<Raw<'_>, Stop> {
     match returned(&read.on(independent)?.1) {
         Raw::Null => Ok(Raw::Text(b"[]")),
@@ -306,8 +306,8 @@ pub(super) fn list(read: Call<'_>, independent: bool) -> Result<Raw<'_>, Stop> {
     }
 }
 
-/// The number of items of a list. Most hold numbers only, so that their commas are counted, a vector of bytes at a
-/// time.
+/// The number of items in a list. Most lists hold only numbers, so it is enough to count commas, in a loop that
+/// vectorizes.
 fn count(list: Raw<'_>) -> u32 {
     let Raw::Text([b'[', text @ ..]) = list else { return list.items().map_or(0, Iterator::count) as u32 };
     let (mut commas, mut nested) = (0_u32, false);

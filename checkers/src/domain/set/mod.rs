@@ -1,32 +1,33 @@
-//! Sets that only grow: what was added must be read.
+//! Grow-only sets: every added element must be readable.
 //!
 //! **Operations** (`jepsen.checker/set-full`): `add v`, each element once, and `read`, which returns the list of all
 //! elements.
 //!
-//! An element is *known* from its acknowledgement, or from the end of the first read that has it. **Failures:**
-//! - `lost-write`: an element was known, and the read that began last among those that began after that lacks it, as
-//!   does every read that began later than the last that has it;
-//! - `stale-read`: a read that began after an element was known lacks it, but a later one has it. Wrong only where the
-//!   set is linearizable, else counted, with the time it took;
-//! - `phantom-read`: a read has an element that nobody had begun to add when it ended;
-//! - `aborted-read`: a read has an element whose add failed;
-//! - `duplicate`: a read has an element more than once.
+//! An element is *known* from its acknowledgement, or from the end of the first read that contains it. **Failures:**
+//! - `lost-write`: the last read to begin started after the element was known and lacks it, as does every read that
+//!   began after the last one that contains it;
+//! - `stale-read`: a read that began after an element was known lacks it, but a later read contains it. This is a
+//!   failure only for a linearizable set; otherwise it is counted and the delay is measured;
+//! - `phantom-read`: a read contains an element whose add had not begun when the read ended;
+//! - `aborted-read`: a read contains an element whose add failed;
+//! - `duplicate`: a read contains an element more than once.
 //!
-//! Jepsen's `set-full` judges the first two and the last; the others are of the same kind. Never read: an element that
-//! no read has that could have shown it missing.
+//! Jepsen's `set-full` checks the first two and the last; the others are similar. An element is *never read* if no read
+//! contains it and no read could have shown it to be missing.
 //!
-//! **[`SetFull::linearizable`] decides linearizability**, where Jepsen's option only makes stale reads count. If there
-//! is none of the above, two failures are left:
+//! **[`SetFull::linearizable`] decides linearizability**, whereas Jepsen's option only makes stale reads a failure. If
+//! none of the failures above occurs, two more are possible:
 //! - `incomparable-reads`: of two reads, each has an element that the other lacks;
-//! - `reordered-adds`: an add was acknowledged before another began, and a read has the second only.
+//! - `reordered-adds`: an add was acknowledged before another began, and a read contains only the second.
 //!
-//! *Why that is all.* Give each read as its level the number of reads that have strictly fewer elements, and each add
-//! the level just below the first read that has its element (if there is none and it is acknowledged, above all reads;
-//! else it is dropped). Reads form a chain, so a legal order is one that sorts by level. It respects real time unless
-//! some operation ended before another of a lower level began; a cycle of several steps would contain such a pair. The
-//! pairs are: read, read and add, read (stale or lost), read, add (phantom), and add, add (reordered).
+//! *Why this list is complete.* Let the level of a read be the number of reads with strictly fewer elements. Put each
+//! add just below the first read that contains its element. If there is no such read, an acknowledged add goes above
+//! all reads, and any other add is dropped. The reads form a chain under inclusion, so sorting by level gives a legal
+//! order. That order respects real time unless some operation ended before an operation of a lower level began; any
+//! longer cycle would contain such a pair. The possible pairs are (read, read) and (add, read), which are stale or
+//! lost; (read, add), a phantom; and (add, add), reordered adds.
 //!
-//! **Cost.** One pass over the elements of all reads, one slot an element.
+//! **Cost.** One pass over the elements of all reads, with one slot per element.
 
 pub(crate) mod elements;
 pub(crate) mod order;
@@ -45,7 +46,7 @@ use crate::prefilled::prefilled;
 use crate::{Budget, Checker, History, Verdict};
 use elements::{Element, Fate, Set, Sets};
 
-/// What a set's checker finds, worst first.
+/// The kinds of anomaly that the set checker reports, worst first.
 pub(super) const KINDS: [&str; 7] = [
     "lost-write",
     "stale-read",
@@ -80,7 +81,7 @@ pub struct SetFull {
 }
 
 impl SetFull {
-    /// One set that may show an element some time after its acknowledgement: Jepsen's `set-full`.
+    /// Checks a single set in which an element may appear some time after its acknowledgement: Jepsen's `set-full`.
     pub fn new() -> SetFull {
         SetFull::default()
     }
@@ -116,7 +117,7 @@ impl SetFull {
             if self.linearizable && set.may_be_out_of_order {
                 order::judge(calls, set, self.independent, &mut tally.found)?;
             }
-            // Whatever a later read returns, a set that is linearizable so far is that.
+            // A linearizable set needs no final read: the verdict on the history so far does not depend on later reads.
             let is_read = match self.linearizable {
                 true => !set.reads.is_empty(),
                 // A run ends with final reads. Other recorders may stop at any time.
@@ -144,7 +145,7 @@ impl Checker for SetFull {
         self.label()
     }
 
-    /// A later read may show an element that seems lost, unless every read must show it.
+    /// Only if linearizable: otherwise a later read may still return an element that seems lost.
     fn judges_prefixes(&self) -> bool {
         self.linearizable
     }
@@ -159,7 +160,7 @@ impl Checker for SetFull {
     }
 }
 
-/// What was found in all sets.
+/// The accumulated results for all sets.
 struct Tally<'a> {
     linearizable: bool,
     counts: BTreeMap<&'static str, usize>,
@@ -290,8 +291,8 @@ impl Tally<'_> {
     }
 }
 
-/// `process 0 added it and got ok at 1.000 s`: how an element was known before a read began; and the witness with the
-/// read.
+/// Describes how an element became known before `read` began, as in `process 0 added it and got ok at 1.000 s`. Also
+/// returns the witness, including `read`.
 fn known(calls: &Calls<'_>, element: &Element, read: u32) -> (String, Vec<u32>) {
     if element.acknowledged < read {
         let add = element.add(calls);
@@ -302,7 +303,8 @@ fn known(calls: &Calls<'_>, element: &Element, read: u32) -> (String, Vec<u32>) 
     (known, vec![element.tried, reader, read])
 }
 
-/// `7 is lost: …`, by the first read that lacks it for good; `seen` is the last read that has it, if any does.
+/// The sentence `7 is lost: …` and its witness. `read` is the first read from which the element stays missing, and
+/// `seen` is the last read that contains it, if any.
 fn lost(
     calls: &Calls<'_>,
     element: &Element,

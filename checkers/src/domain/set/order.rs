@@ -6,8 +6,7 @@ use crate::domain::findings::Findings;
 use crate::gallop::partition_near;
 use crate::intern::Interner;
 
-/// Finds a pair of reads of which each has something that the other lacks, or one of adds whose order a read
-/// contradicts.
+/// Finds two reads that each contain an element that the other lacks, or two adds whose order a read contradicts.
 pub(super) fn judge(
     calls: &Calls<'_>,
     set: &mut Set,
@@ -15,19 +14,19 @@ pub(super) fn judge(
     found: &mut Findings<'_>,
 ) -> Result<(), Stop> {
     let reads = set.reads.len() as u32;
-    // In a chain an element is in as many of the largest reads as have it.
+    // If the reads form a chain, an element that is in n reads is in the n largest ones.
     let level = |element: &Element| reads - element.count;
     let fork = set.elements.iter().position(|element| element.read() && element.lowest_rank < level(element));
     if let Some(id) = fork {
         incomparable(calls, set, id as u32, independent, found);
         return Ok(());
     }
-    // By when they began.
+    // The adds, to be sorted by invocation.
     let began = |(id, element): (u32, &Element)| element.was_added().then_some((element.tried, id));
     let mut adds: Vec<(u32, u32)> = (0..).zip(&set.elements).filter_map(began).collect();
     let _held = calls.budget.lease(adds.capacity() * (size_of::<(u32, u32)>() + size_of::<u32>()))?;
     adds.sort_unstable();
-    // Of the adds from each on, the one of the lowest level.
+    // For each suffix of `adds`, the add with the lowest level.
     let mut lowest = vec![0; adds.len()];
     let mut least = (reads + 1, 0);
     for (at, &(_, id)) in adds.iter().enumerate().rev() {
@@ -60,7 +59,7 @@ pub(super) fn judge(
     Ok(())
 }
 
-/// The smallest read that has the element, and a larger one that lacks it.
+/// Reports the smallest read that contains the element together with a larger read that lacks it.
 fn incomparable(calls: &Calls<'_>, set: &mut Set, id: u32, independent: bool, found: &mut Findings<'_>) {
     let element = set.elements[id as usize];
     let mut by_rank: Vec<u32> = vec![0; set.reads.len()];
