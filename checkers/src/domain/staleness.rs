@@ -1,17 +1,18 @@
-//! Staleness: for how long the values that reads return had been overwritten.
+//! Staleness: measures how long before a read the value that it returned had been overwritten.
 //!
 //! **Operations.** `write v` and `read`, which returns a value, or null before the first write. Each value is written
 //! once. With [`Staleness::independent`] every value is `[key, value]`. Jepsen's `jepsen.tests.kafka` measures its
 //! logs' lag in the same way.
 //!
-//! **Age.** A version is *in place* when its write was acknowledged or a read of it had completed, whichever is first;
-//! the initial one is from the start. It is *overwritten* when a version is in place whose write began after
-//! that. The age of a read is how long before its invocation the version was overwritten, or 0: the least that can be
-//! proved. Ages are measured on the clock of the history.
+//! **Age.** A version is *in place* once its write is acknowledged or a read of it completes, whichever is first. The
+//! initial version is in place from the start. A version is *overwritten* once a second version is in place whose write
+//! began after the first was in place. The age of a read is the time from when its version was overwritten to the
+//! read's invocation, or 0; this is a provable lower bound. Ages are measured with the history's timestamps.
 //!
-//! **Failures.** `stale-read`: a read is older than the bound ([`Staleness::bound`]; without one there is only the
-//! distribution). `phantom-read`: a read returned what nobody had begun to write. `aborted-read`: it returned what only
-//! a failed write wrote. A value that was written twice makes the verdict unknown. O(n log n).
+//! **Failures.** `stale-read`: a read's age exceeds [`Staleness::bound`]. Without a bound, only the distribution of
+//! ages is reported. `phantom-read`: a read returned a value whose write had not begun. `aborted-read`: a read returned
+//! a value that only a failed write wrote. A value that was written twice makes the verdict unknown. The check takes
+//! O(n log n) time.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -29,7 +30,7 @@ use crate::{Budget, Checker, History, Type, Verdict};
 const NAME: &str = "staleness";
 const KINDS: [&str; 3] = ["phantom-read", "aborted-read", "stale-read"];
 
-/// Keys whose distributions are in the stats.
+/// The maximum number of keys whose age distributions appear in the stats.
 const KEYS_MAX: usize = 8;
 
 /// Measures how old reads are: see the [module](super::staleness).
@@ -60,7 +61,7 @@ pub struct Staleness {
 }
 
 impl Staleness {
-    /// Measures ages, and allows all.
+    /// A checker that measures ages but sets no bound.
     pub fn new() -> Staleness {
         Staleness::default()
     }
@@ -112,8 +113,8 @@ impl Checker for Staleness {
         NAME
     }
 
-    /// Stats: `reads`, `stale` (older than 0), `age_ms` `{p50, p95, p99, max}`, and where keys are independent
-    /// `age_ms_by_key` of those that were most stale.
+    /// Stats: `reads`, `stale` (reads with an age above 0), `age_ms` as `{p50, p95, p99, max}`, and with independent
+    /// keys `age_ms_by_key` for the stalest keys.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         judged(NAME, Order::RealTime, history, budget, |calls| self.judge(calls))
     }
@@ -124,10 +125,10 @@ impl Checker for Staleness {
 struct Version {
     key: u32,
     initial: bool,
-    /// Its write: of those that did not fail, and of those that did.
+    /// The version's write that did not fail (`write`), and its first write that did (`failed`).
     write: u32,
     failed: u32,
-    /// Since which event it is in place, and by whose completion.
+    /// The event from which the version is in place, and the operation that this event completes.
     known: u32,
     known_by: u32,
 }
@@ -143,7 +144,7 @@ struct Registers {
     independent: bool,
     values: Interner,
     keys: Interner,
-    /// The first version of each value: most values are those of one key.
+    /// The first version of each value. Most values are written to only one key.
     first: Vec<u32>,
     /// The other versions, by key and value.
     ids: HashMap<(u32, u32), u32, FastBuild>,
@@ -240,7 +241,7 @@ impl Registers {
             ranges[self.versions[group[0] as usize].key as usize] = from..from + group.len();
             from += group.len();
         }
-        // Of the writes from each on, the version that was in place first.
+        // For each suffix of a key's writes, the version that was in place first.
         let mut first = by_key.clone();
         for range in &ranges {
             for at in range.clone().rev().skip(1) {
@@ -283,7 +284,7 @@ struct Judge<'a, 'b> {
 }
 
 impl Judge<'_, '_> {
-    /// The age of a read, unless there is something worse about it.
+    /// The age of a read. `None` for a phantom or aborted read, which is reported instead.
     fn read(&mut self, calls: &Calls<'_>, read: Read, overwritten: &[u32]) -> Option<u64> {
         let version = self.registers.versions[read.version as usize];
         let value = || calls.call(read.at).output().map_or_else(String::new, |(told, _)| brief(told));
@@ -332,7 +333,8 @@ impl Judge<'_, '_> {
         Some(age)
     }
 
-    /// What proves that a version was in place: its write, and who read it unless the acknowledgement is early enough.
+    /// The operations that prove that a version was in place: its write, plus a read of it unless the write was
+    /// acknowledged early enough.
     fn evidence(calls: &Calls<'_>, version: Version, early: impl Fn(u32) -> bool) -> Vec<u32> {
         if version.initial {
             return Vec::new();

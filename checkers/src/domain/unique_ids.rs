@@ -73,9 +73,9 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
 }
 
 struct Ids<'a> {
-    /// Ids that are integers, with who got them.
+    /// The integer ids, each with the operation that returned it.
     integers: Vec<(i64, u32)>,
-    /// All others, and who got each first.
+    /// All other ids, and the first operation that returned each.
     ids: Interner,
     first: Vec<u32>,
     attempted: usize,

@@ -5,17 +5,17 @@ use std::process::Command;
 
 use crate::{has, reasons_in, skip};
 
-/// Says to a test that it runs in namespaces.
+/// The environment variable that is set when a test runs inside namespaces.
 const IN_NAMESPACES: &str = "SQUALL_TEST_INSIDE";
-/// Says to a test that it runs in a virtual machine.
+/// The environment variable that is set when a test runs inside a virtual machine.
 const IN_GUEST: &str = "SQUALL_TEST_GUEST";
 
 /// The reason for skipping a test that needs a virtual machine.
 pub const GUEST_NOT_ASKED: &str =
     "takes minutes in an emulated machine: runs at night, or with SQUALL_GUEST=1";
 
-/// Runs a test, by its full name, in namespaces of its own that end with it, with each of these sets of options of
-/// unshare(1) besides.
+/// Re-runs the test with this full name in fresh namespaces, which end with the test. It runs once for each set of
+/// additional unshare(1) options in `ways`.
 pub fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
     if var_os(IN_NAMESPACES).is_some() {
         return body();
@@ -30,8 +30,8 @@ pub fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
     }
 }
 
-/// Runs a test, by its full name, in a virtual machine with Debian's cloud kernel that has these programs too. Skips
-/// it, and says so, where there is no such machine or nobody asked for it.
+/// Re-runs the test with this full name in a virtual machine with Debian's cloud kernel and these extra programs.
+/// Reports the test as skipped if no such machine is available or `SQUALL_GUEST` is not set.
 pub fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
     if is_guest() {
         return body();
@@ -47,12 +47,12 @@ pub fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
     again(test, guest.env(IN_GUEST, "1"));
 }
 
-/// Whether this is the virtual machine.
+/// Whether this process runs inside the virtual machine.
 pub fn is_guest() -> bool {
     var_os(IN_GUEST).is_some()
 }
 
-/// By a command that runs another, or ends with 77 if it cannot.
+/// Re-runs a test through the wrapper command `by`, which exits with 77 if it cannot run the test.
 fn again(test: &str, by: &mut Command) {
     by.arg(current_exe().expect("this program"))
         .args(["--exact", test, "--nocapture"])

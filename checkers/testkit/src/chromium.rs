@@ -5,11 +5,11 @@ use std::process::Command;
 
 use crate::skip::{is_root, skip};
 
-/// The browser to use; without it, the first of [`NAMES`] on PATH.
+/// The environment variable that names the browser. The default is the first of [`NAMES`] on PATH.
 const SETTING: &str = "SQUALL_CHROMIUM";
 const NAMES: [&str; 4] = ["chromium", "google-chrome", "chromium-browser", "chrome"];
 
-/// The browser, where there is one.
+/// The path of the browser, if one is installed.
 fn find() -> Option<PathBuf> {
     if let Some(path) = std::env::var_os(SETTING) {
         return Some(path.into());
@@ -19,7 +19,7 @@ fn find() -> Option<PathBuf> {
     places.find(|place| place.is_file())
 }
 
-/// The browser; without one a line tells that the test is skipped.
+/// The path of the browser. If there is none, reports the test as skipped.
 pub fn find_or_skip() -> Option<PathBuf> {
     let found = find();
     if found.is_none() {
@@ -28,8 +28,8 @@ pub fn find_or_skip() -> Option<PathBuf> {
     found
 }
 
-/// The document at an address as it is in the end. With a budget the page's clock runs as fast as it can; without one
-/// the document is that of its load event.
+/// Loads an address and returns the final DOM. With a budget, the page runs for that much virtual time, as fast as
+/// possible. Without one, the DOM is dumped at the load event.
 pub fn dump(browser: &Path, address: &str, width: u32, budget_ms: Option<u32>) -> String {
     let profile = tempfile::tempdir().unwrap();
     let mut command = Command::new("timeout");

@@ -1,7 +1,7 @@
 //! Support that the tests and benches of several crates share. It is never published.
 //!
-//! Of our crates it uses `squall-history` only, so any test can use it without a long build. The unit tests of
-//! `squall-history` cannot use [`histories`]: they would see a second copy of their own types.
+//! Its only dependency in the workspace is `squall-history`, so any test can use it without a long build. The unit
+//! tests of `squall-history` cannot use [`histories`]: they would see a second copy of their own types.
 
 pub mod again;
 pub mod chromium;

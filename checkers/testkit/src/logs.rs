@@ -1,4 +1,4 @@
-//! Logs of nodes with their stamps, as a run stores them.
+//! Writes node logs with timestamps, in the form that a run stores them.
 
 use std::fmt::Write as _;
 use std::fs;

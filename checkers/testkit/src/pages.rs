@@ -1,5 +1,5 @@
-//! The commands of squall that the documentation names, found by their look: lines of code blocks, and `code` in the
-//! text, that begin with `squall`.
+//! Extracts the squall commands from the documentation: lines of code blocks, and inline `code`, that begin with
+//! `squall`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,11 +7,12 @@ use std::path::PathBuf;
 /// A command in a page.
 #[derive(Clone, Debug)]
 pub struct Named {
-    /// The page and the line, as an editor takes them.
+    /// The location, as `page:line`.
     pub at: String,
-    /// The words behind `squall`.
+    /// The arguments after `squall`.
     pub words: Vec<String>,
-    /// Whether a sentence mentions it, perhaps without what it needs; else a reader is meant to type it.
+    /// Whether the command is only mentioned in prose, and so may lack required arguments. Otherwise it is meant to be
+    /// typed.
     pub mentioned: bool,
 }
 
@@ -50,7 +51,7 @@ pub fn commands() -> Vec<Named> {
 /// The commands of a text.
 pub fn commands_of(page: &str, text: &str) -> Vec<Named> {
     let mut found = Vec::new();
-    // The language of the block around a line, if it is in one.
+    // The language of the enclosing code block, if any.
     let mut block: Option<String> = None;
     let mut begun = String::new();
     for (n, line) in text.lines().enumerate() {
@@ -77,7 +78,7 @@ pub fn commands_of(page: &str, text: &str) -> Vec<Named> {
     found
 }
 
-/// The commands of squall in a line of a shell. Drawings hold none.
+/// The squall commands in a shell line. Lines of diagrams are skipped.
 pub fn parts(line: &str, at: &str) -> Vec<Named> {
     if line.contains('►') {
         return Vec::new();
@@ -103,7 +104,7 @@ pub fn parts(line: &str, at: &str) -> Vec<Named> {
     commands.into_iter().filter_map(behind_squall).map(named).collect()
 }
 
-/// Splits a line as a shell does, as far as the pages need it; a comment ends it.
+/// Splits a line into words like a shell, with just the syntax that the docs need. A comment ends the line.
 pub fn shell_words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for c in line.chars() {

@@ -5,10 +5,11 @@ use std::net::UdpSocket;
 
 /// A port that stays free for the caller until this process ends, also while its server is down.
 ///
-/// A port from binding to 0 does not: once released, the kernel may give it to any other socket. These lie outside the
-/// range that the kernel assigns, and tests in all processes claim one by holding the UDP port of the same number.
+/// Binding to port 0 cannot guarantee that: once the port is released, the kernel may give it to any other socket. The
+/// ports returned here are outside the kernel's ephemeral range, and a test in any process claims one by holding the
+/// UDP port with the same number.
 pub fn reserve() -> u16 {
-    // A trial listener would live on in a child that another thread forks just then.
+    // Do not probe by listening: a child that another thread forks at that moment would inherit the socket.
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| read_to_string(path).unwrap_or_default());
     let is_ours = |&port: &u16| {
         !tables.iter().any(|table| table.contains(&format!(":{port:04X} ")))
@@ -18,8 +19,8 @@ pub fn reserve() -> u16 {
     candidates(&range).find(is_ours).expect("a free port")
 }
 
-/// The ports to try, given the text of `ip_local_port_range`. Those in the range come last, for machines that assign
-/// every port.
+/// The ports to try, given the text of `ip_local_port_range`. Ports in that range come last, as a fallback for machines
+/// on which it covers every port.
 fn candidates(range: &str) -> impl Iterator<Item = u16> {
     let mut bounds = range.split_whitespace().filter_map(|bound| bound.parse().ok());
     let assigned = bounds.next().unwrap_or(32_768)..=bounds.next().unwrap_or(60_999);

@@ -1,19 +1,19 @@
-//! Randomness for tests and benches: the same seed gives the same history for ever.
+//! Randomness for tests and benches: the same seed always gives the same history.
 
 use std::env;
 use std::ops::Div;
 use std::sync::LazyLock;
 
-/// `SQUALL_LONG=7` asks for the whole random series, drawn anew for each number, as the nightly run does.
+/// `SQUALL_LONG=7` runs randomized tests in full, with different seeds for each number. The nightly run sets it.
 static LONG: LazyLock<Option<u64>> =
     LazyLock::new(|| Some(env::var("SQUALL_LONG").ok()?.parse().expect("SQUALL_LONG is a number")));
 
-/// How many cases to try of a series: a fiftieth, or with `SQUALL_LONG` all.
+/// The number of random cases to run: a fiftieth of `whole`, or all with `SQUALL_LONG`.
 pub fn cases<N: Div<Output = N> + From<u8>>(whole: N) -> N {
     if LONG.is_some() { whole } else { whole / N::from(50) }
 }
 
-/// Chooses every 47th case of an exhaustive series, or with `SQUALL_LONG` each. A prime step meets all kinds of cases.
+/// Selects every 47th case of an exhaustive series, or all with `SQUALL_LONG`. A prime step hits all kinds of cases.
 pub fn chosen() -> impl FnMut() -> bool {
     let mut count = 0;
     move || {
@@ -26,7 +26,7 @@ pub fn chosen() -> impl FnMut() -> bool {
 pub struct Random(pub u64);
 
 impl Random {
-    /// A source with this seed, or with `SQUALL_LONG` with another one for each number.
+    /// A generator with this seed. If `SQUALL_LONG` is set, its number is mixed into the seed.
     pub fn of(seed: u64) -> Random {
         Random(seed ^ LONG.map_or(0, |number| number << 16))
     }

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 /// Begins the line that reports a skipped test. The test's name, `: ` and the reason follow.
 const MARK: &str = "SKIPPED TEST ";
 
-/// The line by which the entry point of a child process says that it is no test.
+/// The line that a child-process entry point prints to show that it is not a test.
 const CHILD_ENTRY: &str = "NOT A TEST: the entry point of a child process";
 
 /// Reports that the current test, or a part of it, cannot run here. The caller then returns.
@@ -28,8 +28,8 @@ pub fn reasons_in(output: &str) -> impl Iterator<Item = &str> {
     output.lines().filter_map(|line| Some(line.strip_prefix(MARK)?.split_once(": ")?.1))
 }
 
-/// The harness names each test's thread after the test. Other threads and child processes have the name only on the
-/// command line.
+/// The name of the current test. The harness names each test's thread after the test; other threads and child processes
+/// must get the name from the command line.
 fn test_name() -> String {
     let thread = std::thread::current().name().filter(|&name| name != "main").map(str::to_owned);
     let argument = || env::args().skip(1).find(|argument| !argument.starts_with('-'));
@@ -78,8 +78,8 @@ pub fn has_fuse() -> bool {
     opened.inspect_err(|error| skip(format_args!("needs FUSE: /dev/fuse: {error}"))).is_ok()
 }
 
-/// For a `#[test]` function that is only the entry point of another test's child process: whether this is that child,
-/// which has this variable set. Otherwise the function returns, and `.ci/test` does not count it.
+/// For a `#[test]` function that only serves as the entry point of another test's child process. Returns whether this
+/// is that child, in which `variable` is set. If not, the function should return, and `.ci/test` does not count it.
 #[must_use]
 pub fn is_child(variable: &str) -> bool {
     let is_child = env::var_os(variable).is_some();

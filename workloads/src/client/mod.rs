@@ -23,11 +23,11 @@ use squall_checkers::{Op, Type, Value};
 /// A node's name and address.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node {
-    /// Its name in the cluster, such as `n1`.
+    /// The node's name in the cluster, such as `n1`.
     pub name: String,
-    /// Where clients and other nodes reach it.
+    /// The address at which clients and other nodes reach the node.
     pub ip: IpAddr,
-    /// Its further addresses, by which other nodes may reach it as well.
+    /// Additional addresses at which other nodes may reach the node.
     pub other_ips: Vec<IpAddr>,
 }
 
@@ -50,27 +50,27 @@ pub struct Completion {
     pub kind: Type,
     /// The result; `None` keeps the invocation's value.
     pub value: Option<Value>,
-    /// Why it failed or is unknown.
+    /// The error that explains a `Fail` or an `Info`.
     pub error: Option<String>,
 }
 
 impl Completion {
-    /// It took effect.
+    /// The operation took effect.
     pub fn ok() -> Completion {
         Completion { kind: Type::Ok, value: None, error: None }
     }
 
-    /// It took effect and returned this.
+    /// The operation took effect and returned this value.
     pub fn value(value: impl Into<Value>) -> Completion {
         Completion { value: Some(value.into()), ..Completion::ok() }
     }
 
-    /// It provably did not take effect and never will. When in doubt, use [`Completion::info`].
+    /// The operation provably did not take effect and never will. When in doubt, use [`Completion::info`].
     pub fn fail(error: impl Into<String>) -> Completion {
         Completion { kind: Type::Fail, value: None, error: Some(error.into()) }
     }
 
-    /// Nobody knows whether it took effect.
+    /// The outcome is indeterminate: the operation may or may not have taken effect.
     pub fn info(error: impl Into<String>) -> Completion {
         Completion { kind: Type::Info, ..Completion::fail(error) }
     }
@@ -78,8 +78,8 @@ impl Completion {
 
 /// A connection of one process to one node.
 ///
-/// A target hands out a prototype that is connected to nothing; [`open`](Client::open) makes a connected one for each
-/// process. After an `info` the client is closed; the next process opens its own, at the next node.
+/// A target provides an unconnected prototype, and [`open`](Client::open) creates a connected client for each process.
+/// After an `info` the client is closed, and the next process opens a new one to the next node.
 #[async_trait]
 pub trait Client: Send + Sync {
     /// A new client of the same kind, connected to `node`.
@@ -90,31 +90,32 @@ pub trait Client: Send + Sync {
         Ok(())
     }
 
-    /// Returns once the client can take an operation: a program may need seconds to load. Asked before the clock of a
-    /// run starts.
+    /// Returns once the client can accept an operation; an external program may need seconds to load. Called before the
+    /// run's clock starts.
     ///
     /// # Errors
-    /// If it never will.
+    /// If the client will never be ready.
     async fn ready(&mut self) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// Performs an operation. `Err` counts as `info`: only a client that knows better may say `fail`.
+    /// Performs an operation. `Err` is recorded as `info`; return `fail` only if the operation certainly had no effect.
     async fn invoke(&mut self, op: &Op) -> anyhow::Result<Completion>;
 
-    /// Talks to this node from now on and goes on with its session: takes along what the session may rely on, such as a
-    /// causal token. Asked of clients of the op set `register-session` only.
+    /// Switches to this node and continues the session, keeping any state that the session relies on, such as a causal
+    /// token. Called only for the op set `register-session`.
     async fn move_to(&mut self, node: &Node) -> anyhow::Result<()> {
         anyhow::bail!("this client cannot move to {}", node.name)
     }
 
-    /// Whether the last operation found no node: the connection was refused, or no answer came. The process then ends
-    /// as after an `info`, even if the operation is known to have failed, and its thread goes on at the next node.
+    /// Whether the last operation could not reach the node: the connection was refused, or no response came. If so, the
+    /// process ends as it does after an `info`, even if the operation is known to have failed, and its thread continues
+    /// at the next node.
     fn lost_node(&self) -> bool {
         false
     }
 
-    /// Removes everything that the clients of this run have written, since the cluster outlives it. Whether it could.
+    /// Removes everything that this run's clients wrote, for a cluster that outlives the run. Returns whether it could.
     async fn clean_up(&mut self) -> anyhow::Result<bool> {
         Ok(false)
     }

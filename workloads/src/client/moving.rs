@@ -8,10 +8,10 @@ use squall_checkers::Op;
 
 use super::{Client, Completion, Node};
 
-/// Operations at a node before a client moves on.
+/// The number of operations that a client performs on one node before it moves.
 const STAY: usize = 3;
 
-/// Pause after an operation that found no node.
+/// The pause after an operation that could not reach its node.
 const LOST: Duration = Duration::from_millis(100);
 
 /// A client that moves to the next node every few operations and takes its session along, as one behind a load balancer
@@ -19,13 +19,14 @@ const LOST: Duration = Duration::from_millis(100);
 pub struct MovingClient {
     client: Box<dyn Client>,
     nodes: Vec<Node>,
-    /// The node that it talks to, and the operations that it did there.
+    /// The index of the current node, and the number of operations performed there.
     at: usize,
     done: usize,
 }
 
 impl MovingClient {
-    /// The client, moving among these nodes. So does whatever it opens, each from its own node on.
+    /// Wraps a client so that it moves among these nodes. Each client opened from it does too, starting at its own
+    /// node.
     pub fn new(client: Box<dyn Client>, nodes: Vec<Node>) -> MovingClient {
         MovingClient { client, nodes, at: 0, done: 0 }
     }
@@ -50,7 +51,7 @@ impl Client for MovingClient {
     async fn invoke(&mut self, op: &Op) -> anyhow::Result<Completion> {
         let lost = self.client.lost_node();
         if lost {
-            // Refusals come at once and would use up the rate of the others.
+            // Refused connections fail instantly, and would use up the other clients' share of the rate.
             tokio::time::sleep(LOST).await;
         }
         if lost || self.done >= STAY {
@@ -64,7 +65,7 @@ impl Client for MovingClient {
         self.client.invoke(op).await
     }
 
-    /// It moves on by itself, and its session does not end.
+    /// Always false, because this client moves to the next node by itself and keeps its session.
     fn lost_node(&self) -> bool {
         false
     }

@@ -5,7 +5,7 @@ use squall_checkers::Op;
 
 use super::{Client, Completion, Node};
 
-/// Completes everything with `ok` at once, and does nothing. To measure the harness, and for dry runs.
+/// Does nothing and immediately completes every operation with `ok`. Used to measure the harness, and for dry runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoopClient;
 

@@ -14,23 +14,25 @@ use super::{Client, Completion, Node};
 /// How long a client may take to be ready, or to set up the data, before the clock of a run starts.
 const READY_MAX: Duration = Duration::from_secs(60);
 
-/// A client none of whose calls takes longer than a bound.
+/// A client with a time limit on every call.
 ///
-/// An operation that does is `info` with the error `timeout`: it may have taken effect, and may yet. It is dropped
-/// where it stands, so the client is in no known state after it; but after an `info` nobody uses it again.
+/// An operation that times out completes as `info` with the error `timeout`: it may have taken effect, or may still do
+/// so. Its future is dropped, which leaves the client in an unknown state; that is safe because a client is never
+/// reused after an `info`.
 ///
-/// The first operation of a client has as much time more as the slowest one took to be [`ready`](Client::ready).
+/// A new client's first operation gets extra time: as much as the slowest client took to become
+/// [`ready`](Client::ready).
 pub struct TimeoutClient {
     client: Box<dyn Client>,
     bound: Duration,
     opened: Instant,
     is_fresh: bool,
-    /// How long the slowest of all took to be ready, in milliseconds.
+    /// The longest time that any client took to become ready, in milliseconds.
     slowest_ms: Arc<AtomicU64>,
 }
 
 impl TimeoutClient {
-    /// The client, bounded. Whatever it opens is bounded too.
+    /// Wraps a client with this time limit. Clients opened from it get the same limit.
     pub fn new(client: Box<dyn Client>, bound: Duration) -> TimeoutClient {
         let slowest_ms = Arc::default();
         TimeoutClient { client, bound, opened: Instant::now(), is_fresh: true, slowest_ms }
@@ -89,7 +91,7 @@ impl Client for TimeoutClient {
     }
 
     async fn close(&mut self) {
-        // Whoever does not even close in time is dropped.
+        // A client that does not close in time is simply dropped.
         let _ = timeout(self.bound, self.client.close()).await;
     }
 }

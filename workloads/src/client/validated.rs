@@ -9,23 +9,23 @@ use squall_checkers::{Op, Type, Value};
 use super::{Client, Completion, Node};
 use crate::op_set::OpSet;
 
-/// A client whose completions are checked. What is wrong with one is an [`InvalidCompletion`] error, so the operation
-/// is `info` and the history says why.
+/// A client whose completions are validated. A malformed completion becomes an [`InvalidCompletion`] error, so the
+/// operation is recorded as `info` with the reason.
 ///
-/// It knows the operations of the op sets in [`Workload`](crate::Workload); of others it checks the type only. Without
-/// an op set it takes transactions for those of `txn`.
+/// Operations of the op sets in [`Workload`](crate::Workload) are checked in detail; for any other operation only the
+/// completion type is checked. Without an op set, transactions are assumed to be those of the op set `txn`.
 pub struct ValidatedClient {
     client: Box<dyn Client>,
     op_set: Option<&'static OpSet>,
 }
 
 impl ValidatedClient {
-    /// The client, checked. Whatever it opens is checked too.
+    /// Wraps a client with validation. Clients opened from it are validated too.
     pub fn new(client: Box<dyn Client>) -> ValidatedClient {
         ValidatedClient { client, op_set: None }
     }
 
-    /// The same, for a client that serves this op set.
+    /// Like [`new`](ValidatedClient::new), for a client that serves this op set.
     pub fn of(client: Box<dyn Client>, op_set: &str) -> ValidatedClient {
         ValidatedClient { client, op_set: OpSet::find(op_set) }
     }
@@ -66,12 +66,12 @@ impl Client for ValidatedClient {
     }
 }
 
-/// A completion that cannot be: a mistake in a client, not in what it talks to.
+/// A malformed completion. This is a bug in the client, not in the system under test.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InvalidCompletion {
-    /// What it was asked.
+    /// The invocation.
     pub op: Op,
-    /// What it answered.
+    /// The completion that the client returned.
     pub completion: Completion,
     flaw: String,
 }
@@ -89,7 +89,7 @@ impl fmt::Display for InvalidCompletion {
 
 impl std::error::Error for InvalidCompletion {}
 
-/// What is wrong, and what would be right.
+/// If the completion is malformed, a description of the correct form.
 fn flaw(op: &Op, completion: &Completion, op_set: Option<&OpSet>) -> Option<String> {
     let lists = op_set.is_none_or(|op_set| op_set.name == "txn");
     match completion.kind {

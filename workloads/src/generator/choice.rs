@@ -1,4 +1,4 @@
-//! One of several generators.
+//! Combinators that choose among several generators.
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -11,15 +11,15 @@ use super::{Context, Generator, Next, sooner};
 #[derive(Clone, Debug)]
 pub struct Any<G> {
     generators: Vec<G>,
-    /// Each generator's own randomness, from the first ask on.
+    /// A separate random source for each generator, created on first use.
     rngs: Vec<ChaCha8Rng>,
     first: usize,
 }
 
-/// Whichever generator has an operation first; done when all are.
+/// Takes each operation from whichever generator has one ready first. Done when all generators are done.
 ///
-/// They share the threads. Those that are ready at the same time take turns. Each has its own randomness, so what one
-/// of them does is not changed by how often the others were asked. Every generator sees every event.
+/// The generators share the threads, and take turns if several are ready. Each has its own random source, so its output
+/// does not depend on how often the others were polled. Every generator sees every event.
 pub fn any<G: Generator>(generators: impl IntoIterator<Item = G>) -> Any<G> {
     Any { generators: generators.into_iter().collect(), rngs: Vec::new(), first: 0 }
 }
@@ -73,20 +73,20 @@ impl<G: Generator> Generator for Any<G> {
 pub struct Mix<G> {
     generators: Vec<(u32, G)>,
     total: u64,
-    /// Whose turn it is. Kept until it has given its operation, so that polling draws nothing.
+    /// The generator whose turn it is. Kept until it emits an operation, so that polling consumes no randomness.
     chosen: Option<usize>,
 }
 
-/// Each operation from a random generator, all equally likely. See [`mix_weighted`].
+/// Takes each operation from a uniformly random generator. See [`mix_weighted`].
 pub fn mix<G: Generator>(generators: impl IntoIterator<Item = G>) -> Mix<G> {
     mix_weighted(generators.into_iter().map(|generator| (1, generator)))
 }
 
-/// Each operation from a random generator, with these weights. A generator that is done, or whose weight is 0, leaves
-/// the mix.
+/// Takes each operation from a random generator, chosen with these weights. A generator that is done, or whose weight
+/// is 0, is removed from the mix.
 ///
-/// The mix waits for the generator whose turn it is, even if another one is ready: that keeps the shares. For
-/// whoever is ready first see [`any`]. Every generator sees every event.
+/// The mix waits for the chosen generator even if another is ready, which preserves the proportions. To take from the
+/// first one that is ready, use [`any`]. Every generator sees every event.
 pub fn mix_weighted<G: Generator>(generators: impl IntoIterator<Item = (u32, G)>) -> Mix<G> {
     let generators: Vec<_> = generators.into_iter().filter(|(weight, _)| *weight > 0).collect();
     let total = generators.iter().map(|(weight, _)| u64::from(*weight)).sum();

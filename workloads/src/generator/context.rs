@@ -9,7 +9,7 @@ const WORDS: usize = 16;
 
 /// A set of worker threads: thread 0 is the nemesis, thread `i + 1` the client worker `i`.
 ///
-/// A thread is a worker that lasts for the whole run; the process it plays changes after each `info`.
+/// A thread is a worker that lasts for the whole run. The process that it runs changes after each `info`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Threads([u64; WORDS]);
 
@@ -29,7 +29,7 @@ impl Threads {
         Threads::range(0, clients + 1)
     }
 
-    /// Every client worker there can be: meet it with a context's threads to have those of the run.
+    /// All possible client workers. Intersect this with a context's threads to get the client workers of the run.
     pub fn clients() -> Threads {
         let mut set = Threads([u64::MAX; WORDS]);
         set.remove(Threads::NEMESIS);
@@ -114,7 +114,7 @@ impl FromIterator<usize> for Threads {
     }
 }
 
-/// What a generator may know: the time, which of its threads are free, who plays on them, and a source of randomness.
+/// The state that a generator can see: the time, its free threads, their processes, and a random source.
 #[derive(Debug)]
 pub struct Context<'a> {
     /// Nanoseconds since the start of the run.
@@ -123,7 +123,7 @@ pub struct Context<'a> {
     pub threads: Threads,
     /// The idle threads.
     pub free: Threads,
-    /// The process that each client worker plays, by worker.
+    /// The current process id of each client worker.
     pub processes: &'a [u32],
     /// The only source of randomness. A fixed algorithm, so that a seed means the same on every machine and version.
     pub rng: &'a mut ChaCha8Rng,
@@ -152,7 +152,7 @@ impl Context<'_> {
         }
     }
 
-    /// The process that plays on a thread.
+    /// The process that currently runs on a thread.
     pub fn process(&self, thread: usize) -> Process {
         match thread {
             Threads::NEMESIS => Process::Nemesis,
@@ -160,7 +160,7 @@ impl Context<'_> {
         }
     }
 
-    /// The thread on which a process plays, unless it was retired.
+    /// The thread on which a process runs; `None` if the process was retired.
     pub fn thread(&self, process: Process) -> Option<usize> {
         match process {
             Process::Nemesis => Some(Threads::NEMESIS),

@@ -1,4 +1,4 @@
-//! Method chaining.
+//! Generator combinators as chainable methods.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use super::{
     transform,
 };
 
-/// Combinators as methods of every generator. Unless it says otherwise, a combinator passes events on to what it wraps
-/// and leaves the choice of threads to it.
+/// Combinators as methods of every generator. Unless documented otherwise, a combinator forwards events to the
+/// generator that it wraps, and lets that generator choose the threads.
 pub trait GeneratorExt: Generator + Sized {
     /// The generator as a trait object, so that generators of different kinds fit one list.
     fn boxed(self) -> Box<dyn Generator>
@@ -26,50 +26,49 @@ pub trait GeneratorExt: Generator + Sized {
         Limit { generator: self, left: n }
     }
 
-    /// Its first operation only.
+    /// Emits only the first operation.
     fn once(self) -> Limit<Self> {
         self.limit(1)
     }
 
-    /// Its operations until one of them completes with `ok`. Operations that are open by then still complete. It may
-    /// never end: put a [`limit`](GeneratorExt::limit) or [`time_limit`](GeneratorExt::time_limit) around it.
+    /// Emits operations until one completes with `ok`. Operations that are open by then still complete. This may never
+    /// end, so wrap it in a [`limit`](GeneratorExt::limit) or [`time_limit`](GeneratorExt::time_limit).
     fn until_ok(self) -> UntilOk<Self> {
         UntilOk::new(self)
     }
 
-    /// Its operations until one comes by the `n + 1`-th different process. Each `info` brings in a new process, so this
-    /// bounds the operations of unknown outcome, which make a history hard to check.
+    /// Emits operations until more than `n` distinct processes would be used. Each `info` creates a new process, so
+    /// this bounds the number of indeterminate operations, which make a history hard to check.
     fn process_limit(self, n: usize) -> ProcessLimit<Self> {
         ProcessLimit::new(self, n)
     }
 
-    /// Its operations until this long after it was first asked. Operations that are open by then still complete.
+    /// Emits operations for this long, measured from the first poll. Operations that are open by then still complete.
     fn time_limit(self, limit: Duration) -> TimeLimit<Self> {
         TimeLimit::new(self, limit)
     }
 
-    /// Its operations at random intervals, uniform from 0 to twice the mean, over all threads together.
+    /// Spaces operations by random intervals, uniform from 0 to twice the mean, across all threads together.
     ///
-    /// The first comes at once. Intervals are planned from the moment at which the last operation was due, so small
-    /// delays do not lower the mean rate; but when more than 10 ms behind (all threads were busy) it gives up what it
-    /// missed instead of making up for it in a burst.
+    /// The first operation is immediate. Each interval starts when the previous operation was due, so small delays do
+    /// not lower the mean rate. If the generator falls more than 10 ms behind because all threads were busy, it skips
+    /// what it missed instead of catching up in a burst.
     fn stagger(self, mean: Duration) -> Paced<Self> {
         Paced::mean(self, mean)
     }
 
-    /// [`stagger`](GeneratorExt::stagger) to a mean of this many operations a second; not positive or not finite means
-    /// as fast as possible.
+    /// Like [`stagger`](GeneratorExt::stagger), with a mean of this many operations per second. A rate that is not
+    /// positive or not finite means as fast as possible.
     fn rate(self, ops_per_s: f64) -> Paced<Self> {
         Paced::mean(self, Duration::try_from_secs_f64(ops_per_s.recip()).unwrap_or_default())
     }
 
-    /// Its operations exactly this far apart, over all threads together; otherwise as
-    /// [`stagger`](GeneratorExt::stagger).
+    /// Like [`stagger`](GeneratorExt::stagger), but with exactly this interval between operations.
     fn delay(self, interval: Duration) -> Paced<Self> {
         Paced::exact(self, interval)
     }
 
-    /// The other generator after this one, when every thread of the context is free. See also [`phases`].
+    /// Runs `next` after this generator, once every thread of the context is free. See also [`phases`].
     fn then(self, next: impl Generator + 'static) -> Seq<Synchronize<Box<dyn Generator>>>
     where
         Self: 'static,
@@ -77,12 +76,12 @@ pub trait GeneratorExt: Generator + Sized {
         phases([self.boxed(), next.boxed()])
     }
 
-    /// Nothing until every thread of the context is free, then this generator. It waits once, at its beginning.
+    /// Waits until every thread of the context is free, then runs this generator. It waits only once, at the start.
     fn synchronize(self) -> Synchronize<Self> {
         Synchronize::new(self)
     }
 
-    /// This generator from the beginning each time it is done, without end. See also [`cycle_with`].
+    /// Restarts this generator each time it is done, forever. See also [`cycle_with`].
     fn cycle(self) -> Cycle<Self, impl FnMut() -> Self + Clone + Send>
     where
         Self: Clone,
@@ -90,7 +89,7 @@ pub trait GeneratorExt: Generator + Sized {
         cycle_with(None, move || self.clone())
     }
 
-    /// This generator `n` times over. See also [`cycle_with`].
+    /// Runs this generator `n` times. See also [`cycle_with`].
     fn repeat(self, n: usize) -> Cycle<Self, impl FnMut() -> Self + Clone + Send>
     where
         Self: Clone,
@@ -111,14 +110,14 @@ pub trait GeneratorExt: Generator + Sized {
         on_threads(threads, self)
     }
 
-    /// Its operations, each changed by the function, which must leave process and time alone. Events are not changed
-    /// back.
+    /// Transforms each operation with the function, which must not change the process or the time. Events are not
+    /// transformed back.
     fn map<F: FnMut(Op) -> Op + Send>(self, change: F) -> Map<Self, F> {
         Map { generator: self, change }
     }
 
-    /// Its operations with their functions renamed, `(from, to)`; others stay. So the generators of two nemeses can be
-    /// told apart. Events keep the new names.
+    /// Renames the functions of operations according to these `(from, to)` pairs, for example to distinguish the
+    /// generators of two nemeses. Other functions are unchanged. Events keep the new names.
     fn f_map(
         self,
         names: impl IntoIterator<Item = (&'static str, &'static str)>,
@@ -126,18 +125,18 @@ pub trait GeneratorExt: Generator + Sized {
         self.map(transform::rename(names))
     }
 
-    /// Those of its operations that satisfy the predicate; the others are lost. After 1,000 in a row that do not, it
-    /// pauses for a millisecond of the run, so that a predicate which nothing satisfies cannot hang it.
+    /// Emits only the operations that satisfy the predicate, and drops the others. After 1,000 consecutive drops it
+    /// pauses for one millisecond of run time, so that an unsatisfiable predicate cannot hang the run.
     fn filter<F: FnMut(&Op) -> bool + Send>(self, keep: F) -> Filter<Self, F> {
         Filter { generator: self, keep }
     }
 
-    /// This generator, with a function that sees each event first.
+    /// Calls the function with each event before this generator sees the event.
     fn on_update<F: FnMut(&Op) + Send>(self, watch: F) -> OnUpdate<Self, F> {
         OnUpdate { generator: self, watch }
     }
 
-    /// This generator, its answers checked.
+    /// Validates everything that this generator returns.
     fn validated(self) -> Validated<Self> {
         Validated::new(self)
     }

@@ -1,8 +1,8 @@
-//! On which key: independent keys, as in Jepsen's `independent`.
+//! Independent keys, as in Jepsen's `independent`.
 //!
-//! Checking linearizability takes short histories, and a test should be long. So the test is cut into many keys, each
-//! with a generator of its own that knows nothing of keys; the value `v` of its operations becomes `[k, v]`, and the
-//! events that it sees are unwrapped again.
+//! Linearizability checking needs short histories, but a test should be long. So the test is split into many keys, each
+//! with a separate generator that is unaware of keys. The value `v` of that generator's operations becomes `[k, v]`,
+//! and events are unwrapped again before it sees them.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,10 +11,10 @@ use squall_checkers::{Op, Value};
 use super::lanes::Lanes;
 use super::{Context, Generator, Next, Threads};
 
-/// Keys in a row that may have no operation before we take it that none ever will.
+/// After this many consecutive keys without an operation, assume that no later key will have one.
 const EMPTY_MAX: usize = 1000;
 
-/// Keys that were not begun yet, and the generator of each.
+/// The keys that have not been started yet, and the function that makes a generator for each.
 struct Source<I, F> {
     keys: I,
     make: F,
@@ -33,7 +33,7 @@ where
     }
 }
 
-/// The key on which somebody works, and its generator.
+/// The active key and its generator.
 struct Current<G> {
     key: Value,
     generator: G,
@@ -67,9 +67,9 @@ pub struct SequentialKeys<I, F, G> {
     current: Option<Current<G>>,
 }
 
-/// One key after the other on all threads, each until its generator is done.
+/// Runs one key at a time on all threads, each until its generator is done.
 ///
-/// A key does not wait for the operations of the last one to complete.
+/// A key starts without waiting for the previous key's operations to complete.
 pub fn sequential_keys<K, I, G, F>(keys: I, make: F) -> SequentialKeys<I::IntoIter, F, G>
 where
     K: Into<Value>,
@@ -109,7 +109,7 @@ where
     }
 
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
-        // Late events of an earlier key are nobody's business any more.
+        // Late events of an earlier key are ignored.
         if let Some(current) = &mut self.current {
             current.update(ctx, event);
         }
@@ -126,8 +126,8 @@ pub struct ConcurrentKeys<I, F, G> {
 /// Several keys at once, each on a group of threads; when a key's generator is done, its group begins the next key.
 /// Done when the keys are used up and every group is done with its last one.
 ///
-/// The client threads of the context are cut into groups of `threads_per_key` (at least 1). Threads that are left over
-/// join the groups one by one, so that none is idle; if there are too few for one group, they all make one.
+/// The client threads of the context are split into groups of `threads_per_key` (at least 1). Leftover threads are
+/// distributed among the groups, so that none is idle. If there are too few threads for one group, they all form one.
 pub fn concurrent_keys<K, I, G, F>(
     threads_per_key: usize,
     keys: I,

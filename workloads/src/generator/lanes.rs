@@ -1,4 +1,4 @@
-//! What all generators that split the threads have in common.
+//! The shared implementation of the generators that partition the threads.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
@@ -6,10 +6,10 @@ use squall_checkers::Op;
 
 use super::{Context, Generator, Next, Threads, sooner};
 
-/// Generators side by side, each with threads and randomness of its own.
+/// Generators that run side by side, each in a *lane* with its own threads and random source.
 ///
-/// Who is asked first is drawn in proportion to the free threads, so that under a common rate each lane gets its
-/// share. The draw stands until an operation comes of it. A lane none of whose threads is free is not asked.
+/// The lane to poll first is chosen at random, weighted by its free threads, so that each lane gets its share of a
+/// common rate. The random draw is kept until an operation results. A lane without free threads is not polled.
 #[derive(Clone, Debug)]
 pub(super) struct Lanes<G> {
     lanes: Vec<Lane<G>>,
@@ -75,7 +75,7 @@ impl<G: Generator> Lanes<G> {
         if self.open.is_empty() { Next::Done } else { Next::Pending(until) }
     }
 
-    /// Tells the lane on whose thread the event happened.
+    /// Forwards an event to the lane that owns its thread.
     pub(super) fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
         let Some(thread) = ctx.thread(event.process) else { return };
         if self.open.contains(thread) {

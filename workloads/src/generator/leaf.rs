@@ -6,7 +6,7 @@ use squall_checkers::{Op, Process, Type};
 
 use super::{Context, Generator, Next, Threads};
 
-/// The operation, or a wait for a free thread: every leaf ends here.
+/// Assigns the operation to a free thread, or returns `Pending` if there is none.
 fn emit(ctx: &mut Context<'_>, op: Op) -> Next {
     ctx.fill(op).map_or(Next::Pending(None), Next::Op)
 }
@@ -60,10 +60,10 @@ impl Generator for Forever {
 #[derive(Clone, Debug)]
 pub struct FromFn<F>(F);
 
-/// Whatever the function makes, forever, on every free thread.
+/// Emits the operations that the function makes, forever, on every free thread.
 ///
-/// It is called once for each operation, and only when a thread is free, so it may count. Its result's process and time
-/// are filled in. Randomness comes from the context.
+/// The function is called exactly once per operation, and only when a thread is free, so it can keep a counter. The
+/// process and time of its result are filled in. It should take randomness from the context.
 pub fn from_fn<F>(make: F) -> FromFn<F>
 where
     F: FnMut(&mut Context<'_>) -> Op + Send,
@@ -87,8 +87,8 @@ pub struct Log(Option<String>);
 
 /// A line in the history, once: an `info` event of the nemesis with `f` `log` and the text as its value.
 ///
-/// Nobody performs it, so it needs no free thread. Where the context has the nemesis it waits until that is idle, for
-/// the line must not be taken for the completion of a fault.
+/// No worker performs this event, so it needs no free client thread. If the context includes the nemesis, it waits
+/// until the nemesis is idle, so that the line cannot be mistaken for the completion of a fault.
 pub fn log(text: impl Into<String>) -> Log {
     Log(Some(text.into()))
 }

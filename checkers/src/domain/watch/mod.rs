@@ -1,35 +1,36 @@
-//! Watches: everybody who watches a value sees all its changes, in one order.
+//! Watches: every watcher of a value must see all of its changes, in the same order.
 //!
-//! **Operations** (Jepsen's `etcd.watch`): `write v`, each value once, and `watch` (or `final-watch`), which returns
-//! the list of the changes that the process saw since its last watch: each is the value, or `[revision, value]` with
-//! a revision that grows. Jepsen's `{"revision": r, "log": [value, …]}` is read as its log. A write may return
-//! `[revision, value]` too. A process is a *watcher*: its log is what its acknowledged watches returned, one after
-//! the other, from the first change on. Other functions are left out. An operation of unknown outcome is the last of a
-//! watcher: a process that goes on is another one, and may begin with any change, for nobody knows what it got
-//! meanwhile.
+//! **Operations** (Jepsen's `etcd.watch`): `write v`, with unique values, and `watch` (or `final-watch`), which returns
+//! the list of changes that the process has seen since its last watch. Each change is a value, or `[revision, value]`
+//! with an increasing revision. From Jepsen's `{"revision": r, "log": [value, …]}` only the log is used. A write may
+//! also return `[revision, value]`. Other functions are ignored.
 //!
-//! Values may be pairs that begin with an integer. Where such are written, a change `[n, x]` is the value `[n, x]`,
-//! unless only `x` was written. The verdict is unknown if both were.
+//! A process is a *watcher*. Its log is the concatenation of the results of its acknowledged watches, starting with the
+//! first change. An indeterminate operation ends a watcher: if the process continues, it counts as a new watcher and
+//! may start at any change, because it is unknown what it received in the meantime.
 //!
-//! All logs must be equal, or one the beginning of the other. Jepsen compares them with the one that most have,
-//! where all watchers came equally far; else it does not decide. **Failures:**
-//! - `divergence`: after the same change two watchers saw different ones: so one of them missed a change or saw it too
+//! A value may itself be a pair that begins with an integer. If such values are written, a change `[n, x]` is read as
+//! the value `[n, x]`, unless only `x` was written. The verdict is unknown if both were written.
+//!
+//! Any two logs must be equal, or one must be a prefix of the other. Jepsen compares each log with the most common one
+//! if all watchers reached the same point, and otherwise does not decide. **Failures:**
+//! - `divergence`: after the same change two watchers saw different changes, so one of them missed a change or saw it
 //!   late; `divergent-start`: their first changes differ;
-//! - `duplicate`: a watcher saw a change twice; `nonmonotonic-watch`: a revision that is not above the last one;
-//! - `inconsistent-revisions`: two values have one revision, or one has two;
-//! - `gap`: a watcher went from one revision to a higher one, past that of an acknowledged write;
-//! - `lost-event`: nobody saw an acknowledged write, but one that began after that was seen;
-//! - `reordered-events`: a watcher saw two changes in one order, and their writes were made in the other;
-//! - `phantom-event`: a value that nobody had begun to write; `aborted-event`: its write had failed.
+//! - `duplicate`: a watcher saw a change twice; `nonmonotonic-watch`: a revision is not greater than the previous one;
+//! - `inconsistent-revisions`: two values have the same revision, or one value has two revisions;
+//! - `gap`: a watcher skipped the revision of an acknowledged write;
+//! - `lost-event`: no watcher saw an acknowledged write, although a write that began after it was seen;
+//! - `reordered-events`: a watcher saw two changes in the opposite order to their writes;
+//! - `phantom-event`: a watcher saw a value whose write had not begun; `aborted-event`: its write had failed.
 //!
-//! etcd calls these promises *ordered*, *unique* and *reliable*. `lost-event` and `reordered-events` rest on real
-//! time and are looked for where there is one and the logs agree. The verdict is unknown where a watcher lacks the
-//! last changes that others saw or that were acknowledged, unless its last operation is of unknown outcome: then it is
-//! gone. So let all catch up at the end, as Jepsen's `final-watch` does. A value that was written twice makes it
-//! unknown, too.
+//! etcd calls these guarantees *ordered*, *unique* and *reliable*. `lost-event` and `reordered-events` depend on real
+//! time, and are checked only if the history has it and the logs agree. The verdict is unknown if a watcher lacks the
+//! last changes that others saw or that were acknowledged, unless the watcher ended with an indeterminate operation. So
+//! let all watchers catch up at the end, as Jepsen's `final-watch` does. A value that was written twice also makes the
+//! verdict unknown.
 //!
-//! *Why neighbours are enough.* If all logs begin with the same change, and after each change all see the same next
-//! one, then all logs are the beginning of one chain. One pass over the logs.
+//! *Why comparing adjacent changes is enough.* If all logs begin with the same change, and each change has the same
+//! successor in all logs, then all logs are prefixes of one sequence. The check takes one pass over the logs.
 
 pub(crate) mod ops;
 #[cfg(test)]
@@ -58,11 +59,11 @@ const KINDS: [&str; 10] = [
     "aborted-event",
 ];
 
-/// Where there is one of these it is not known in which order the changes came.
+/// The anomalies that leave the order of the changes undetermined.
 const OF_ORDER: [&str; 5] =
     ["divergence", "divergent-start", "duplicate", "nonmonotonic-watch", "inconsistent-revisions"];
 
-/// Changes between two looks at the budget.
+/// The number of changes between two budget checks.
 const PACE: usize = 1 << 14;
 
 /// Checks that watchers see the same changes: see the [module](super::watch).
@@ -140,15 +141,15 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
 struct Judge<'a> {
     watches: Watches,
     found: Findings<'a>,
-    /// Revisions, and for each the value and who shows it.
+    /// The interned revisions, and for each one its value and the operation that observed it.
     revisions: Interner,
     values: Vec<(u32, u32)>,
     start: Option<Link>,
-    /// The watchers whose last operation is of unknown outcome, and the last change of each.
+    /// For each watcher: whether its last operation is indeterminate (`gone`), and its last change (`ends`).
     gone: Vec<bool>,
     ends: Vec<u32>,
     seen: usize,
-    /// Where the last gap was looked for among the revisions of writes.
+    /// The position of the last gap search among the revisions of writes. The next search starts there.
     near: usize,
 }
 
@@ -161,7 +162,7 @@ impl<'a> Judge<'a> {
         &self.watches.events[id as usize]
     }
 
-    /// Something about these values, and the operations that show it: with the writes that tell how changes are read.
+    /// Records an anomaly about these values. The witness also gets the writes that determine how changes are parsed.
     fn add(
         &mut self,
         kind: &'static str,
@@ -181,7 +182,7 @@ impl<'a> Judge<'a> {
         });
     }
 
-    /// The revisions that writes returned, in order; what they say of values.
+    /// Sorts the revisions that writes returned, and records them for their values.
     fn revisions(&mut self) {
         let mut revisions = std::mem::take(&mut self.watches.revisions);
         revisions.sort_unstable();
@@ -197,7 +198,8 @@ impl<'a> Judge<'a> {
             + self.values.capacity() * size_of::<(u32, u32)>()
     }
 
-    /// A value has a revision, and must have no other; nor must the revision have another value.
+    /// Records the revision of a value. Reports an anomaly if the value has another revision or the revision another
+    /// value.
     fn note_revision(&mut self, revision: i64, id: u32, by: u32) {
         let event = &mut self.watches.events[id as usize];
         if event.revision_by == NONE {
@@ -227,11 +229,11 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// All that one watcher saw.
+    /// Checks the log of one watcher.
     fn watcher(&mut self, number: u32, ops: &[(u32, u32)]) -> Result<(), Stop> {
         let calls = self.found.calls();
         let mut last: Option<Seen> = None;
-        // After what cannot be, or may be two changes, it is not known what is next; nor where a process resumes.
+        // The next change is unconstrained after an anomalous or ambiguous change, and when a process resumes.
         let resumed = self.watches.resumed[ops[0].0 as usize] != NONE;
         let (mut chained, mut end) = (!resumed, NONE);
         for &(_, by) in ops {
@@ -263,7 +265,7 @@ impl<'a> Judge<'a> {
         Ok(())
     }
 
-    /// A watcher sees a change: whether for the first time, as far as that is known.
+    /// Records that a watcher saw a change. Returns whether this is known to be the first time that it did.
     fn sees(&mut self, watcher: u32, id: u32, (by, end): (u32, u32)) -> bool {
         let event = &mut self.watches.events[id as usize];
         self.seen += usize::from(event.seen == NONE);
@@ -299,7 +301,7 @@ impl<'a> Judge<'a> {
         false
     }
 
-    /// A watcher saw one change and then the next, or began with it.
+    /// Records that a watcher saw `to` directly after `from`, or first of all, and compares this with other watchers.
     fn link(&mut self, from: Option<Seen>, (to, revision, to_by): Seen) {
         let known = match from {
             Some((id, ..)) => Some(self.event(id).next).filter(|next| next.to != NONE),
@@ -352,7 +354,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// What was seen though nobody had written it.
+    /// Reports changes that were seen although no write could have produced them.
     fn events(&mut self) {
         let calls = self.found.calls();
         for id in 0..self.watches.events.len() as u32 {
@@ -390,11 +392,11 @@ impl<'a> Judge<'a> {
         chain
     }
 
-    /// The order of the log beside that of the writes.
+    /// Compares the order of the log with the real-time order of the writes.
     fn real_time(&mut self, chain: &[u32]) {
         let written = || chain.iter().copied().filter(|&id| self.event(id).write != NONE);
         let latest = written().max_by_key(|&id| self.event(id).write);
-        // Of those that were seen later, the write that was acknowledged first.
+        // Among the changes that were seen later, the one whose write was acknowledged first.
         let mut earliest: Option<u32> = None;
         let mut reordered = Vec::new();
         for id in written().rev() {
@@ -427,7 +429,7 @@ impl<'a> Judge<'a> {
         });
     }
 
-    /// Acknowledged writes that nobody saw, though one that began later was.
+    /// Reports acknowledged writes that no watcher saw, although a write that began later was seen.
     fn lost(&mut self, latest: u32) {
         let later = *self.event(latest);
         for id in 0..self.watches.events.len() as u32 {
@@ -448,7 +450,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// The verdict, where the log ends with `last`.
+    /// The verdict, given that `last` is the final change in the agreed log.
     fn verdict(self, last: u32) -> Verdict {
         let behind = self.ends.iter().zip(&self.gone).filter(|(end, gone)| **end != last && !**gone).count();
         let missed = |event: &&Event| event.acknowledged != NONE && event.seen == NONE;

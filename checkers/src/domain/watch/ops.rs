@@ -1,4 +1,4 @@
-//! The operations on a watched value: what was written, and who watched.
+//! Collects the writes and watches of a watched value.
 
 use std::collections::HashMap;
 
@@ -7,21 +7,21 @@ use crate::history::{Items, OpRef, Raw};
 use crate::intern::{FastBuild, Interner};
 use crate::{Process, Type};
 
-/// A value: its writes and who saw it. Operations are named by their invocations; what is not there is `NONE`.
+/// A value, with its writes and observers. Operations are identified by their invocations; a missing one is `NONE`.
 #[derive(Clone, Copy)]
 pub(super) struct Event {
-    /// The first write that did not fail, when one was acknowledged, and the first that failed.
+    /// The first write that did not fail, the first acknowledgement, and the first write that failed.
     pub(super) write: u32,
     pub(super) acknowledged: u32,
     pub(super) failed: u32,
     pub(super) twice: bool,
-    /// Its revision, who shows it, and whether it was the first value that was seen to have it.
+    /// The value's revision, the operation that observed it, and whether this was the first value seen with it.
     pub(super) revision: i64,
     pub(super) revision_by: u32,
     pub(super) has_revision: bool,
-    /// When the first watch that has it completed.
+    /// The earliest completion of a watch that returned the value.
     pub(super) seen: u32,
-    /// 1 + the last watcher that was looked at and saw it.
+    /// 1 + the number of the most recently checked watcher that saw the value.
     pub(super) watcher: u32,
     pub(super) next: Link,
 }
@@ -29,7 +29,7 @@ pub(super) struct Event {
 /// A change that a watcher saw: its value, its revision, and the watch that has it.
 pub(super) type Seen = (u32, Option<i64>, u32);
 
-/// What a watcher saw next, and in which watches it saw the one and the other.
+/// The change that a watcher saw next, and the watches that returned the previous change and this one.
 #[derive(Clone, Copy)]
 pub(super) struct Link {
     pub(super) to: u32,
@@ -51,13 +51,13 @@ const NEW: Event = Event {
 };
 
 impl Event {
-    /// Whether it is known to have this revision, and that no value that was seen before has it.
+    /// Whether the value is known to have this revision, and was the first value seen with it.
     #[inline]
     pub(super) fn is_at(&self, revision: i64) -> bool {
         self.has_revision && self.revision == revision
     }
 
-    /// The watch that has it and completed first.
+    /// The first watch to complete that returned the value.
     pub(super) fn seen_by(&self, calls: &Calls<'_>) -> u32 {
         calls.completed(self.seen).map_or(NONE, Call::at)
     }
@@ -69,18 +69,18 @@ pub(super) struct Watches {
     pub(super) ids: Interner,
     pub(super) events: Vec<Event>,
     watchers: HashMap<Process, u32, FastBuild>,
-    /// By watcher: the operation of unknown outcome after which its process went on, or `NONE`.
+    /// For each watcher: the indeterminate operation after which its process resumed as this watcher, or `NONE`.
     pub(super) resumed: Vec<u32>,
     /// The last operation of unknown outcome of each process.
     crashed: HashMap<Process, u32, FastBuild>,
-    /// The watcher, and its watch: by its invocation, acknowledged or of unknown outcome. Any operation of unknown
-    /// outcome is the last of a watcher.
+    /// (watcher, invocation) for each acknowledged or indeterminate watch. An indeterminate operation of any function
+    /// ends a watcher.
     pub(super) ops: Vec<(u32, u32)>,
     /// Revisions that writes returned: the revision, the value, the write.
     pub(super) revisions: Vec<(i64, u32, u32)>,
     pub(super) writes: usize,
     pub(super) twice: Option<String>,
-    /// The first write of a value that looks as if it were a revision and a value.
+    /// The first write of a value that could be mistaken for `[revision, value]`.
     pub(super) pair: Option<u32>,
 }
 
@@ -156,7 +156,7 @@ impl Watches {
     /// The revision and the value of the next change of a log.
     #[inline(always)]
     pub(super) fn next(&mut self, log: &mut Items<'_>) -> Result<Option<(Option<i64>, u32)>, Stop> {
-        // Most are such.
+        // Fast path for the common case.
         if self.pair.is_none()
             && let Some((revision, value)) = log.next_small_pair()
         {
@@ -183,21 +183,20 @@ impl Watches {
         }
     }
 
-    /// A write of a value, also one that failed.
+    /// Any write of a value, including a failed one.
     pub(super) fn written(&self, id: u32) -> Option<u32> {
         let event = self.events[id as usize];
         [event.write, event.failed].into_iter().find(|&by| by != NONE)
     }
 
-    /// The last operation of unknown outcome of the process of this one after which it watched again, if that was
-    /// before.
+    /// The last indeterminate operation before `by`, by the same process, after which that process watched again.
     pub(super) fn crash(&self, calls: &Calls<'_>, by: u32) -> Option<u32> {
         let process = |at: u32| calls.call(at).invoke().process();
         let before = self.resumed.iter().copied().filter(|&at| at != NONE && at < by);
         before.filter(|&at| process(at) == process(by)).max()
     }
 
-    /// The first watch of the watcher of this one that has a change to a value.
+    /// The first watch that returned the value `id`, among those of the same watcher as `watch`.
     pub(super) fn first(&mut self, calls: &Calls<'_>, watch: u32, id: u32) -> u32 {
         let process = calls.call(watch).invoke().process();
         let crash = self.crash(calls, watch);
@@ -212,7 +211,7 @@ impl Watches {
     }
 }
 
-/// The changes that a watch returned; none for one that did not.
+/// The changes that a watch returned; empty if the watch was not acknowledged.
 pub(super) fn log<'a>(event: Option<OpRef<'a>>) -> Result<Items<'a>, Stop> {
     let Some(event) = event else { return Ok(Items::EMPTY) };
     let value = event.raw();

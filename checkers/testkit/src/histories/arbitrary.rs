@@ -45,7 +45,7 @@ impl Random {
     }
 }
 
-/// A well-formed history of at least `events` events in which everything that can differ does.
+/// A well-formed history of at least `events` events, in which every field varies randomly.
 pub fn random_history(seed: u64, events: usize) -> History {
     let mut random = Random(seed);
     let mut history = History::new();

@@ -1,4 +1,4 @@
-//! Histories of collections that keep their promises, of any size.
+//! Generates valid histories of collections, of any size.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -6,7 +6,7 @@ use squall_history::{History, Op, Process, Type};
 
 use crate::random::Random;
 
-/// Which collection, and how its values leave it.
+/// The kind of collection, by the order in which values are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Oldest first: a queue.
@@ -15,11 +15,11 @@ pub enum Order {
     Lifo,
     /// Least first: a priority queue.
     Least,
-    /// By name: a set.
+    /// Removal names the value: a set.
     Named,
 }
 
-/// What [`collection`] makes.
+/// The parameters of [`collection`].
 #[derive(Clone, Copy, Debug)]
 pub struct Use {
     /// The order in which elements leave.
@@ -28,13 +28,13 @@ pub struct Use {
     pub ops: usize,
     /// The number of clients.
     pub clients: usize,
-    /// One operation in so many has an unknown outcome; 0: none.
+    /// On average, one operation in this many is indeterminate; 0 means none.
     pub crash_every: usize,
     /// Whether removals may outnumber insertions, so that some find nothing.
     pub empties: bool,
 }
 
-/// The values that are held.
+/// The contents of the collection.
 #[derive(Default)]
 struct Held {
     line: VecDeque<i64>,
@@ -44,7 +44,7 @@ struct Held {
 struct Running {
     f: &'static str,
     input: Option<i64>,
-    /// What it returned, once it has taken effect.
+    /// The result, once the operation has taken effect.
     output: Option<Option<i64>>,
     crashes: bool,
 }

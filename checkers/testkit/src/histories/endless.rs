@@ -1,4 +1,4 @@
-//! Valid histories of any length, on ever new keys, as the built-in workloads record them.
+//! Generates valid histories of any length with a steady supply of new keys, like those of the built-in workloads.
 
 use serde_json::{Value, json};
 use squall_history::{Op, Process, Type};
@@ -86,7 +86,7 @@ impl Endless {
         }
     }
 
-    /// A key, with the value that is written to it or all those that were written before a read.
+    /// Picks a key. Returns `Ok` with the value for a write, or `Err` with all values written so far for a read.
     fn step(&mut self) -> (usize, Result<usize, Vec<usize>>) {
         let slot = &mut self.keys[self.rng.below(CLIENTS)];
         if self.rng.below(2) == 0 {

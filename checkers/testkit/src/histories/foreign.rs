@@ -1,16 +1,16 @@
-//! The histories that others recorded, with their expected verdicts.
+//! Histories recorded by other tools, with their expected verdicts.
 //!
-//! They are not part of this repository. Where `SQUALL_HISTORIES` names their folder, or `shared/histories` lies beside
-//! the workspace, they are read; elsewhere their tests are skipped.
+//! They are not part of this repository. They are read from the folder that `SQUALL_HISTORIES` names, or from
+//! `shared/histories` next to the workspace. If the folder is missing, their tests are skipped.
 
 use std::path::PathBuf;
 use std::{env, fs};
 
-/// The reason for skipping a test that needs them.
+/// The reason for skipping a test that needs these histories.
 pub const MISSING: &str = "no recorded histories in ../shared/histories or in SQUALL_HISTORIES";
 
-/// Each row of their table: where the file is; then file, format, model, claim, and whether it holds (`true` or
-/// `false`). Where the folder is not there, the test is skipped and there are no rows.
+/// The rows of `expected.tsv`: the path of the history, and the columns file, format, model, claim and whether the
+/// claim holds (`true` or `false`). If the folder is missing, skips the test and returns no rows.
 pub fn rows() -> Vec<(PathBuf, [String; 5])> {
     let beside = || crate::workspace().join("../shared/histories");
     let folder = env::var_os("SQUALL_HISTORIES").map_or_else(beside, PathBuf::from);

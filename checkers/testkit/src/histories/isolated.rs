@@ -7,19 +7,18 @@ use squall_history::{History, Op, Process, Type};
 
 use crate::random::Random;
 
-/// What the store promises.
+/// The isolation level of the simulated store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Store {
     /// Transactions run one at a time.
     Serial,
-    /// Each reads a snapshot, and starts again when another has meanwhile written a key that it writes.
+    /// Each transaction reads a snapshot, and restarts if another has since written a key that it writes.
     Snapshot,
-    /// The same, with one node a client: what others committed arrives there late, but nothing before what it depends
-    /// on.
+    /// Like `Snapshot`, with one node per client. Other clients' commits reach a node late, but in causal order.
     Parallel,
 }
 
-/// What clients do.
+/// The parameters of the generated load.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
     /// The number of transactions.
@@ -30,16 +29,16 @@ pub struct Load {
     pub mops: usize,
     /// The number of keys.
     pub keys: usize,
-    /// Reads in a hundred.
+    /// The percentage of micro-operations that are reads.
     pub reads: usize,
-    /// The exponent of Zipf's law for keys; 0: all alike.
+    /// The Zipf exponent of the key distribution; 0 is uniform.
     pub skew: f64,
 }
 
-/// A transaction that is on its way.
+/// A transaction in progress.
 struct Running {
     mops: Vec<(usize, Option<u64>)>,
-    /// How much of each client's log it sees, once it has a snapshot.
+    /// The visible length of each client's log, once the transaction has a snapshot.
     snapshot: Option<Vec<usize>>,
     told: Option<Value>,
 }
@@ -47,7 +46,7 @@ struct Running {
 /// How much of each client's log a committed transaction saw.
 type Seen = Vec<usize>;
 
-/// What all commits saw, by client, and for each key the commits that wrote it in order, with what they wrote.
+/// The snapshot of every commit, by client; and for each key its writes in order, as (client, log position, value).
 #[derive(Default)]
 struct Versions {
     logs: Vec<Vec<Seen>>,
@@ -55,7 +54,7 @@ struct Versions {
 }
 
 impl Versions {
-    /// The newest version of a key within a snapshot. All versions of a key come after one another.
+    /// The newest version of a key within a snapshot. The versions of a key are totally ordered.
     fn read(&self, key: usize, snapshot: &[usize]) -> Option<u64> {
         let versions = self.by_key.get(&key)?;
         versions.iter().rev().find(|(client, at, _)| *at < snapshot[*client]).map(|(.., value)| *value)
@@ -130,7 +129,7 @@ fn proceed(
         }
         (_, Some(snapshot)) => snapshot,
         (Store::Parallel, None) => {
-            // Some of what others committed arrives, and all of it if the keys were overwritten.
+            // Deliver some of the other clients' commits, and keep going until there is no write conflict.
             loop {
                 for _ in 0..nodes.len() {
                     arrive(versions, &mut nodes[client], rng.below(now.len()));
@@ -167,7 +166,7 @@ fn proceed(
     versions.logs[client].push(snapshot);
 }
 
-/// The next commit of `from` arrives, if all that it depends on has.
+/// Delivers the next commit of client `from` to `node`, if all of its dependencies have arrived.
 fn arrive(versions: &Versions, node: &mut [usize], from: usize) {
     let next = versions.logs[from].get(node[from]);
     if next.is_some_and(|seen| seen.iter().zip(node.iter()).all(|(need, have)| need <= have)) {
@@ -182,7 +181,7 @@ fn mop(key: usize, write: Option<u64>, read: Option<u64>) -> Value {
     }
 }
 
-/// How likely each key is, added up.
+/// The cumulative weights of the keys.
 fn weights(load: Load) -> Vec<f64> {
     let mut sum = 0.0;
     let weight = |key: usize| ((key + 1) as f64).powf(-load.skew);

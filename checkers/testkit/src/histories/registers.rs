@@ -1,10 +1,10 @@
-//! Transactions over registers against a store that keeps its promises.
+//! Generates transactions over registers against a correct store.
 
 use std::fmt::Write;
 
 use crate::random::Random;
 
-/// How much is done, and by whom.
+/// The parameters of the generated load.
 #[derive(Clone, Copy)]
 pub struct Load {
     /// The number of transactions.
@@ -20,7 +20,7 @@ pub struct Load {
     pub lag: usize,
 }
 
-/// A write or a read of a key; the initial value is 0, and no other is written twice.
+/// A write or a read of a key. The initial value is 0, and every written value is unique.
 #[derive(Clone, Copy)]
 pub struct Mop {
     /// Whether this is a write; otherwise it is a read.
@@ -31,8 +31,8 @@ pub struct Mop {
     pub value: usize,
 }
 
-/// The transactions in commit order, each with its session. A transaction reads a snapshot that holds all that its
-/// session did, and what itself wrote.
+/// The transactions in commit order, each with its session. A transaction sees its own writes, and a snapshot that
+/// includes all earlier transactions of its session.
 pub fn registers(rng: &mut Random, load: Load) -> Vec<(usize, Vec<Mop>)> {
     let mut versions: Vec<Vec<(usize, usize)>> = vec![Vec::new(); load.keys];
     let mut seen = vec![0; load.sessions];

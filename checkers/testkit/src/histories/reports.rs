@@ -1,4 +1,4 @@
-//! Histories and faults for the tests and the bench of reports.
+//! Histories and faults for the tests and the benchmark of reports.
 
 use serde_json::{Value, json};
 use squall_history::{FaultEvent, History, Op, Phase, Process, Receipt, Type};
@@ -7,14 +7,14 @@ const MS: u64 = 1_000_000;
 /// The number of clients in [`registers`].
 pub const CLIENTS: usize = 5;
 
-/// Registers of several keys, with an operation each millisecond. Under a partition `stale` reads miss a write of their
-/// key.
+/// A register history on several keys, with one operation per millisecond. During the [`partition`], `stale` reads miss
+/// a write to their key.
 pub fn registers(ops: usize, stale: usize) -> History {
     let mut values = vec![Vec::new(); 40];
     let mut events = Vec::new();
     let mut left = stale;
     for at in 0..ops {
-        // Seven operations in a row on one key, each half as long as its process waits for the next.
+        // Seven consecutive operations use one key. Each lasts half the interval between two operations of its process.
         let (key, turn) = (at / 7 % values.len(), at % 7);
         let known: &mut Vec<usize> = &mut values[key];
         let begun = at as u64 * MS;
@@ -32,7 +32,7 @@ pub fn registers(ops: usize, stale: usize) -> History {
             // The first read that begins after the write has ended.
             let old = turn == 4 && known.len() > 1 && left > 0 && (1_000..2_000).contains(&at);
             left -= usize::from(old);
-            // Only what follows the write sees it for sure.
+            // Only a read that begins after the write has ended is certain to see it.
             let seen = known.len() - 1 - usize::from(old);
             ("read", json!(null), json!(known[seen]))
         };
@@ -44,7 +44,7 @@ pub fn registers(ops: usize, stale: usize) -> History {
     events.into_iter().collect()
 }
 
-/// Transactions over lists, of which the last misses what was appended before it began.
+/// List-append transactions, the last of which misses an append that completed before it began.
 pub fn transactions() -> History {
     let mut events = Vec::new();
     let mut list: Vec<u32> = Vec::new();
@@ -64,7 +64,7 @@ pub fn transactions() -> History {
     events.into_iter().collect()
 }
 
-/// n1 apart from the others, from 0.9 s to 2.1 s.
+/// A partition that isolates n1 from 0.9 s to 2.1 s.
 pub fn partition() -> Vec<FaultEvent> {
     let event = |at: u64, phase, receipt| FaultEvent {
         id: 1,

@@ -5,7 +5,7 @@ use squall_history::{Op, Process, Type};
 
 use crate::random::Random;
 
-/// What [`simulate`] makes.
+/// The parameters of [`simulate`].
 #[derive(Clone, Copy)]
 pub struct Shape {
     /// The number of operations.
@@ -14,15 +14,15 @@ pub struct Shape {
     pub clients: usize,
     /// The number of keys.
     pub keys: usize,
-    /// Values are `0..values`, or all different where it is 0.
+    /// Values are drawn from `0..values`. With 0, every value is unique.
     pub values: usize,
-    /// One operation in so many has an unknown outcome; 0: none.
+    /// On average, one operation in this many is indeterminate; 0 means none.
     pub crash_every: usize,
     /// Whether compare-and-set operations occur.
     pub cas: bool,
 }
 
-/// A client's operation: how it was asked, and what it returned once it has taken effect.
+/// A client's open operation: its arguments, and its result once it has taken effect.
 struct Running {
     f: &'static str,
     key: usize,
@@ -38,7 +38,7 @@ pub fn simulate(shape: Shape, seed: u64) -> Vec<Op> {
     ops
 }
 
-/// The same, event by event.
+/// Like [`simulate`], but passes each event to `emit`.
 pub fn simulate_each(shape: Shape, seed: u64, mut emit: impl FnMut(Op)) {
     let mut random = Random(seed);
     let mut registers = vec![Value::Null; shape.keys];
@@ -61,7 +61,7 @@ pub fn simulate_each(shape: Shape, seed: u64, mut emit: impl FnMut(Op)) {
                 started += 1;
                 let mut op = start(&mut random, shape, started);
                 if op.f == "cas" && shape.values == 0 {
-                    // What is set once is replaced only by who saw it.
+                    // With unique values a random old value would never match, so expect the current one.
                     op.input[0] = registers[op.key].clone();
                 }
                 push(event(op.f, Type::Invoke, json!([op.key, op.input])));

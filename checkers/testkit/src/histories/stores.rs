@@ -1,4 +1,4 @@
-//! Histories of stores that keep their promises, of any size.
+//! Generates histories of correct stores, of any size.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use crate::random::Random;
 /// How replicas settle conflicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conflicts {
-    /// Each keeps what reached it last: the store is causal memory.
+    /// Each replica keeps the write that arrived last: the store is causal memory.
     LastArrived,
     /// All keep the write with the highest Lamport clock: the store is causally convergent.
     LastWritten,
@@ -39,7 +39,7 @@ impl Replica {
     }
 }
 
-/// `ops` reads and writes of as many clients as `sessions`, each with a replica of its own; writes reach the other
+/// A history of `ops` reads and writes by `sessions` clients, each with its own replica. Writes reach the other
 /// replicas late, but in causal order.
 pub fn replicated(
     rng: &mut Random,
@@ -87,8 +87,9 @@ pub fn push(history: &mut History, process: usize, f: &'static str, asked: Value
     history.push(&op.value(told).kind(Type::Ok));
 }
 
-/// `txns` transactions of one to four micro-operations on ever fresh keys by `clients` clients against lists in one
-/// place. Each runs at one moment between its invocation and its completion.
+/// A history of `txns` list-append transactions by `clients` clients on a single store. Each has one to four
+/// micro-operations, and takes effect atomically between its invocation and its completion. Full keys are replaced by
+/// new ones.
 pub fn lists(rng: &mut Random, txns: usize, clients: usize) -> History {
     const APPENDS: u64 = 32;
     let mut store: HashMap<usize, Vec<u64>> = HashMap::new();
@@ -147,7 +148,7 @@ fn run(store: &mut HashMap<usize, Vec<u64>>, mops: &Value) -> Value {
     mops.as_array().expect("a list of micro-operations").iter().map(run).collect()
 }
 
-/// The last element of each list is the value of a register.
+/// Converts a list-append history to a register history: the last element of each list is the register's value.
 pub fn registers(lists: &History) -> History {
     let mop = |mop: &Value| match mop[0].as_str() {
         Some("append") => json!(["w", mop[1], mop[2]]),

@@ -1,4 +1,4 @@
-//! The least HTTP client that will do: blocking, one connection, JSON.
+//! A minimal blocking HTTP client for JSON over a single connection.
 
 use serde_json::Value;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -19,7 +19,7 @@ impl Connection {
         Ok(Connection(BufReader::new(stream)))
     }
 
-    /// Sends a request, with `headers` each ending in CRLF, and gives the status and the body.
+    /// Sends a request and returns the status and the body. Each line of `headers` must end in CRLF.
     pub fn request(
         &mut self,
         method: &str,
@@ -56,7 +56,7 @@ impl Connection {
     }
 }
 
-/// One request on a connection of its own; the body of the answer is JSON, or a string if it is not.
+/// Sends one request on a new connection. The response body is parsed as JSON, or else returned as a string.
 pub fn request(port: u16, method: &str, path: &str, headers: &str, body: &Value) -> io::Result<(u16, Value)> {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let (status, text) = Connection::open(port)?.request(method, path, headers, &body)?;

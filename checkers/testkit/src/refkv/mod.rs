@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Long enough for any machine; nothing here waits so long when all is well.
+/// A time-out that is long enough for any machine. A passing test never waits this long.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 struct Node {
@@ -24,7 +24,7 @@ pub struct Cluster {
     nodes: Vec<Node>,
     members: usize,
     data: tempfile::TempDir,
-    /// How to run a node, but for its arguments.
+    /// Builds the command that runs a node, without its arguments.
     command: fn() -> Command,
 }
 
@@ -42,7 +42,7 @@ impl Cluster {
         cluster
     }
 
-    /// Makes one more node, which is not started. Gives its position.
+    /// Adds a node without starting it, and returns its position.
     pub fn add(&mut self, args: &[&str]) -> usize {
         let (peer_port, client_port) = (ports::reserve(), ports::reserve());
         let id = format!("n{}", self.nodes.len() + 1);
@@ -66,7 +66,7 @@ impl Cluster {
         node.child = Some(command.stdout(Stdio::null()).stderr(log).spawn().unwrap());
     }
 
-    /// SIGKILL.
+    /// Kills a node with SIGKILL.
     pub fn kill(&mut self, n: usize) {
         if let Some(mut child) = self.nodes[n].child.take() {
             child.kill().unwrap();
@@ -89,7 +89,7 @@ impl Cluster {
         self.request_with(n, method, path, "", body)
     }
 
-    /// The same with headers, each ending in CRLF.
+    /// Like [`request`](Cluster::request), with headers that each end in CRLF.
     pub fn request_with(
         &self,
         n: usize,
@@ -101,12 +101,12 @@ impl Cluster {
         http::request(self.client_port(n), method, path, headers, body).unwrap_or((0, Value::Null))
     }
 
-    /// Repeats a request until its status is 200, and gives the body.
+    /// Repeats a request until its status is 200, and returns the body.
     pub fn until_ok(&self, n: usize, method: &str, path: &str, body: &Value) -> Value {
         self.until(n, method, path, body, |status, _| status == 200)
     }
 
-    /// Repeats a request until the answer is as wished.
+    /// Repeats a request until the response satisfies `wish`, and returns the body.
     pub fn until(
         &self,
         n: usize,

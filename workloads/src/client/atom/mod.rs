@@ -12,24 +12,25 @@ mod objects;
 
 use objects::Objects;
 
-/// What an [`AtomClient`] does wrong on purpose.
+/// A deliberate bug in an [`AtomClient`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing.
+    /// No bug.
     #[default]
     None,
-    /// Every `n`-th read of a register, a set or a list answers as before the last change to it.
+    /// Every `n`-th read of a register, a set or a list returns the value from before the last change.
     StaleRead(u64),
-    /// Every `n`-th change is acknowledged and forgotten.
+    /// Every `n`-th change is acknowledged but not applied.
     LostWrite(u64),
 }
 
-/// A store inside the process that is as correct as a mutex makes it: a harness can be tested on it without a cluster,
-/// as on Jepsen's atom. With a [`Fault`] it must be found out.
+/// An in-process store behind a mutex, like Jepsen's atom, for testing a harness without a cluster. It is correct
+/// unless it has a [`Fault`], which the harness must then detect.
 ///
-/// It knows the op sets `register-delete`, `set` and `txn` together, and any other one after [`AtomClient::serving`].
+/// By default it supports the op sets `register-delete`, `set` and `txn` together. Select any other op set with
+/// [`AtomClient::serving`].
 ///
-/// All clients opened from one share its store, whatever their nodes.
+/// All clients opened from the same client share its store, regardless of their nodes.
 #[derive(Clone, Debug, Default)]
 pub struct AtomClient {
     store: Arc<Mutex<Store>>,
@@ -51,13 +52,13 @@ impl AtomClient {
         }
     }
 
-    /// The same store, for this op set of [`Workload`](crate::Workload).
+    /// Makes the store serve this op set of [`Workload`](crate::Workload).
     pub fn serving(self, op_set: &str) -> AtomClient {
         op_set.clone_into(&mut self.store.lock().unwrap_or_else(PoisonError::into_inner).op_set);
         self
     }
 
-    /// Performs an operation, outside of any runtime.
+    /// Performs an operation synchronously, without an async runtime.
     pub fn apply(&self, op: &Op) -> Completion {
         self.try_apply(op)
             .unwrap_or_else(|| Completion::fail(format!("the store does not know {} {}", op.f, op.value)))
@@ -98,7 +99,7 @@ impl<T: Clone> Cell<T> {
     }
 }
 
-/// The mistakes that a store makes, by the number of operations so far.
+/// Decides when the store misbehaves, from the number of reads and writes so far.
 #[derive(Debug, Default)]
 struct Mistakes {
     fault: Fault,
@@ -124,13 +125,13 @@ struct Store {
     objects: Objects,
     mistakes: Mistakes,
     registers: HashMap<Value, Cell<Value>>,
-    /// Elements in the order in which they came.
+    /// The elements in insertion order.
     set: Vec<Value>,
     lists: HashMap<Value, Vec<Value>>,
 }
 
 impl Store {
-    /// `None` for an operation that it does not know.
+    /// Returns `None` for an unsupported operation.
     fn apply(&mut self, op: &Op) -> Option<Completion> {
         if let Some(done) = self.objects.apply(&self.op_set, op, &mut self.mistakes) {
             return done;
@@ -217,7 +218,7 @@ impl Store {
     }
 }
 
-/// Lists and sets only grow, so the previous one is all but the last element.
+/// Lists and sets only grow, so the previous version is the current one without its last element.
 fn without_last(list: &[Value], stale: bool) -> Value {
     list[..list.len() - usize::from(stale && !list.is_empty())].to_vec().into()
 }

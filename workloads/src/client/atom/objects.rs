@@ -1,4 +1,4 @@
-//! The objects of an [`AtomClient`](super::AtomClient) that are no registers, lists or sets.
+//! The objects of an [`AtomClient`](super::AtomClient) other than registers, lists and sets.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
@@ -7,42 +7,42 @@ use squall_checkers::{Op, Process, Value};
 
 use super::{Cell, Completion, Mistakes, without_last};
 
-/// Accounts of a bank, and the balance of each at first.
+/// The number of bank accounts, and the initial balance of each.
 const ACCOUNTS: usize = 8;
 const BALANCE: i64 = 10;
 
-/// How long a lock is held at most, with tokens and without.
+/// The lease duration of a lock, with and without tokens.
 const LEASE_NS: u64 = 2_000_000_000;
 const LEASE_WITHOUT_TOKENS_NS: u64 = 20_000_000_000;
 
-/// How long a cached value is good.
+/// How long a cached value stays fresh.
 const COPY_NS: u64 = 500_000_000;
 
-/// Questions for the leader between two elections.
+/// The number of leader queries between two elections.
 const REIGN: u64 = 20;
 
-/// Messages of a log that a poll returns at most.
+/// The maximum number of messages that a poll returns from one log.
 const POLL_MAX: usize = 100;
 
-/// Each is used by some op sets only. It is not correct to mix them.
+/// Each field is used by only some op sets. Mixing op sets on one store gives wrong results.
 #[derive(Debug, Default)]
 pub(super) struct Objects {
     number: Cell<i64>,
     queue: VecDeque<Value>,
     balances: Option<Cell<[i64; ACCOUNTS]>>,
     lock: Lock,
-    /// Logs by key, and the changes of the watched value under `null`. A message that was forgotten leaves a gap.
+    /// The logs by key; the changes of the watched value are under the empty key. A lost message leaves a gap.
     logs: BTreeMap<String, Vec<Option<Value>>>,
-    /// The keys that each client polls, and how far it is.
+    /// The keys that each client polls, and its position in each log.
     consumers: HashMap<Process, (Vec<Value>, BTreeMap<String, usize>)>,
     submitted: HashSet<Value>,
     jobs: Vec<Value>,
     leaders: Leaders,
-    /// How often the cached value was computed, and until when its copy is good.
+    /// How often the cached value was computed, and when the cached copy expires.
     cached: (u64, u64),
 }
 
-/// Who leads, and how often that was asked.
+/// The election state, and the number of leader queries so far.
 #[derive(Debug, Default)]
 struct Leaders {
     term: u64,
@@ -53,14 +53,14 @@ struct Leaders {
 #[derive(Debug, Default)]
 struct Lock {
     token: i64,
-    /// The highest token that wrote.
+    /// The highest token of an accepted write.
     written: i64,
     /// The token of the holder, and when its lease ends.
     held: Option<(i64, u64)>,
 }
 
 impl Objects {
-    /// `None` where the op set is of other objects, `Some(None)` for an operation that it does not have.
+    /// Returns `None` if the op set does not use these objects, and `Some(None)` for an unsupported operation.
     pub(super) fn apply(
         &mut self,
         op_set: &str,

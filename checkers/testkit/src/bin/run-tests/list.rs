@@ -82,7 +82,7 @@ impl Binary {
         Some(Binary { name, path: path.into(), package: package.into() })
     }
 
-    /// Its place among the binaries whose tests wait.
+    /// The binary's position among those whose tests mostly wait; `None` for any other binary.
     fn rank(&self) -> Option<usize> {
         CLUSTERS.iter().chain(&PROCESSES).position(|name| *name == self.name)
     }

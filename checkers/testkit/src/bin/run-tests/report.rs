@@ -8,7 +8,7 @@ use squall_testkit::{is_child_entry, reasons_in};
 use crate::list::DOC_TESTS;
 use crate::schedule::Ended;
 
-/// A passed test gets a line of its own if it took at least this long.
+/// A passed test is listed only if it took at least this long.
 const SLOW: Duration = Duration::from_secs(2);
 
 /// The summary shows this many of the last lines of a failed test, each cut to this many characters.
@@ -48,7 +48,7 @@ impl Report {
                 ended.name
             );
         };
-        // The harness's own lines: one for each doc test, and one for a test that is marked as ignored.
+        // The result lines of Rust's test harness: one per doc test, and one for a test that is marked as ignored.
         let results =
             ended.output.lines().filter_map(|line| line.strip_prefix("test ")?.rsplit_once(" ... "));
         let mut reasons: BTreeSet<&str> = reasons_in(&ended.output).collect();
@@ -60,11 +60,11 @@ impl Report {
         } else if results.into_iter().any(|(_, result)| result.starts_with("ignored")) {
             reasons.insert("marked as ignored");
         }
-        // A test that calls `exit(0)` has not come to its last assertion.
+        // A test that calls `exit(0)` has not reached its last assertion, so it counts as failed.
         let has_begun = ended.output.lines().any(|line| line == "running 1 test");
         if !ended.status.success() || has_begun && !ended.output.contains("test result: ok") {
             show("FAILED");
-            // The reason at once, for a run that is interrupted before its summary.
+            // Print the reason immediately, in case the run is interrupted before its summary.
             let panic = ended.output.lines().skip_while(|line| !line.contains("panicked at"));
             panic.take(PANIC_LINES).for_each(print_cut);
             self.failed.push(ended);

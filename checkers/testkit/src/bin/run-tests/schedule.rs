@@ -1,4 +1,4 @@
-//! Runs tests side by side: one per core of those that compute, and as many of those that wait as the machine can bear.
+//! Runs tests concurrently: one CPU-bound test per core, and as many mostly waiting tests as the machine can bear.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -9,10 +9,10 @@ use std::{env, thread};
 
 use crate::list::{Kind, Test};
 
-/// Waiting tests per core: this many run on any machine, and up to this many while it has time to spare.
+/// The minimum and maximum number of waiting tests per core. More than the minimum run only while there is spare CPU.
 const WAITING_PER_CORE: [usize; 2] = [2, 6];
 
-/// The kernel's table of neighbours is shared by all clusters, however many cores there are.
+/// The overall limit on waiting tests. All clusters share the kernel's neighbour table, however many cores there are.
 const WAITING_MAX: usize = 16;
 
 /// A further waiting test starts when the machine had this share of its time to spare during one [`LOAD_PERIOD`].
@@ -29,7 +29,7 @@ pub(crate) struct Ended {
     /// Standard output and standard error together.
     pub(crate) output: String,
     pub(crate) wall: Duration,
-    /// Its own CPU time and that of the processes that it has waited for.
+    /// The CPU time of the test and of the child processes that it has waited for.
     pub(crate) cpu: Duration,
 }
 
