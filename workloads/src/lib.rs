@@ -1,4 +1,4 @@
-//! What clients do to a target: generators, the client trait, and workloads.
+//! The client side of a test: generators, the client trait, and workloads.
 //!
 //! A *generator* decides which operation comes next and when; a *client* carries it out against a node; a *workload*
 //! ties a generator to the checkers that judge the history it makes.

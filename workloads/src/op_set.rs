@@ -1,9 +1,9 @@
-//! Op sets: the operations that a workload asks of a client, by name.
+//! Op sets: named sets of operations that a workload requires a client to support.
 
 use serde_json::json;
 use squall_checkers::{Op, Value};
 
-/// An op set, and what the harness must know of it.
+/// An op set, with the properties that the harness needs.
 #[derive(Clone, Copy, Debug)]
 pub struct OpSet {
     /// Its name.
@@ -12,22 +12,22 @@ pub struct OpSet {
     pub operations: &'static str,
     /// Whether every value is `[key, value]`.
     pub keyed: bool,
-    /// What becomes of its clients during a run.
+    /// How clients are assigned to nodes during a run.
     pub clients: Clients,
-    /// The functions whose acknowledgement is worth nothing without a value.
+    /// The functions whose `ok` completion must carry a value.
     pub returns: &'static [&'static str],
-    /// An operation that changes nothing, as a function and JSON; it shows whether a client can work.
+    /// A harmless probe operation, as a function and a JSON value, which shows whether a client works.
     question: Option<(&'static str, &'static str)>,
 }
 
-/// What becomes of a client that lost its node, or that did its work for a while.
+/// The rule for when a client changes nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clients {
-    /// It ends, and the next one talks to the next node.
+    /// A client that loses its node ends, and its successor connects to the next node.
     Leave,
-    /// It stays at its node until an outcome is unknown, because it alone knows what it saw.
+    /// A client stays at its node until an operation is indeterminate, because it holds state about what it has seen.
     Stay,
-    /// It moves to the next node every few operations and takes its session along.
+    /// A client moves to the next node every few operations and keeps its session.
     Move,
 }
 
@@ -44,7 +44,7 @@ const READ: Option<(&str, &str)> = Some(("read", "null"));
 const READ_KEY: Option<(&str, &str)> = Some(("read", "[0,null]"));
 const READ_TXN: Option<(&str, &str)> = Some(("txn", r#"[["r",0,null]]"#));
 
-/// Every op set that a ready-made workload uses.
+/// Every op set that a built-in workload uses.
 pub const OP_SETS: &[OpSet] = &[
     OpSet {
         keyed: true,
@@ -189,12 +189,12 @@ pub const OP_SETS: &[OpSet] = &[
 ];
 
 impl OpSet {
-    /// The op set of that name; nothing for one of a workload from elsewhere.
+    /// The op set with this name; `None` if it is not built in.
     pub fn find(name: &str) -> Option<&'static OpSet> {
         OP_SETS.iter().find(|op_set| op_set.name == name)
     }
 
-    /// An operation that changes nothing, if there is one: who answers it can work.
+    /// A harmless probe operation, if the op set has one. A client that completes it is working.
     pub fn question(&self) -> Option<Op> {
         let (f, value) = self.question?;
         Some(Op::new(f).value(serde_json::from_str::<Value>(value).unwrap_or(json!(null))))

@@ -1,4 +1,4 @@
-//! How many operations.
+//! Combinators that limit the number of operations.
 
 use std::collections::HashSet;
 

@@ -1,15 +1,15 @@
-//! Generators: pure, seeded, composable sources of operations, after Jepsen's.
+//! Generators: pure, seeded, composable sources of operations, modelled on Jepsen's.
 //!
-//! A generator is asked for its next operation with [`Generator::next`] and told of every event with
-//! [`Generator::update`]. It does no I/O, reads no clock and draws randomness only from its context, so a schedule is
-//! a function of the seed and of the completions.
+//! The harness polls a generator for its next operation with [`Generator::next`], and passes it every event with
+//! [`Generator::update`]. A generator does no I/O, reads no clock and takes randomness only from its context, so a
+//! schedule depends only on the seed and the completions.
 //!
-//! Operations are never in the future: a generator that wants to wait answers [`Next::Pending`] with the time at which
-//! it is worth asking again. So nothing that was taken is ever put back, which is why `next` may change the generator.
+//! An operation is always for the current time. A generator that wants to wait returns [`Next::Pending`] with the time
+//! at which to poll it again. So an operation never has to be put back, which is why `next` may mutate the generator.
 //!
 //! # Building blocks
 //!
-//! Small generators are functions of this module, and methods of [`GeneratorExt`] wrap them:
+//! The functions of this module create small generators, and the methods of [`GeneratorExt`] wrap them:
 //!
 //! ```
 //! use std::time::Duration;
@@ -39,19 +39,19 @@
 //!   [`synchronize`](GeneratorExt::synchronize), [`cycle`](GeneratorExt::cycle), [`repeat`](GeneratorExt::repeat),
 //!   [`flip_flop`]
 //! - one of several: [`any`], [`mix`], [`mix_weighted`]
-//! - who: [`clients`], [`nemesis`], [`clients_and_nemesis`], [`on_threads`], [`reserve`], [`each_thread`]
+//! - on which threads: [`clients`], [`nemesis`], [`clients_and_nemesis`], [`on_threads`], [`reserve`], [`each_thread`]
 //! - on which key: [`concurrent_keys`], [`sequential_keys`]
-//! - changed: [`map`](GeneratorExt::map), [`f_map`](GeneratorExt::f_map), [`filter`](GeneratorExt::filter),
+//! - transformation: [`map`](GeneratorExt::map), [`f_map`](GeneratorExt::f_map), [`filter`](GeneratorExt::filter),
 //!   [`on_update`](GeneratorExt::on_update)
-//! - checked: [`Validated`], [`Simulation`]
+//! - validation and testing: [`Validated`], [`Simulation`]
 //!
-//! # Rules that every generator keeps
+//! # Rules for every generator
 //!
-//! 1. It draws no randomness unless it hands out an operation (or decides which one it will hand out next, and keeps
-//!    to that). So a schedule does not depend on how often it was polled.
-//! 2. Whatever splits the threads ([`clients`], [`reserve`], [`any`], …) gives each part its own stream of randomness,
-//!    seeded when it is first asked. So the nemesis does the same under a fast and under a slow client.
-//! 3. It never answers `Pending` with a time that is not in the future.
+//! 1. A generator consumes randomness only when it emits an operation, or when it commits to the one that it will emit
+//!    next. So a schedule does not depend on how often the generator was polled.
+//! 2. A combinator that splits the threads ([`clients`], [`reserve`], [`any`], …) gives each part a separate random
+//!    stream, seeded at the first poll. So the nemesis behaves the same with fast and with slow clients.
+//! 3. The time in a `Pending` is always in the future.
 
 mod choice;
 mod context;
@@ -85,16 +85,16 @@ pub use time::{Paced, Sleep, TimeLimit, sleep};
 pub use transform::{Filter, Map, OnUpdate};
 pub use validate::{Misuse, Validated};
 
-/// A generator's answer.
+/// The result of polling a generator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next {
-    /// Perform this now. Its process is free; its time is the context's. An operation of type `info` is not performed
-    /// but written to the history as it is (a log line).
+    /// Perform this operation now. Its process must be free, and its time must be the context's. An operation of type
+    /// `info` is a log line: it is written to the history as is, and not performed.
     Op(Op),
-    /// Nothing yet. Ask again at this time (ns since the start of the run), or after the next event, whichever is
-    /// sooner; `None` is after the next event.
+    /// No operation is ready. Poll again at this time (ns since the start of the run) or after the next event,
+    /// whichever is sooner. `None` means after the next event.
     Pending(Option<u64>),
-    /// Nothing ever again.
+    /// The generator has no more operations.
     Done,
 }
 
@@ -103,8 +103,8 @@ pub trait Generator: Send {
     /// The next operation for one of the context's free threads.
     fn next(&mut self, ctx: &mut Context<'_>) -> Next;
 
-    /// Takes note of an event: every invocation and completion, in order, but no log line. The context already shows
-    /// the thread as busy or free; a process that an `info` retires is still on its thread.
+    /// Called for every invocation and completion in order, but not for log lines. The context already shows the thread
+    /// as busy or free. A process that an `info` retires is still on its thread during this call.
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
         let _ = (ctx, event);
     }
@@ -120,7 +120,7 @@ impl Generator for Box<dyn Generator> {
     }
 }
 
-/// The sooner of two times at which to ask again; `None` is no time of its own.
+/// The earlier of two times at which to poll again. `None` means no time was requested.
 fn sooner(a: Option<u64>, b: Option<u64>) -> Option<u64> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),

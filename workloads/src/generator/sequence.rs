@@ -1,4 +1,4 @@
-//! One generator after the other.
+//! Combinators that run generators one after another.
 
 use std::collections::VecDeque;
 
@@ -10,8 +10,8 @@ use super::{Context, Generator, Next};
 #[derive(Clone, Debug)]
 pub struct Seq<G>(VecDeque<G>);
 
-/// Each generator in turn, the next as soon as one is done. It does not wait for the operations of the last one to
-/// complete: for that see [`phases`]. Events go to the generator whose turn it is.
+/// Runs the generators in order, starting each as soon as the previous one is done. To wait for the previous
+/// generator's operations to complete, use [`phases`]. Events go to the current generator.
 pub fn seq<G: Generator>(generators: impl IntoIterator<Item = G>) -> Seq<G> {
     Seq(generators.into_iter().collect())
 }
@@ -34,8 +34,8 @@ impl<G: Generator> Generator for Seq<G> {
     }
 }
 
-/// Each generator in turn, the next when one is done and every thread of the context is free: all operations of one
-/// phase have completed before the first of the next begins.
+/// Runs the generators in order, starting each when the previous one is done and every thread of the context is free.
+/// So all operations of one phase complete before the next phase begins.
 pub fn phases<G: Generator>(generators: impl IntoIterator<Item = G>) -> Seq<Synchronize<G>> {
     seq(generators.into_iter().map(Synchronize::new))
 }
@@ -60,7 +60,7 @@ impl<G: Generator> Generator for Synchronize<G> {
     }
 
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
-        // What completes before the beginning belongs to whoever came before.
+        // Events before the start belong to the previous generator.
         if self.begun {
             self.generator.update(ctx, event);
         }
@@ -72,15 +72,14 @@ impl<G: Generator> Generator for Synchronize<G> {
 pub struct Cycle<G, F> {
     current: Option<G>,
     make: F,
-    /// Rounds that may still begin; `None` without end.
+    /// The number of rounds that may still begin; `None` means unlimited.
     left: Option<usize>,
 }
 
-/// What the function makes, made anew whenever it is done; `rounds` times, or without end.
+/// Runs a generator from `make`, and makes a new one whenever it is done: `rounds` times, or forever.
 ///
-/// Use it where a generator cannot be cloned; else see [`cycle`](super::GeneratorExt::cycle) and
-/// [`repeat`](super::GeneratorExt::repeat). It is done when a round has nothing at all, for so would be all that
-/// follow.
+/// Use this for a generator that cannot be cloned; otherwise see [`cycle`](super::GeneratorExt::cycle) and
+/// [`repeat`](super::GeneratorExt::repeat). The cycle ends if a round is empty, since all later rounds would be too.
 pub fn cycle_with<G, F>(rounds: impl Into<Option<usize>>, make: F) -> Cycle<G, F>
 where
     G: Generator,
@@ -126,7 +125,7 @@ pub struct FlipFlop<A, B> {
     second: bool,
 }
 
-/// An operation of `a`, one of `b`, one of `a`, … until the one whose turn it is has none. Both see every event.
+/// Alternates between operations of `a` and `b`, until the one whose turn it is is done. Both see every event.
 pub fn flip_flop<A: Generator, B: Generator>(a: A, b: B) -> FlipFlop<A, B> {
     FlipFlop { a, b, second: false }
 }

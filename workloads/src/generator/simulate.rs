@@ -21,7 +21,7 @@ pub struct Reply {
 }
 
 impl From<Completion> for Reply {
-    /// This after a millisecond.
+    /// This completion after a millisecond.
     fn from(completion: Completion) -> Reply {
         Reply { after: Duration::from_millis(1), completion }
     }
@@ -76,7 +76,7 @@ impl Simulation {
         Simulation { seed, ..self }
     }
 
-    /// The same run, cut off after this many operations, for generators without end.
+    /// The same run, cut off after this many operations. Use it for endless generators.
     pub fn ops_max(self, ops_max: usize) -> Simulation {
         Simulation { ops_max, ..self }
     }
@@ -86,7 +86,8 @@ impl Simulation {
         self.run_with(generator, |_, _| Reply::ok())
     }
 
-    /// Runs with clients that do as the function says. Its randomness is seeded too, and not the generator's.
+    /// Runs with simulated clients whose replies come from `reply`. That function gets a seeded random source separate
+    /// from the generator's.
     pub fn run_with(
         &self,
         generator: impl Generator,
@@ -114,7 +115,8 @@ impl Simulation {
     }
 }
 
-/// What a simulated run did. As text, one line for each invocation and log line: time in ms, thread, process, f, value.
+/// The events of a simulated run. It displays as one line per invocation or log line: time in ms, thread, process, f,
+/// value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schedule {
     /// All events in order.
@@ -159,8 +161,8 @@ struct Run<G, R> {
 }
 
 impl<G: Generator, R: FnMut(&Op, &mut ChaCha8Rng) -> Reply> Run<G, R> {
-    /// Completions first, as the real controller does: an operation that waits for its completion to be noticed looks
-    /// longer than it was.
+    /// Runs the simulation. Like the real controller it handles completions first, because an operation whose
+    /// completion is noticed late looks longer than it was.
     fn play(&mut self, ops_max: usize) {
         let mut ops = 0;
         loop {
@@ -175,7 +177,7 @@ impl<G: Generator, R: FnMut(&Op, &mut ChaCha8Rng) -> Reply> Run<G, R> {
                 }
                 Next::Pending(until) => {
                     let completes = self.open.keys().next().map(|(time_ns, _)| *time_ns);
-                    // The wrapper has ruled out a wait for nothing.
+                    // `Validated` has ruled out waiting for an event that will never come.
                     self.time_ns = super::sooner(until, completes).unwrap_or(self.time_ns);
                 }
                 Next::Done if self.complete(u64::MAX) => {}

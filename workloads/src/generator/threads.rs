@@ -1,6 +1,7 @@
-//! Who: generators on some of the threads.
+//! Combinators that restrict generators to some of the threads.
 //!
-//! Each part has randomness of its own, seeded when the whole is first asked, and sees only the events of its threads.
+//! Each part has a separate random source, seeded when the combinator is first polled, and sees only the events of its
+//! threads.
 
 use squall_checkers::Op;
 
@@ -32,7 +33,7 @@ impl<G: Generator> Generator for OnThreads<G> {
     }
 }
 
-/// The generator on these threads only: it sees no others, and the others get nothing.
+/// Restricts the generator to these threads. It does not see the other threads, and they get no operations.
 pub fn on_threads<G: Generator>(threads: Threads, generator: G) -> OnThreads<G> {
     OnThreads::new([(threads, generator)])
 }
@@ -49,7 +50,8 @@ pub fn nemesis<G: Generator>(generator: G) -> OnThreads<G> {
 
 /// One generator on the client workers and another one on the nemesis; done when both are.
 ///
-/// What the nemesis does is a function of the seed and of its own completions: the clients draw from another stream.
+/// The nemesis's schedule depends only on the seed and its own completions, because the clients use another random
+/// stream.
 pub fn clients_and_nemesis<C, N>(clients: C, nemesis: N) -> OnThreads<Box<dyn Generator>>
 where
     C: Generator + 'static,
@@ -69,10 +71,11 @@ pub struct Reserve<G> {
     lanes: Option<Lanes<G>>,
 }
 
-/// The first `n` threads of the context for the first generator, the next `m` for the second, …, the others for `rest`.
+/// Reserves the first `n` threads of the context for the first generator, the next `m` for the second, and so on.
+/// `rest` gets the remaining threads.
 ///
-/// Where the context has too few threads, the last generators get none. So nobody takes the threads of a reserved
-/// generator: reads go on while all writers hang.
+/// If the context has too few threads, the last generators get none. No generator can take another's threads, so reads
+/// can continue while all writers hang.
 pub fn reserve<G: Generator>(parts: impl IntoIterator<Item = (usize, G)>, rest: G) -> Reserve<G> {
     Reserve { parts: parts.into_iter().collect(), rest: Some(rest), lanes: None }
 }
@@ -104,8 +107,8 @@ pub struct EachThread<G, F> {
     lanes: Option<Lanes<G>>,
 }
 
-/// A generator of its own for each thread, made by the function from the thread's number (0 is the nemesis, where the
-/// context has it); done when all are. For a generator that can be cloned see
+/// Runs a separate generator on each thread; done when all are done. `make` is called with the thread's number (0 is
+/// the nemesis, if the context includes it). For a generator that can be cloned, see
 /// [`GeneratorExt::each_thread`](super::GeneratorExt::each_thread).
 pub fn each_thread<G, F>(make: F) -> EachThread<G, F>
 where

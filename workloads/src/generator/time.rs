@@ -1,6 +1,6 @@
-//! When: pace, pauses and deadlines.
+//! Combinators for timing: pacing, pauses and deadlines.
 //!
-//! All times are the context's: nanoseconds since the start of the run, never a clock.
+//! All times come from the context, in nanoseconds since the start of the run. No clock is read.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use squall_checkers::Op;
 
 use super::{Context, Generator, Next, nanos, sooner};
 
-/// How far a paced generator may fall behind its plan before it forgets the debt. Timers are coarse (a millisecond is
-/// common), so a little debt must be caught up for the mean rate to hold; a lot of it would be a burst after every
-/// fault that blocked the clients.
+/// How far a paced generator may fall behind schedule before it stops trying to catch up. Timers are coarse (often a
+/// millisecond), so small delays must be made up to maintain the mean rate. Making up large ones would cause a burst
+/// after every fault that blocked the clients.
 const DEBT_MAX_NS: u64 = 10_000_000;
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +36,7 @@ impl Interval {
 pub struct Paced<G> {
     generator: G,
     interval: Interval,
-    /// When the next operation is due; before the first one, at once.
+    /// When the next operation is due. `None` before the first one, which is due immediately.
     due_ns: Option<u64>,
 }
 
@@ -109,8 +109,8 @@ pub struct Sleep {
 
 /// No operation for this long, then done.
 ///
-/// The time runs from the first ask at which one of its threads is free. So in `nemesis(seq([start, sleep, stop]))` it
-/// runs from the moment at which `start` has completed, as Jepsen's does.
+/// The time starts at the first poll at which one of its threads is free. So in `nemesis(seq([start, sleep, stop]))` it
+/// starts when `start` has completed, as in Jepsen.
 pub fn sleep(duration: Duration) -> Sleep {
     Sleep { for_ns: nanos(duration), end_ns: None }
 }

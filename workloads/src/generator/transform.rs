@@ -1,4 +1,4 @@
-//! Operations changed, dropped or watched on their way.
+//! Combinators that transform, filter or observe operations.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -40,10 +40,11 @@ pub(super) fn rename(
     }
 }
 
-/// Rejections in a row after which a [`Filter`] pauses: a predicate that nothing satisfies must not hang the run.
+/// The number of consecutive rejections after which a [`Filter`] pauses, so that an unsatisfiable predicate cannot hang
+/// the run.
 const REJECTED_MAX: usize = 1000;
 
-/// How long it pauses then.
+/// The length of that pause.
 const PAUSE_NS: u64 = 1_000_000;
 
 /// See [`GeneratorExt::filter`](super::GeneratorExt::filter).

@@ -1,4 +1,4 @@
-//! The validating wrapper: a generator's mistake becomes a message and not a hang.
+//! A wrapper that validates a generator, so that a bug in it causes an error message instead of a hang.
 
 use std::fmt;
 
@@ -6,12 +6,12 @@ use squall_checkers::{Op, Process, Type};
 
 use super::{Context, Generator, Next};
 
-/// What a generator did wrong.
+/// A violation of the generator contract.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Misuse {
     /// An operation for a process that is not idle, or that the generator may not use.
     NotFree(Op),
-    /// An operation at another time than the context's.
+    /// An operation whose time differs from the context's.
     WrongTime {
         /// The operation.
         op: Op,
@@ -20,9 +20,9 @@ pub enum Misuse {
     },
     /// An operation that is a completion.
     NotInvocation(Op),
-    /// A wait that is over before it begins, which would keep the controller spinning.
+    /// A `Pending` whose time is not in the future, which would make the controller spin.
     PastWait {
-        /// Until when it wanted to wait.
+        /// The time until which the generator wanted to wait.
         until_ns: u64,
         /// The context's time.
         now_ns: u64,
@@ -67,10 +67,10 @@ impl fmt::Display for Misuse {
 
 impl std::error::Error for Misuse {}
 
-/// A generator whose answers are checked. At its first mistake it is done, and [`error`](Validated::error) says why:
-/// whoever drives it looks there when it is done.
+/// A generator whose results are validated. At the first violation it returns `Done`, so the caller should then check
+/// [`error`](Validated::error).
 ///
-/// It belongs around the whole generator of a run: further inside, idle threads do not mean that no event will come.
+/// Wrap only the outermost generator of a run: for an inner one, idle threads do not imply that no event will come.
 #[derive(Clone, Debug)]
 pub struct Validated<G> {
     generator: G,
@@ -78,12 +78,12 @@ pub struct Validated<G> {
 }
 
 impl<G> Validated<G> {
-    /// The generator, checked.
+    /// Wraps a generator with validation.
     pub fn new(generator: G) -> Validated<G> {
         Validated { generator, error: None }
     }
 
-    /// The mistake that ended it, if one did.
+    /// The violation that ended the generator, if any.
     pub fn error(&self) -> Option<&Misuse> {
         self.error.as_ref()
     }

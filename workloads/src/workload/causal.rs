@@ -1,23 +1,23 @@
-//! `causal`, `sequential`, `session` and `staleness`: reads and writes of a few registers, for stores that promise less
-//! than linearizability.
+//! `causal`, `sequential`, `session` and `staleness`: reads and writes of a few registers, for stores with consistency
+//! models weaker than linearizability.
 //!
 //! - `causal`
-//!   - promise: Who sees an effect sees its cause: if a client read x and then wrote y, nobody who reads that y misses
-//!     that x
+//!   - promise: A client that sees an effect also sees its cause: if one client read x and then wrote y, any client
+//!     that reads that y also sees that x
 //!   - judged by: `causal`
 //! - `sequential`
-//!   - promise: All clients see all operations in one order, which keeps each client's own
+//!   - promise: All clients see all operations in one order, which respects the order of each client's operations
 //!   - judged by: `sequential`
 //! - `session`
-//!   - promise: A client reads its own writes and nothing older than before, also after it moved to another node
+//!   - promise: A client gets read-your-writes and monotonic reads, even after it moves to another node
 //!   - judged by: `session`
 //! - `staleness`
-//!   - promise: No read is older than five seconds, whatever happens
+//!   - promise: No read is more than five seconds stale, even during faults
 //!   - judged by: `staleness`
 //!
-//! **How.** Four registers are used at a time, so that each client soon reads one key after it wrote or read another:
-//! that makes chains of causes across keys. After its share of operations each makes way for a fresh one. Every value
-//! is written once, so a read tells which write it saw.
+//! **How.** Four registers are active at a time, so that each client soon reads one key after writing or reading
+//! another, which creates causal chains across keys. After its share of operations each register is replaced by a new
+//! one. Every value is written once, so a read identifies the write that it saw.
 //!
 //! Clients of `session` go to the next node every three operations, as behind a load balancer, and take their session
 //! along ([`Client::move_to`](crate::Client::move_to)).
@@ -37,12 +37,12 @@ use crate::generator::{GeneratorExt as _, from_fn};
 /// Keys in use at a time.
 const WINDOW: u64 = 4;
 
-/// Causes and effects across keys; op set `register`.
+/// Tests causal consistency across keys; op set `register`.
 pub fn causal(options: &Options) -> Workload {
     workload("causal", options, 0.5).built_in()
 }
 
-/// One order of all operations across keys; op set `register`.
+/// Tests sequential consistency across keys; op set `register`.
 pub fn sequential(options: &Options) -> Workload {
     workload("sequential", options, 0.5).built_in()
 }
@@ -52,13 +52,13 @@ pub fn session(options: &Options) -> Workload {
     workload("session", options, 0.5).op_set("register-session").built_in()
 }
 
-/// How old reads are; op set `register`.
+/// Measures the staleness of reads; op set `register`.
 pub fn staleness(options: &Options) -> Workload {
     workload("staleness", options, 0.2).built_in()
 }
 
-/// Operations of which this share are writes, and final reads: a store that promises only to converge is judged by
-/// those.
+/// A register workload in which `writes` is the fraction of writes. It ends with final reads, on which a store that
+/// only guarantees convergence is judged.
 fn workload(name: &str, options: &Options, writes: f64) -> Workload {
     let keys = Arc::new(AtomicU64::new(0));
     let last = last_reads(keys.clone());
@@ -68,7 +68,7 @@ fn workload(name: &str, options: &Options, writes: f64) -> Workload {
     Workload::new(name, main).op_set("register").finally(last)
 }
 
-/// Reads and writes of unique values, this share of them writes, on so many keys at a time.
+/// Reads and writes of unique values on `window` keys at a time. `writes` is the fraction of writes.
 pub(super) fn registers(options: &Options, window: u64, writes: f64) -> impl Generator + 'static {
     let (mut done, share) = (0_u64, window * options.ops_per_key.max(1) as u64);
     from_fn(move |ctx| {

@@ -1,15 +1,15 @@
-//! `convergence`, `convergence-counter` and `convergence-register`: let replicas drift apart, and see whether they meet
+//! `convergence`, `convergence-counter` and `convergence-register`: let replicas diverge, and check that they converge
 //! again.
 //!
-//! **Promise.** Once all is healed and nobody writes, all replicas say the same, and nothing that was acknowledged is
-//! missing: eventual consistency, and that of replicated data types.
+//! **Promise.** Once all faults are healed and writes have stopped, all replicas return the same state, and no
+//! acknowledged update is missing. This is the guarantee of eventual consistency and of replicated data types.
 //!
-//! **How.** Clients change data on all nodes, during partitions on both sides, and nobody reads. Elements of the set
-//! are added once, and one in four is removed later. Counters are added to. Registers are few and written often, so
-//! that writes collide.
+//! **How.** Clients update data on all nodes, on both sides of any partition, and do not read. Set elements are added
+//! once, and one in four is removed later. Counters are incremented. Registers are few and written often, so that
+//! writes conflict.
 //!
-//! **The end.** When the cluster is healed, nothing happens for three seconds, in which replicas may exchange what they
-//! lack. Then every node is read.
+//! **The end.** After the cluster is healed, clients pause for three seconds so that replicas can synchronize. Then
+//! every node is read.
 //!
 //! **Judged by** `convergence` (sets), `counter` and `convergence` (counters), `eventual-consistency` (registers).
 
@@ -24,13 +24,13 @@ use super::{Options, Workload};
 use crate::Generator;
 use crate::generator::{GeneratorExt as _, from_fn, ops, sleep};
 
-/// Time in which replicas may exchange what they lack.
+/// The pause in which replicas can synchronize.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Registers.
+/// The number of registers.
 const KEYS: u64 = 5;
 
-/// Elements that come and go; op set `set-remove`.
+/// Adds and removes of set elements; op set `set-remove`.
 pub fn convergence(options: &Options) -> Workload {
     let mut added = 0_u64;
     let main = from_fn(move |ctx| {
@@ -55,7 +55,7 @@ pub fn convergence_counter(options: &Options) -> Workload {
         .built_in()
 }
 
-/// Writes that collide; op set `register`.
+/// Conflicting writes to a few registers; op set `register`.
 pub fn convergence_register(options: &Options) -> Workload {
     let mut written = 0_u64;
     let main = from_fn(move |ctx| {

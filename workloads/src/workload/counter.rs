@@ -1,11 +1,12 @@
 //! `counter`: add to a number and read it.
 //!
-//! **Promise.** Every acknowledged addition counts, once, and every read shows those that ended before it began.
+//! **Promise.** Every acknowledged addition counts exactly once, and every read includes the additions that completed
+//! before it began.
 //!
-//! **How.** Half of the operations add 1 to 5, half read. Where the client knows `counter-negative`, additions may be
-//! below 0 too: a counter that goes up and down needs more than one that only grows (a PN-counter is two of them).
-//! Additions commute, so judging takes one pass: each read must lie between what surely was and what may have been
-//! added by then. So a lost update, a retry that counts twice and a stale replica show, whatever the order.
+//! **How.** Half of the operations add 1 to 5, and half read. If the client supports `counter-negative`, additions may
+//! also be negative, which is harder to implement (a PN-counter is two grow-only counters). Additions commute, so the
+//! check takes one pass: each read must be between the sum that was certainly added and the sum that may have been
+//! added by then. This detects lost updates, retries that count twice and stale replicas, in any order.
 //!
 //! **The end.** When the cluster is healed, every node is read.
 //!
@@ -18,7 +19,7 @@ use super::parts::last;
 use super::{Options, Workload};
 use crate::generator::{GeneratorExt as _, forever, from_fn, mix};
 
-/// The most that one operation adds or subtracts.
+/// The largest amount that one operation adds or subtracts.
 const MOST: i64 = 5;
 
 /// Additions and reads; op set `counter`.
@@ -26,7 +27,7 @@ pub fn counter(options: &Options) -> Workload {
     workload(options, 1)
 }
 
-/// The same with subtractions; op set `counter-negative`.
+/// Like [`counter()`], with subtractions; op set `counter-negative`.
 pub fn counter_with_negative(options: &Options) -> Workload {
     workload(options, -MOST).op_set("counter-negative")
 }

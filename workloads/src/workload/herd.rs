@@ -1,8 +1,8 @@
-//! `herd`: many read one cached value, and all come back when its copy has expired.
+//! `herd`: many clients read one cached value, and all miss the cache when it expires.
 //!
-//! **Promise.** A value that takes time to compute is not computed more often than its copies grow old: who comes while
-//! it is computed waits for that result. Without this, all who find the copy expired compute it at the same time, and
-//! what they load with that is just what the cache should have spared (a *thundering herd*, or cache stampede).
+//! **Promise.** An expensive value is not computed more often than its cache entry expires: a request that arrives
+//! during the computation waits for that result. Otherwise all clients that find the entry expired compute the value at
+//! once, and overload the backend that the cache should protect (a *thundering herd*, or cache stampede).
 //!
 //! **How.** Every client reads the value as often as it can.
 //!

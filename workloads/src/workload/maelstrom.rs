@@ -1,13 +1,13 @@
-//! The workloads of Maelstrom, by its names: `echo`, `unique-ids` (which has that name here, too), `broadcast`,
+//! Maelstrom's workloads, under Maelstrom's names: `echo`, `unique-ids` (also squall's name for it), `broadcast`,
 //! `g-set`, `g-counter`, `pn-counter`, `lin-kv`, `txn-list-append`, `txn-rw-register` and `kafka`.
 //!
-//! **Promise.** That of the workload that is the same here: `lin-kv` is `register`, `txn-list-append` is `append`,
-//! `txn-rw-register` is `rw-register`, and `kafka` is `log`. What is broadcast, or added to a set or a counter, may
-//! reach other nodes late, but is on all of them in the end. `echo` returns what it was sent.
+//! **Promise.** The same as for the equivalent squall workload: `lin-kv` is `register`, `txn-list-append` is `append`,
+//! `txn-rw-register` is `rw-register`, and `kafka` is `log`. A broadcast message, or an addition to a set or a counter,
+//! may reach other nodes late, but must eventually reach all of them. `echo` returns what it was sent.
 //!
-//! **The end.** When the cluster is healed, nothing happens for ten seconds, as in Maelstrom: nodes that are written
-//! for it tell each other what is new every few seconds. Then every node is read. `broadcast` and `g-set` add one more
-//! element before the wait.
+//! **The end.** After the cluster is healed, clients pause for ten seconds, as in Maelstrom, because nodes written for
+//! it gossip only every few seconds. Then every node is read. `broadcast` and `g-set` add one more element before the
+//! pause.
 //!
 //! **Judged by** `convergence` with `set-full` (`broadcast`, `g-set`) or `pn-counter` (counters), `echo`, and a checker
 //! of the committed offsets of `kafka`.
@@ -24,17 +24,18 @@ use super::registry::{Entry, entry};
 use super::{Options, Workload, append, log, register, rw_register};
 use crate::generator::{GeneratorExt as _, from_fn, sleep};
 
-/// Time in which nodes may tell each other what is new.
+/// The pause in which nodes can gossip their updates.
 const QUIET: Duration = Duration::from_secs(10);
 
-/// Until this many elements were added, half of the operations are reads, as in Maelstrom: messages per operation and
-/// stable latencies depend on that. Every read returns all elements, so the history would go on growing quadratically.
+/// Until this many elements have been added, half of the operations are reads, as in Maelstrom; messages per operation
+/// and stable latencies depend on that mix. Reads then become rare: each returns all elements, so the history would
+/// grow quadratically.
 const MIXED_MAX: u64 = 3_000;
 
-/// The time between reads after that.
+/// The time between reads after `MIXED_MAX` elements.
 const READ_INTERVAL_NS: u64 = 1_000_000_000;
 
-/// Those whose names [`super::ALL`] does not have.
+/// The Maelstrom workloads whose names are not in [`super::ALL`].
 pub const ALL: &[Entry] = &[
     entry("broadcast", "messages that must reach all nodes (Maelstrom)", "broadcast", broadcast),
     entry("echo", "messages that must come back as they are (Maelstrom)", "echo", echo),
@@ -79,8 +80,8 @@ fn g_set(options: &Options) -> Workload {
 fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
     let (added, mut last_read_ns) = (Arc::new(AtomicU64::new(0)), 0);
     let add = move |added: &AtomicU64| Op::new(f).value(added.fetch_add(1, Ordering::Relaxed));
-    // `convergence` takes every read after the last update for a final one. This last element keeps the reads of the
-    // main phase out of those: the nodes have had no time to agree by then.
+    // `convergence` treats every read after the last update as final. Adding this last element excludes the reads of
+    // the main phase, which came before the nodes had time to converge.
     let last_element = {
         let added = added.clone();
         from_fn(move |_| add(&added)).limit(1)
@@ -106,7 +107,7 @@ fn pn_counter(options: &Options) -> Workload {
     sum("pn-counter", -5, options).op_set("counter-negative")
 }
 
-/// Nobody reads before the end: a node may know any part of the sum until then.
+/// A counter workload with only final reads, because until the end a node may know any part of the sum.
 fn sum(name: &str, least: i64, options: &Options) -> Workload {
     let add = from_fn(move |ctx| Op::new("add").value(ctx.rng.random_range(least..=5)));
     Workload::new(name, add).finally(sleep(QUIET).then(last(options, Op::new("read")))).built_in()

@@ -1,28 +1,27 @@
-//! Workloads: what clients do, and what judges it.
+//! Workloads: the operations that clients perform, and the checkers that judge them.
 //!
-//! A workload is made for the [`Options`] of a run. The ready-made ones are in [`ALL`], one file each:
+//! A workload is built for the [`Options`] of a run. The built-in workloads are listed in [`ALL`]:
 //!
 //! - [`register()`]: single-key linearizability and causal consistency: no stale reads, no lost or reordered writes
 //! - [`set()`]: durability: acknowledged elements stay; `set-reads` also sees brief stale reads
 //! - [`append()`], [`rw_register()`]: strict serializability of transactions, on lists and on registers
 //! - [`multi_register()`]: atomic reads and writes of several keys
-//! - [`write_skew()`], [`long_fork()`]: serializability; one order of writes for all
-//! - [`bank()`]: transfers as a whole or not at all
-//! - [`counter()`], [`monotonic()`], [`unique_ids()`]: every addition counts once; no value goes back; no id comes
+//! - [`write_skew()`], [`long_fork()`]: serializability; all clients see writes in the same order
+//! - [`bank()`]: transfers are atomic
+//! - [`counter()`], [`monotonic()`], [`unique_ids()`]: every addition counts once; no value decreases; no id is issued
 //!   twice
-//! - [`queue()`], [`queue_fifo()`], [`log()`]: nothing that was acknowledged is lost; the order in which it went in
-//! - [`exactly_once()`], [`idempotent_retry()`]: work is done once, though clients retry
+//! - [`queue()`], [`queue_fifo()`], [`log()`]: no acknowledged message is lost; messages stay in order
+//! - [`exactly_once()`], [`idempotent_retry()`]: each job runs once, although clients retry
 //! - [`election()`]: no term has two leaders
-//! - [`herd()`]: a cached value is computed once for all who wait for it
-//! - [`overload()`]: when too much load is gone, the system serves as before
-//! - [`lock()`], [`mutex()`]: nothing is written under a lock that somebody else has got since; a lock has one holder
+//! - [`herd()`]: a cached value is computed once for all waiting clients
+//! - [`overload()`]: the system recovers after an overload ends
+//! - [`lock()`], [`mutex()`]: no write with a stale fencing token is accepted; a lock has one holder
 //! - [`watch()`]: all watchers see all changes in one order
 //! - [`sequential()`]: one order of all operations, across keys
-//! - [`causal()`], [`session()`], [`staleness()`]: causes before effects; what a client relies on; a bound on the age
-//!   of reads
+//! - [`causal()`], [`session()`], [`staleness()`]: causal consistency; session guarantees; bounded staleness
 //! - [`convergence()`], [`convergence_counter()`], [`convergence_register()`]: replicas agree after healing
 //!
-//! Those of [`MAELSTROM`] are what its users know by other names, for nodes that speak its protocol.
+//! [`MAELSTROM`] has the workloads under the names that Maelstrom uses, for nodes that speak its protocol.
 
 mod causal;
 mod convergence;
@@ -73,10 +72,10 @@ use squall_checkers::registry::{self as checkers, Facts};
 use crate::generator::Threads;
 use crate::{Generator, OpSet};
 
-/// What a workload may know of the run it is built for.
+/// The parameters of the run that a workload is built for.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Client workers.
+    /// The number of client workers.
     pub concurrency: usize,
     /// Names of the nodes.
     pub nodes: Vec<String>,
@@ -85,8 +84,8 @@ pub struct Options {
 }
 
 impl Options {
-    /// The threads that make final reads of everything: two for each node. More would only read the same again, and
-    /// a hundred reads of a large set take long.
+    /// The threads that perform final reads: two per node. More would only repeat the same reads, and a hundred reads
+    /// of a large set take a long time.
     fn final_readers(&self) -> Threads {
         let readers = (2 * self.nodes.len()).clamp(1, Threads::CLIENTS_MAX);
         Threads::range(1, readers + 1)
@@ -95,23 +94,23 @@ impl Options {
 
 /// A generator and the checkers that judge the history it makes.
 ///
-/// The operations that it asks of a client form an *op set*, by which a target says which workloads it can serve:
-/// [`OP_SETS`](crate::op_set::OP_SETS) lists them all.
+/// The operations that a workload requires from a client form an *op set*. A target declares which workloads it can run
+/// by naming its op sets. [`OP_SETS`](crate::op_set::OP_SETS) lists them all.
 pub struct Workload {
     /// Its name, as `-w` takes it.
     pub name: String,
-    /// The op set that a client must know.
+    /// The op set that a client must support.
     pub op_set: String,
     /// The main phase. The harness adds rate and time limit.
     pub generator: Box<dyn Generator>,
-    /// After healing and recovery: final reads.
+    /// The final phase, usually reads, which runs after healing and recovery.
     pub final_generator: Option<Box<dyn Generator>>,
-    /// What judges the history.
+    /// The checkers that judge the history.
     pub checkers: Vec<Box<dyn Checker>>,
 }
 
 impl Workload {
-    /// A workload whose op set has its own name, without final phase or checkers.
+    /// A workload with an op set of the same name, and no final phase or checkers.
     pub fn new(name: impl Into<String>, generator: impl Generator + 'static) -> Workload {
         let name = name.into();
         Workload {
@@ -141,7 +140,8 @@ impl Workload {
         self
     }
 
-    /// Takes the checkers from the table of built-in workloads, which also judges a history by its header alone.
+    /// Takes the checkers from the table of built-in workloads. The same table picks the checkers from a history's
+    /// header.
     fn built_in(self) -> Workload {
         Workload {
             checkers: checkers::of_workload(&self.name).expect("the table lists the workload"),
@@ -149,11 +149,10 @@ impl Workload {
         }
     }
 
-    /// The same workload, judged by the ready-made checkers of these names too (`squall list checkers`). Name the op
-    /// set first.
+    /// Adds the built-in checkers with these names (see `squall list checkers`). Set the op set before calling this.
     ///
     /// # Panics
-    /// If there is none of such a name.
+    /// If there is no checker with one of the names.
     pub fn judged_by(mut self, names: &[&str]) -> Workload {
         let keyed = OpSet::find(&self.op_set).is_some_and(|op_set| op_set.keyed);
         let facts = Facts { keyed, real_time: true, ..Facts::default() };

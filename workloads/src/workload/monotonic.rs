@@ -1,9 +1,9 @@
-//! `monotonic`: a number that only grows, and readers who never see it shrink.
+//! `monotonic`: increment a number, and check that no read sees it decrease.
 //!
-//! **Promise.** Who has seen a value never sees a lower one later, and neither does anybody who asks after that.
+//! **Promise.** Once a client has seen a value, neither it nor any client that asks later sees a lower one.
 //!
-//! **How.** A third of the operations add 1 and return the sum, the others read. A node that was cut off and still
-//! answers, or one that lost its last writes in a restart, shows a number that was passed already.
+//! **How.** A third of the operations add 1 and return the sum; the others read. A partitioned node that still answers,
+//! or a node that lost its last writes in a restart, returns an outdated number.
 //!
 //! **The end.** When the cluster is healed, every node is read.
 //!

@@ -1,16 +1,15 @@
-//! `overload`: more load than the system can take, then little, again and again.
+//! `overload`: alternate between more load than the system can handle and light load.
 //!
-//! **Promise.** A system that is asked too much refuses what it cannot do, and when the load is gone it serves as
-//! before. Systems that do not come back (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS 2021)
-//! have lost something on the way: places in a queue or a pool of connections that nobody gives back, or their time,
-//! with which they serve clients that have long gone.
+//! **Promise.** An overloaded system rejects what it cannot handle, and recovers when the load ends. Systems that do
+//! not recover (Bronson et al., *Metastable Failures in Distributed Systems*, HotOS 2021) have leaked something, such
+//! as queue slots or pooled connections, or spend their time on requests from clients that have long given up.
 //!
-//! **How.** For two seconds clients read and write as often as they can and `--rate` allows. Then, for one second, they
-//! ask fifty times together.
+//! **How.** For two seconds, clients read and write as fast as they can and `--rate` allows. Then, for one second, they
+//! perform fifty operations in total.
 //!
-//! **The end.** When the cluster is healed, three seconds of little load, which must be answered.
+//! **The end.** After the cluster is healed, three seconds of light load follow, which must be served.
 //!
-//! **Judged by** `linearizable` (what was refused had no effect), and by `answered`.
+//! **Judged by** `linearizable` (a failed operation must have no effect), and by `answered`.
 
 use std::time::Duration;
 
@@ -22,20 +21,20 @@ use super::{Options, Workload};
 use crate::generator::{Context, GeneratorExt as _};
 use crate::{Generator, Next};
 
-/// How long there is much load, and then little.
+/// The durations of a surge and of the light load that follows it.
 const SURGE_NS: u64 = 2_000_000_000;
 const CALM_NS: u64 = 1_000_000_000;
 
-/// Time between two operations while there is little load.
+/// The time between two operations under light load.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Little load at the end.
+/// The duration of the final phase of light load.
 const END: Duration = Duration::from_secs(3);
 
 /// Keys in use at a time.
 const KEYS: u64 = 50;
 
-/// Lets all operations through, and then few.
+/// Passes all operations through during a surge, and throttles them between surges.
 #[derive(Clone, Debug)]
 struct Surges<G> {
     ops: G,
@@ -63,8 +62,8 @@ impl<G: Generator> Generator for Surges<G> {
 /// Reads and writes in surges; op set `register`.
 pub fn overload(options: &Options) -> Workload {
     let (surges, calm) = (registers(options, KEYS, 0.5), registers(options, KEYS, 0.5));
-    // Writes go to keys below 0: values are unique in each part alone, and replicas may differ on a key that is still
-    // written.
+    // Final-phase writes go to negative keys, because values are unique only within each phase, and replicas may differ
+    // on a key that is still being written.
     let calm = calm.map(|mut op| {
         if op.f == "write" {
             op.value[0] = json!(-1 - op.value[0].as_i64().unwrap_or(0));

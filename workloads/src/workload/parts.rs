@@ -8,11 +8,11 @@ use super::Options;
 use crate::generator::{Context, GeneratorExt as _, from_fn};
 use crate::{Generator, Next};
 
-/// Time between tries at the end of a run, and how many there are.
+/// The delay between attempts in the final phase, and the maximum number of attempts.
 const RETRY: Duration = Duration::from_millis(500);
 const TRIES: usize = 10;
 
-/// This operation with 0, 1, 2, …, each once in a run.
+/// Operations with function `f` and the unique values 0, 1, 2, …
 pub(super) fn counting(f: &'static str) -> impl Generator + 'static {
     let mut next = 0_u64;
     from_fn(move |_| {
@@ -27,12 +27,12 @@ pub(super) fn last(options: &Options, op: Op) -> impl Generator + 'static {
     last.on_threads(options.final_readers())
 }
 
-/// The same operation on a thread until it finds nothing more. After a failure it waits, and after ten in a row it
-/// ends.
+/// Repeats an operation on one thread until its result is empty. Waits after each failure, and gives up after ten
+/// consecutive failures.
 #[derive(Clone, Debug)]
 pub(super) struct UntilEmpty {
     op: Op,
-    /// Whether the value of a success leaves nothing to wait for.
+    /// Whether a successful result shows that nothing is left.
     is_empty: fn(&Value) -> bool,
     failures: usize,
     not_before_ns: u64,
@@ -46,7 +46,7 @@ impl UntilEmpty {
 }
 
 impl UntilEmpty {
-    /// Whether it has nothing to do now: it is done, or it waits.
+    /// Whether the generator has nothing to do now, because it is done or waiting to retry.
     pub(super) fn is_over(&self, ctx: &Context<'_>) -> bool {
         self.done || ctx.time_ns < self.not_before_ns
     }

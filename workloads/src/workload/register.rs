@@ -2,38 +2,38 @@
 //!
 //! # What it does
 //!
-//! Each key is a register that starts as `null`. Groups of threads, two for each node (or all, if there are fewer),
-//! each work on one key: so every node is asked for the same key at the same time, by a reader and by a writer. Half of
-//! a group only read; the others write and compare-and-set. The halves are kept apart because a cluster without a
-//! leader holds writers for seconds, while it is just then that a node which has been deposed and does not know it
-//! answers reads. With a single node all do everything. After [`Options::ops_per_key`] operations the group goes on
-//! with a fresh key. In a cluster of more than nine nodes a group has about 18 threads, and so asks only some nodes.
+//! Each key is a register that starts as `null`. Each group of threads works on one key. A group has two threads per
+//! node (or all threads, if there are fewer), so every node serves a reader and a writer of the same key at the same
+//! time. Half of a group only read; the others write and compare-and-set. The halves are separate because a leaderless
+//! cluster blocks writers for seconds, and that is exactly when a deposed leader may still answer reads. With a single
+//! node, all threads do everything. After [`Options::ops_per_key`] operations the group moves to a new key. In a
+//! cluster of more than nine nodes a group has about 18 threads, and so uses only some nodes.
 //!
-//! Keys bound the cost of judging: checking linearizability is exponential in the number of concurrent operations at
-//! worst, and unknown outcomes stay concurrent for ever. On a fresh key they are forgotten.
+//! Keys bound the cost of checking. In the worst case, linearizability checking is exponential in the number of
+//! concurrent operations, and an indeterminate operation stays concurrent forever. A new key starts without any.
 //!
 //! # Which values
 //!
-//! Every `write` and every new value of a `cas` is a value that the key never had before: 1, 2, 3, … Jepsen's
-//! register draws from 0 to 4 instead, so that a random `cas` succeeds now and then. But then a stale read can pass by
-//! chance, because the value has come back since. With unique values a read tells which write it saw. So violations
-//! cannot hide, and the same history can be judged for
-//! causal consistency and session guarantees, which need to know who read from whom.
+//! Every `write` and every `cas` sets a value that the key has never had before: 1, 2, 3, … Jepsen's register draws
+//! from 0 to 4 instead, so that a random `cas` sometimes succeeds. But then a stale read can pass by chance, because
+//! the same value was written again. With unique values a read identifies the write that it saw. So violations cannot
+//! hide, and the same history can be checked for causal consistency and session guarantees, which need the reads-from
+//! relation.
 //!
-//! A `cas` must still succeed often enough to matter. So it expects a value that the key was seen to have recently: one
-//! of the last three that an acknowledged read, write or `cas` told of, most often the last. With several writers that
-//! is sometimes the present value and sometimes not, and both outcomes are tested.
+//! A `cas` must still succeed often enough to matter. So it expects one of the last three values observed by an
+//! acknowledged read, write or `cas`, most often the last. With several writers that is only sometimes the current
+//! value, so both outcomes are tested.
 //!
 //! # The end
 //!
-//! When the cluster is healed, every key (of more than 1,000 the youngest) is read by two clients more, so that writes
-//! which were lost when nobody was looking are missed, and replicas that do not agree are seen.
+//! After the cluster is healed, two more clients read every key (at most the newest 1,000). This detects lost writes
+//! that no earlier read observed, and replicas that disagree.
 //!
 //! # Deletes
 //!
-//! For targets whose clients know them ([`register_with_deletes`]), one in nine changes is a `delete`, so that a
-//! deleted value that comes back is found: some keys end deleted. A deleted key reads as `null`, as one that was never
-//! written does, and a `cas` may expect `null` too. Which delete a `null` came from is left to the checkers.
+//! If a target's clients support deletes ([`register_with_deletes`]), one in nine updates is a `delete`. Some keys end
+//! up deleted, so a deleted value that reappears is detected. A deleted key reads as `null`, like one that was never
+//! written, and a `cas` may expect `null` too. The checkers work out which delete a `null` came from.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -47,26 +47,26 @@ use crate::generator::{
     Context, GeneratorExt as _, concurrent_keys, forever, from_fn, mix_weighted, reserve,
 };
 
-/// Values that a `cas` may expect.
+/// The number of recent values that a `cas` may expect.
 const RECENT: usize = 3;
 
-/// How far back a `cas` looks: each as likely as it is often here.
+/// How many observations back a `cas` looks. An entry is picked uniformly, so the latest value is twice as likely.
 const LOOK_BACK: [usize; 4] = [0, 0, 1, 2];
 
-/// The most threads on one key. The cost of judging grows exponentially with their number.
+/// The maximum number of threads on one key. The cost of checking grows exponentially with their number.
 const GROUP_MAX: usize = 18;
-/// Keys that are read again at the end.
+/// The maximum number of keys that are read at the end.
 const FINAL_KEYS_MAX: u64 = 1000;
 
-/// What the generator knows of a key.
+/// The generator's state for one key.
 #[derive(Debug, Default)]
 struct Register {
     /// The value written last: values count from 1.
     last: u64,
-    /// What it was seen to hold, 0 for `null`; the `i`-th value seen is at `i % RECENT`.
+    /// The recently observed values, with 0 for `null`. The `i`-th observed value is at `i % RECENT`.
     recent: [u64; RECENT],
     seen: usize,
-    /// Whether it may be deleted.
+    /// Whether the workload deletes keys.
     deletes: bool,
 }
 
@@ -98,7 +98,7 @@ impl Register {
         Op::new("write").value(self.fresh())
     }
 
-    /// A `cas` from a value that was seen recently; a write while nothing was seen.
+    /// A `cas` from a recently observed value, or a write if no value has been observed yet.
     fn cas(&mut self, ctx: &mut Context<'_>) -> Op {
         let back = *ctx.choose(&LOOK_BACK);
         let Some(at) = self.seen.checked_sub(1 + back.min(self.seen.saturating_sub(1))) else {
@@ -112,8 +112,8 @@ impl Register {
     }
 }
 
-/// Reads on half of the threads, writes, cas and, where it has them, deletes on the others; or everything on all
-/// threads.
+/// The generator for one key. If `apart`, half of the threads read and the others write, cas and (with `deletes`)
+/// delete. Otherwise all threads do everything.
 fn one_key(threads: usize, apart: bool, deletes: bool) -> impl Generator {
     let register = Arc::new(Mutex::new(Register { deletes, ..Register::default() }));
     let change = |make: fn(&mut Register, &mut Context<'_>) -> Op| {
@@ -142,13 +142,13 @@ pub fn register(options: &Options) -> Workload {
     workload(options, false)
 }
 
-/// The same with deletes; op set `register-delete`.
+/// Like [`register()`], with deletes; op set `register-delete`.
 pub fn register_with_deletes(options: &Options) -> Workload {
     workload(options, true).op_set("register-delete")
 }
 
 fn workload(options: &Options, deletes: bool) -> Workload {
-    // A single node must meet changes of one key at the same time, too.
+    // Use at least four threads, so that even a single node gets concurrent updates of one key.
     let threads = options.concurrency.clamp(1, (2 * options.nodes.len()).clamp(4, GROUP_MAX));
     let apart = threads > 1 && options.nodes.len() > 1;
     let ops_per_key = options.ops_per_key.max(1);
@@ -159,7 +159,8 @@ fn workload(options: &Options, deletes: bool) -> Workload {
     Workload::new("register", main).finally(last_reads(begun)).built_in()
 }
 
-/// Two threads a key, so that they can disagree; each until it has read it or five tries have failed.
+/// Final reads with two threads per key, so that disagreement can show. Each thread tries until it succeeds, at most
+/// five times.
 pub(super) fn last_reads(begun: Arc<AtomicU64>) -> impl Generator {
     let mut left = None;
     let keys = std::iter::from_fn(move || {

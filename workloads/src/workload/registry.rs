@@ -1,4 +1,4 @@
-//! The ready-made workloads by name.
+//! The built-in workloads by name.
 
 use squall_checkers::Unknown;
 
@@ -10,16 +10,16 @@ use super::{
     sequential, session, set, staleness, unique_ids, watch, write_skew,
 };
 
-/// A ready-made workload.
+/// A built-in workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
     /// Its name, as `-w` takes it.
     pub name: &'static str,
-    /// What it does, in one line.
+    /// A one-line description.
     pub about: &'static str,
-    /// The op set that a client must know.
+    /// The op set that a client must support.
     pub op_set: &'static str,
-    /// Makes it for a run.
+    /// Builds the workload for a run.
     pub build: fn(&Options) -> Workload,
 }
 
@@ -32,7 +32,7 @@ pub(super) const fn entry(
     Entry { name, about, op_set, build }
 }
 
-/// Every ready-made workload.
+/// Every built-in workload.
 pub const ALL: &[Entry] = &[
     entry("append", "transactions that append to lists and read them", "txn", append),
     entry("bank", "transfers between accounts, whose total must stay", "bank", bank),
@@ -125,8 +125,8 @@ pub const ALL: &[Entry] = &[
     entry("write-skew", "transactions that read two keys and write one of them", "txn-register", write_skew),
 ];
 
-/// Variants of workloads in [`ALL`], each with an op set of its own. A run takes the variant instead of the workload of
-/// the same name if the clients of its target know that op set.
+/// Variants of workloads in [`ALL`], each with a different op set. A run uses the variant instead of the workload of
+/// the same name if the target's clients support that op set.
 pub const VARIANTS: &[Entry] = &[
     entry("lock", "a lock that only one client may hold at a time", "mutex", mutex),
     entry(
@@ -143,7 +143,7 @@ pub const VARIANTS: &[Entry] = &[
     ),
 ];
 
-/// The workload of that name; else an error that lists all and offers the nearest.
+/// The workload with this name, or an error that lists the known names and suggests the closest.
 pub fn find(name: &str) -> Result<&'static Entry, Unknown> {
     let names = ALL.iter().map(|entry| entry.name);
     ALL.iter().find(|entry| entry.name == name).ok_or_else(|| Unknown::new("workload", name, names))

@@ -1,24 +1,24 @@
-//! `set`: add unique elements, and look which of them are still there.
+//! `set`: add unique elements, and check that none is lost.
 //!
 //! # What it does
 //!
-//! Every thread adds integers, each only once in the run: 0, 1, 2, … About once a second somebody reads the whole set.
-//! When the cluster is healed, two threads for each node read it until one read succeeds, at most ten times each.
+//! Every thread adds unique integers: 0, 1, 2, … About once a second a client reads the whole set. After the cluster is
+//! healed, two threads per node read it, each until it succeeds or has tried ten times.
 //!
 //! # Why
 //!
-//! It is the plainest question to a store: is what you acknowledged still there? An element is *lost* when its `add`
-//! was acknowledged and reads that began later lack it for good; *stale* when one that began later lacks it and another
-//! has it, as where one replica has diverged and the rest have not. Neither is allowed. Adds commute, so there is
-//! nothing to order and judging takes one pass, however long the run and however many outcomes are unknown.
+//! This is the simplest test of a store: is everything that it acknowledged still there? An element is *lost* if its
+//! `add` was acknowledged and it is permanently missing from later reads. It is *stale* if one later read lacks it and
+//! another contains it, as when one replica has diverged. Neither is allowed. Adds commute, so no order has to be
+//! found, and the check takes one pass however long the run is and however many operations are indeterminate.
 //!
-//! The final reads show what is lost. The reads in between show when: an element that was there and vanished points to
-//! a moment, often the end of a partition, where the losing side is truncated. They are rare because each returns all
-//! elements so far, and a history of them grows with the square of the run. Every node is read at the end because it
-//! may disagree with the others.
+//! The final reads show what was lost, and the earlier reads show when: an element that vanishes points to a moment,
+//! often the end of a partition, when the losing side is truncated. Those earlier reads are rare because each returns
+//! all elements so far, so the history grows quadratically with the length of the run. Every node is read at the end
+//! because nodes may disagree.
 //!
-//! `set-reads` is for short runs. It reads almost as often as it adds, and less often as the set grows. It thus sees a
-//! stale read that lasts for milliseconds, as `register` does, and still keeps every lost write in sight.
+//! `set-reads` is for short runs. It reads almost as often as it adds, and less often as the set grows. So, like
+//! `register`, it catches staleness that lasts only milliseconds, and it still detects every lost write.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ const FREQUENT_READS_S: u64 = 30;
 /// The share of reads in `set-reads` while the set is small.
 const READ_SHARE: f64 = 0.4;
 
-/// Later, reads are so rare that they return about this many elements for each operation of the run.
+/// Once the set is large, the read rate falls so that reads return about this many elements per operation of the run.
 const READ_ELEMENTS: f64 = 100.0;
 
 /// Adds of unique integers, with reads; op set `set`.
@@ -57,7 +57,7 @@ pub fn set(options: &Options) -> Workload {
         .built_in()
 }
 
-/// The same with frequent reads; op set `set`.
+/// Like [`set()`], with frequent reads; op set `set`.
 pub(super) fn set_reads(options: &Options) -> Workload {
     let mut added = 0_u64;
     let main = from_fn(move |ctx| {

@@ -1,13 +1,13 @@
-//! `lock`: take a lock, write to what it guards, give it back.
+//! `lock`: acquire a lock, write to the resource that it guards, and release it.
 //!
-//! **Promise.** Nothing is written under a lock that somebody else has got since. A lock that expires cannot keep two
-//! clients from holding it, since one may sleep through its end. So each acquisition returns a *fencing token*, a
-//! number above all earlier ones, and the store refuses writes with an old one (Kleppmann, *How to do distributed
-//! locking*, 2016).
+//! **Promise.** A client cannot write under a lock that another client has since acquired. A lock that expires cannot
+//! prevent two clients from holding it, since one may be paused past the expiry. So each acquisition returns a *fencing
+//! token*, a number greater than all earlier ones, and the store rejects writes with a stale token (Kleppmann, *How to
+//! do distributed locking*, 2016).
 //!
-//! **How.** Each client acquires the lock, writes with its token a few times and releases it, over and over, and asks
-//! again a tenth of a second after it was refused. Paused nodes and
-//! clocks that jump make leases end while their holders go on.
+//! **How.** Each client repeatedly acquires the lock, writes with its token a few times, and releases it. After a
+//! failure it retries in a tenth of a second. Paused nodes and clock jumps make leases expire while their holders
+//! continue.
 //!
 //! **Judged by** `fencing`, by its tokens alone.
 
@@ -18,16 +18,16 @@ use crate::generator::{Context, GeneratorExt as _};
 use crate::workload::{Options, Workload};
 use crate::{Generator, Next};
 
-/// The most writes under one acquisition.
+/// The maximum number of writes per acquisition.
 const WRITES_MAX: u32 = 10;
 
-/// Time until a client that was refused asks again.
+/// The delay before a client retries after a failure.
 const RETRY_NS: u64 = 100_000_000;
 
 /// A client of the lock.
 #[derive(Clone, Debug, Default)]
 struct Holder {
-    /// Its token, and the writes that it still makes with it.
+    /// The client's token, and the number of writes that it will still make with it.
     held: Option<(Value, u32)>,
     not_before_ns: u64,
 }
@@ -50,7 +50,7 @@ impl Generator for Holder {
                 self.held = Some((event.value.clone(), ctx.rng.random_range(1..=WRITES_MAX)));
             }
             (Type::Ok, "write") => self.held.iter_mut().for_each(|(_, left)| *left -= 1),
-            // Whoever is refused, or does not know, begins again.
+            // After a release, a failure or an indeterminate outcome, start again with an acquire.
             (kind, f) => {
                 self.held = None;
                 if (kind, f) != (Type::Ok, "release") {

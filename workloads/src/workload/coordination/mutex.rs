@@ -1,12 +1,12 @@
-//! `lock` for clients without fencing tokens: take a lock, hold it for a while, give it back.
+//! `lock` for clients without fencing tokens: acquire a lock, hold it for a while, and release it.
 //!
-//! **Promise.** A client has the lock until it gives it back: no other gets it before.
+//! **Promise.** No other client acquires the lock until its holder releases it.
 //!
-//! **How.** Each client acquires the lock and releases it, over and over, and asks again half a second after it was
-//! refused. One time in ten it holds the lock for up to ten seconds: long enough for a cluster to give up on a node
-//! that is paused or cut off, and on its clients.
+//! **How.** Each client repeatedly acquires and releases the lock, and retries half a second after a failure. One time
+//! in ten it holds the lock for up to ten seconds, which is long enough for a cluster to time out a paused or
+//! partitioned node and that node's clients.
 //!
-//! **Judged by** `fencing`, which looks for two holders where there are no tokens.
+//! **Judged by** `fencing`, which checks for overlapping holders if there are no tokens.
 
 use rand::Rng as _;
 use squall_checkers::{Op, Type};
@@ -15,10 +15,10 @@ use crate::generator::{Context, GeneratorExt as _};
 use crate::workload::{Options, Workload};
 use crate::{Generator, Next};
 
-/// The longest time for which a client holds the lock, when it does so briefly and otherwise.
+/// The maximum duration of a short hold and of a long hold.
 const HELD_NS: [u64; 2] = [100_000_000, 10_000_000_000];
 
-/// Time until a client that was refused asks again.
+/// The delay before a client retries after a failure.
 const RETRY_NS: u64 = 500_000_000;
 
 /// A client of the lock.

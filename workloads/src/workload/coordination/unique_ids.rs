@@ -1,6 +1,6 @@
-//! `unique-ids`: ask for ids, and look whether one comes twice.
+//! `unique-ids`: generate ids and check for duplicates.
 //!
-//! **Promise.** No id is given out twice, by any node, through restarts and clocks that jump.
+//! **Promise.** No id is issued twice by any node, even across restarts and clock jumps.
 //!
 //! **How.** Every client asks for ids. There is nothing to wait for at the end.
 //!

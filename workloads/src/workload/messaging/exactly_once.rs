@@ -1,13 +1,12 @@
-//! `exactly-once`: hand in work, sometimes twice, and count what was done.
+//! `exactly-once`: submit jobs, sometimes twice, and count how often each one ran.
 //!
-//! **Promise.** Work that was acknowledged is done, and done once, though clients retry and messages are delivered
-//! again. That takes ids by which repetitions are known, and an outbox that is written with the data it tells of.
+//! **Promise.** An acknowledged job runs exactly once, even though clients retry and messages are redelivered. That
+//! requires deduplication by id, and an outbox that is written atomically with the data that it describes.
 //!
-//! **How.** Clients hand in work with ids 0, 1, 2, … One in four submissions repeats one of the last ten ids, whatever
-//! became of it: so does a client that got no answer. Now and then somebody reads what was done.
+//! **How.** Clients submit jobs with ids 0, 1, 2, … One in four submissions repeats one of the last ten ids regardless
+//! of its outcome, like a client that got no response. Occasionally a client reads the finished jobs.
 //!
-//! **The end.** When the cluster is healed, work that is under way has three seconds to be done. Then every node is
-//! read.
+//! **The end.** After the cluster is healed, pending jobs get three seconds to finish. Then every node is read.
 //!
 //! **Judged by** `exactly-once`.
 
@@ -23,13 +22,13 @@ use crate::workload::{Options, Workload};
 /// Mean time between reads.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Ids that may be repeated.
+/// The number of recent ids that may be repeated.
 const RECENT: u64 = 10;
 
-/// Time for work that is under way.
+/// The time that pending jobs get to finish.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Work that is repeated; op set `jobs`.
+/// Job submissions, some of them repeated; op set `jobs`.
 pub fn exactly_once(options: &Options) -> Workload {
     let mut next = 0_u64;
     let submit = from_fn(move |ctx| {

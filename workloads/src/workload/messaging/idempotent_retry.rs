@@ -1,14 +1,13 @@
-//! `idempotent-retry`: hand work in again and again until somebody says that it has come.
+//! `idempotent-retry`: retry each job submission until it is acknowledged.
 //!
-//! **Promise.** A client that got no answer may ask again, at any node, and the work is done once. Since it asks until
-//! it is answered, nothing stays unknown: each piece of work that was answered is done, and each is done once at most.
+//! **Promise.** A client that got no response may retry at any node, and the job still runs only once. Since clients
+//! retry until they succeed, no outcome stays unknown: every acknowledged job runs, and no job runs twice.
 //!
-//! **How.** Each client hands in work of its own. If it is refused or hears nothing, it sends the same id again, after
-//! an unknown outcome to the next node. Now and then somebody reads what was done. The workload `exactly-once` repeats
-//! work that was answered, too.
+//! **How.** Each client submits its own jobs. After a failure or a time-out it sends the same id again; after an
+//! indeterminate outcome it does so at the next node. Occasionally a client reads the finished jobs. The workload
+//! `exactly-once` differs in that it also repeats acknowledged jobs.
 //!
-//! **The end.** When the cluster is healed, work that is under way has three seconds to be done. Then every node is
-//! read.
+//! **The end.** After the cluster is healed, pending jobs get three seconds to finish. Then every node is read.
 //!
 //! **Judged by** `exactly-once`.
 
@@ -26,18 +25,18 @@ use crate::{Generator, Next};
 /// Mean time between reads.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time until a client that was refused asks again.
+/// The delay before a client retries after a failure.
 const RETRY_NS: u64 = 20_000_000;
 
-/// Time for work that is under way.
+/// The time that pending jobs get to finish.
 const QUIET: Duration = Duration::from_secs(3);
 
 /// A client that does not give up.
 #[derive(Clone, Debug, Default)]
 struct Stubborn {
-    /// Ids that were given out, to all clients.
+    /// The next job id, shared by all clients.
     ids: Arc<AtomicU64>,
-    /// What it hands in until it is answered.
+    /// The job that this client retries until it is acknowledged.
     id: Option<u64>,
     not_before_ns: u64,
 }
@@ -61,7 +60,7 @@ impl Generator for Stubborn {
     }
 }
 
-/// Work that is handed in until it is answered; op set `jobs`.
+/// Jobs that clients retry and that must run exactly once; op set `jobs`.
 pub fn idempotent_retry(options: &Options) -> Workload {
     let read = forever(Op::new("read")).stagger(READ_INTERVAL);
     Workload::new("idempotent-retry", any([Stubborn::default().each_thread().boxed(), read.boxed()]))

@@ -3,11 +3,12 @@
 //! **Promise.** A message that was acknowledged stays at its offset, and every consumer gets all messages of a log,
 //! each once, in the order of their offsets.
 //!
-//! **How.** There are four logs. Each client sends messages, each with a value of its own, and polls some of the logs;
-//! now and then it goes on with others. A client that was replaced begins anew, for its position is gone.
+//! **How.** There are four logs. Each client sends messages with unique values and polls some of the logs; occasionally
+//! it switches to other logs. The successor of a retired client starts from the beginning, because the position is
+//! lost.
 //!
-//! **The end.** When the cluster is healed, two threads for each node poll all logs until nothing comes: a message that
-//! is then missing before one that was read is lost.
+//! **The end.** After the cluster is healed, two threads per node poll all logs until a poll is empty. A message that
+//! is still missing, although a later one was read, is lost.
 //!
 //! **Judged by** `kafka`.
 
@@ -23,19 +24,19 @@ use crate::workload::parts::UntilEmpty;
 use crate::workload::{Options, Workload};
 use crate::{Generator, Next};
 
-/// Logs.
+/// The number of logs.
 const LOGS: u64 = 4;
 
 /// Operations between two assignments, on average.
 const ASSIGN_EVERY: u32 = 50;
 
-/// A client that sends and polls, or that only polls until all is read.
+/// A client that sends and polls, or, in the final phase, only polls until it has read everything.
 #[derive(Clone, Debug)]
 struct Client {
-    /// The process that was assigned its logs.
+    /// The process for which an `assign` last succeeded.
     assigned: Option<Process>,
     messages: Arc<AtomicU64>,
-    /// In the final phase: when all is read.
+    /// In the final phase, the generator that polls until the logs are exhausted.
     last: Option<UntilEmpty>,
 }
 
@@ -81,7 +82,7 @@ fn poll() -> Op {
     Op::new("poll").value(json!([["poll"]]))
 }
 
-/// Whether a poll brought no message.
+/// Whether a poll returned no message.
 fn is_empty(polled: &Value) -> bool {
     polled[0][1]
         .as_object()

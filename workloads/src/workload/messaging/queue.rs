@@ -1,17 +1,18 @@
-//! `queue` and `queue-fifo`: put elements in and take them out.
+//! `queue` and `queue-fifo`: enqueue and dequeue elements.
 //!
-//! **Promise.** What was acknowledged comes out: at least once and in any order (`queue`), or once and in the order in
-//! which it went in (`queue-fifo`).
+//! **Promise.** Every acknowledged element is dequeued: at least once and in any order (`queue`), or exactly once and
+//! in the order in which it was enqueued (`queue-fifo`).
 //!
-//! **How.** Half of the operations enqueue 0, 1, 2, …, half dequeue, so that the queue is now short and now empty,
-//! where mistakes are likely.
+//! **How.** Half of the operations enqueue 0, 1, 2, …, and half dequeue. So the queue is often short or empty, which is
+//! where bugs are likely.
 //!
-//! **The end.** When the cluster is healed, two threads for each node dequeue until nothing comes out: only then is an
-//! element that is missing lost.
+//! **The end.** After the cluster is healed, two threads per node dequeue until the queue is empty. Only then does a
+//! missing element count as lost.
 //!
-//! **A dequeue without an answer** may have taken an element along. Clients of `queue` avoid that: they receive an
-//! element and then acknowledge it, and where nothing was received the operation failed, for the element comes again.
-//! In a FIFO queue it would come too late, so there an unknown dequeue is one that may have taken the next element.
+//! **An indeterminate dequeue** may have removed an element. Clients of `queue` avoid that: they receive an element and
+//! then acknowledge it. If nothing was received, the operation counts as failed, because the element will be
+//! redelivered. In a FIFO queue a redelivery would be out of order, so there an indeterminate dequeue may have taken
+//! the next element.
 //!
 //! **Judged by** `total-queue`, and `linearizable-queue` for `queue-fifo`.
 

@@ -1,14 +1,14 @@
 //! `watch`: change a value, and watch it change.
 //!
-//! **Promise.** Everybody who watches sees every change, once, in one order, also through restarts and reconnections.
-//! Caches and controllers are built on it.
+//! **Promise.** Every watcher sees every change exactly once and in the same order, even across restarts and
+//! reconnections. Caches and controllers rely on this.
 //!
-//! **How.** Clients write 0, 1, 2, … to one value. About five times a second somebody asks for the changes since it
-//! last asked. A client stays at its node, since it alone knows what it has seen; one whose outcome is unknown is
-//! replaced by one that begins with the first change.
+//! **How.** Clients write 0, 1, 2, … to one value. About five times a second a client asks for the changes since its
+//! last request. A client stays at its node, because it holds the record of what it has seen. After an indeterminate
+//! operation it is replaced by a new client, which starts from the first change.
 //!
-//! **The end.** When the cluster is healed, every client watches until nothing comes, so that a change that is then
-//! missing is lost and not late.
+//! **The end.** After the cluster is healed, every client watches until it gets no more changes, so that a missing
+//! change is known to be lost rather than late.
 //!
 //! **Judged by** `watch`.
 

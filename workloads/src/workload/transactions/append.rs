@@ -2,30 +2,29 @@
 //!
 //! # What it does
 //!
-//! A transaction is a list of one to four micro-operations, `["append", k, v]` or `["r", k, null]`, half of each, which
-//! a client completes as the same list with what each read returned. The value of an append is unique for its key: 1,
-//! 2, 3, …
+//! A transaction is a list of one to four micro-operations, each equally likely to be `["append", k, v]` or `["r", k,
+//! null]`. A client completes it as the same list with the results of the reads filled in. Appended values are unique
+//! per key: 1, 2, 3, …
 //!
 //! # Why lists
 //!
-//! Elle's insight (Kingsbury and Alvaro, VLDB 2020): a register forgets, a list does not. Whoever reads `[3, 1, 2]`
-//! knows which appends came before, and in which order. So the version order of each key is read off the results, and
-//! with it all dependencies between transactions: who overwrote whom, who read from whom, who read before whom wrote. A
-//! cycle among them is an anomaly, and its kinds of edges tell which one; that takes linear time where a search over
-//! serial orders takes exponential time.
+//! Elle's insight (Kingsbury and Alvaro, VLDB 2020) is that a list, unlike a register, preserves its history. A read of
+//! `[3, 1, 2]` shows which appends preceded it, and in which order. So the results reveal the version order of each
+//! key, and with it all write-write, write-read and read-write dependencies between transactions. A dependency cycle is
+//! an anomaly, and its edge types determine which one. Finding cycles takes linear time, whereas searching the serial
+//! orders takes exponential time.
 //!
 //! # Which keys
 //!
-//! A window of ten keys is active. A transaction draws its keys from it with probabilities 1, 2, 4, … 512 in 1023: the
-//! hot ones make conflicts, which show anomalies, and the cold ones live long, which ties distant transactions
-//! together. A key that was appended to often enough (half of [`Options::ops_per_key`], at most 256) makes way for a
-//! fresh one, so that lists stay short and reads cheap.
+//! A window of ten keys is active. A transaction draws its keys from the window with probabilities 1, 2, 4, … 512 in
+//! 1023. Hot keys cause conflicts, which expose anomalies; cold keys live long, which links distant transactions. After
+//! enough appends (half of [`Options::ops_per_key`], at most 256) a key is replaced by a new one, so that lists stay
+//! short and reads stay cheap.
 //!
 //! # The end
 //!
-//! When the cluster is healed, two threads for each node read the 32 youngest keys in one transaction, until that
-//! succeeds, at most ten times each. So appends that were acknowledged late and lost are missed, and nodes that
-//! disagree are found.
+//! After the cluster is healed, two threads per node read the 32 newest keys in one transaction, each until it succeeds
+//! or has tried ten times. This detects the loss of appends acknowledged late in the run, and nodes that disagree.
 
 use super::transactions;
 use crate::workload::{Options, Workload};

@@ -1,11 +1,11 @@
 //! `bank`: move money between accounts and add it up.
 //!
-//! **Promise.** A transfer happens as a whole or not at all, and a read sees all accounts at one moment: snapshot
-//! isolation and all that is stronger, and sagas whose reads hide unfinished transfers.
+//! **Promise.** Transfers are atomic, and a read sees all accounts at a single moment. This holds under snapshot
+//! isolation and stronger models, and for sagas whose reads hide unfinished transfers.
 //!
-//! **How.** Half of the operations read all eight accounts, half move 1 to 5 from one to another. The total never
-//! changes, so any read that shows another one has seen half a transfer. A balance below 0 shows two transfers that
-//! each believed the money to be there.
+//! **How.** Half of the operations read all eight accounts, and half transfer 1 to 5 between two accounts. The total
+//! never changes, so a read with a different total has seen half a transfer. A negative balance shows that two
+//! transfers spent the same money.
 //!
 //! **The end.** When the cluster is healed, every node is read.
 //!
@@ -19,10 +19,10 @@ use crate::generator::{GeneratorExt as _, forever, from_fn, mix};
 use crate::workload::parts::last;
 use crate::workload::{Options, Workload};
 
-/// Accounts, named 0 to 7.
+/// The number of accounts. They are named 0 to 7.
 const ACCOUNTS: u64 = 8;
 
-/// The most that is transferred at once.
+/// The largest amount of one transfer.
 const MOST: u64 = 5;
 
 /// Transfers and reads of all balances; op set `bank`.

@@ -1,7 +1,7 @@
-//! `long-fork`: two writes, and readers who may see them in opposite orders.
+//! `long-fork`: check whether two readers see two writes in opposite orders.
 //!
-//! **Promise.** All see writes in one order. Snapshot isolation keeps it; parallel snapshot isolation does not, where
-//! replicas apply transactions that do not conflict in the order in which they arrive.
+//! **Promise.** All clients see writes in the same order. Snapshot isolation guarantees this. Parallel snapshot
+//! isolation does not, because its replicas apply non-conflicting transactions in arrival order.
 //!
 //! **How.** Keys come in pairs, and each is written once. A third of the operations write the next key; the others read
 //! both keys of a recent pair in one transaction. If one reader has the first key without the second and another the
@@ -19,10 +19,10 @@ use super::{mop, read, txn};
 use crate::generator::{GeneratorExt as _, from_fn, mix_weighted};
 use crate::workload::{Options, Workload};
 
-/// Keys that are read together.
+/// The number of keys that are read together.
 const GROUP: u64 = 2;
 
-/// Groups that are still read: the one that is being written, and those before it.
+/// The number of groups that are still read: the one being written and those just before it.
 const RECENT: u64 = 3;
 
 /// Writes of fresh keys and reads of pairs; op set `txn-register`.

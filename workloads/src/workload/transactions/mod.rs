@@ -16,16 +16,16 @@ use squall_checkers::{Op, Value};
 use super::{Options, Workload};
 use crate::generator::{Context, GeneratorExt as _, from_fn};
 
-/// Active keys.
+/// The number of active keys.
 const WINDOW: u64 = 10;
 
-/// Most micro-operations in a transaction.
+/// The maximum number of micro-operations in a transaction.
 pub(super) const MOPS_MAX: usize = 4;
 
-/// Most writes to a key.
+/// The maximum number of writes to a key.
 const WRITES_MAX: u64 = 256;
 
-/// Keys that are read at the end.
+/// The number of keys that are read at the end.
 const FINAL_KEYS: u64 = 32;
 
 /// Writes to each active key so far, and the key that comes next.
@@ -40,7 +40,7 @@ struct Keys {
 
 impl Keys {
     fn mop(&mut self, ctx: &mut Context<'_>) -> Value {
-        // Of the tickets 1 to 2^10 - 1, slot i has 2^i.
+        // Slot i is chosen by 2^i of the numbers from 1 to 2^10 - 1.
         let slot = ctx.rng.random_range(1..1_u64 << WINDOW).ilog2() as usize;
         let (key, writes) = &mut self.active[slot];
         if ctx.rng.random_bool(0.5) {

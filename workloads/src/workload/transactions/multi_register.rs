@@ -1,13 +1,13 @@
 //! `multi-register`: write several registers at once, and read them all at once.
 //!
-//! **Promise.** A transaction over several keys is one atomic step, in the order of real time. A store that is
-//! linearizable for each key alone, or that spreads keys over shards without a common order, does not keep it.
+//! **Promise.** A transaction over several keys is one atomic step, in real-time order. This does not hold for a store
+//! that is only linearizable per key, or that spreads keys over shards without a common order.
 //!
-//! **How.** Keys come in groups of three. Half of the transactions write some of a group, half read all of it. After
-//! its share of operations a group makes way for a fresh one.
+//! **How.** Keys come in groups of three. Half of the transactions write some keys of a group, and half read all of
+//! them. After its share of operations a group is replaced by a new one.
 //!
-//! **Judged by** `rw-register`, which decides the same as a search over the orders of a single object and takes long
-//! histories.
+//! **Judged by** `rw-register`, which gives the same result as a linearizability search on the group as a single
+//! object, but scales to long histories.
 
 use rand::Rng as _;
 
@@ -15,7 +15,7 @@ use super::{mop, read, txn};
 use crate::generator::from_fn;
 use crate::workload::{Options, Workload};
 
-/// Registers that are used together.
+/// The number of registers in a group.
 const GROUP: u64 = 3;
 
 /// Reads and writes of whole groups; op set `txn-register`.

@@ -3,9 +3,10 @@
 //! **Promise.** Transactions are strict serializable: they seem to run one after the other, in an order that respects
 //! real time.
 //!
-//! **How.** As [`append`](super::append()), but a write replaces the value instead of adding to a list: any
-//! transactional store can do it. The price is that a read tells only the last write, not the order of those before it.
-//! That order is inferred, and where it is not known a solver looks for one that explains all reads.
+//! **How.** Like [`append`](super::append()), but a write replaces the value instead of appending to a list, so any
+//! transactional store can run it. The drawback is that a read reveals only the last write, not the order of the
+//! earlier ones. That order is inferred, and where it cannot be, a solver searches for an order that explains all
+//! reads.
 //!
 //! **The end.** When the cluster is healed, every node reads the 32 youngest keys in one transaction.
 //!

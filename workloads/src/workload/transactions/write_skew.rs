@@ -1,11 +1,11 @@
-//! `write-skew`: two transactions read the same two keys, and each writes another one of them.
+//! `write-skew`: two transactions read the same two keys, and each writes a different one.
 //!
 //! **Promise.** Transactions are serializable. Snapshot isolation is not enough: neither transaction writes what the
 //! other writes, so both commit, though each has read what the other changed. That breaks rules over several rows, such
 //! as *one doctor is always on call*.
 //!
-//! **How.** Each transaction reads both keys of a pair and writes one of them, with a value that nobody else writes.
-//! All clients work on the same pair until it had its share of operations, so that transactions overlap.
+//! **How.** Each transaction reads both keys of a pair and writes a unique value to one of them. All clients work on
+//! the same pair until it has had its share of operations, so that transactions overlap.
 //!
 //! **Judged by** `rw-register-serializable`: write skew is `G2-item`.
 
@@ -15,7 +15,7 @@ use super::{mop, read, txn};
 use crate::generator::from_fn;
 use crate::workload::{Options, Workload};
 
-/// Transactions that can skew; op set `txn-register`.
+/// Transactions that can cause write skew; op set `txn-register`.
 pub fn write_skew(options: &Options) -> Workload {
     let (mut done, share) = (0_u64, options.ops_per_key.max(1) as u64);
     let main = from_fn(move |ctx| {
