@@ -90,8 +90,8 @@ pub const NO_TIMES: &str =
 /// The unknown verdict of a checker that needs the real-time order, or `None` if the history has that order.
 #[doc(hidden)]
 pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
-    let reason = "the history has no real-time order: its format tells what each session did, not when; check a model \
-                  that does without, such as serializable or causal";
+    let reason = "the history has no real-time order: its format records what each session did, not when; check a \
+                  model that does not need it, such as serializable or causal";
     (!history.has_real_time()).then(|| Verdict::unknown(name, reason))
 }
 

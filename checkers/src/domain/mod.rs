@@ -170,7 +170,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     },
     CheckerEntry {
         name: "exactly-once",
-        about: "what is submitted is processed, and not twice",
+        about: "every submitted job is processed exactly once",
         order: Order::RealTime,
         on: Object::Single,
         build: |_| Box::new(ByKey(ExactlyOnce::new())),
@@ -191,7 +191,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     },
     CheckerEntry {
         name: "herd",
-        about: "a cached value is not computed more often than copies grow old",
+        about: "a cached value is not computed more often than it expires",
         order: Order::RealTime,
         on: Object::Single,
         build: |_| Box::new(Herd::new()),

@@ -215,8 +215,10 @@ impl<'a> Values<'a> {
         let seen = if self.options.timestamped { told.pair() } else { Some((Raw::Int(0), told)) };
         match seen {
             Some((time @ (Raw::Int(_) | Raw::Text([b'"', ..])), value @ Raw::Int(_))) => Ok([time, value]),
-            _ if self.options.timestamped => Err(Stop::shape(event, "it returns [timestamp, integer]")),
-            _ => Err(Stop::shape(event, "it returns an integer")),
+            _ if self.options.timestamped => {
+                Err(Stop::shape(event, "inc and read return [timestamp, integer]"))
+            }
+            _ => Err(Stop::shape(event, "inc and read return an integer")),
         }
     }
 

@@ -44,7 +44,7 @@ impl fmt::Display for Misuse {
             ),
             Misuse::WrongTime { op, now_ns } => write!(
                 f,
-                "the generator gave {} {} the time {} ns at {now_ns} ns: operations happen now, to wait answer Pending",
+                "the generator gave {} {} the time {} ns at {now_ns} ns: use the current time, or return Pending",
                 op.f, op.value, op.time_ns
             ),
             Misuse::NotInvocation(op) => write!(
@@ -158,7 +158,7 @@ mod tests {
             ),
             (
                 Next::Op(read().at(5)),
-                "the generator gave read null the time 5 ns at 0 ns: operations happen now, to wait answer Pending",
+                "the generator gave read null the time 5 ns at 0 ns: use the current time, or return Pending",
             ),
             (
                 Next::Op(read().kind(Type::Ok)),

@@ -35,7 +35,7 @@ pub(super) const fn entry(
 /// Every built-in workload.
 pub const ALL: &[Entry] = &[
     entry("append", "transactions that append to lists and read them", "txn", append),
-    entry("bank", "transfers between accounts, whose total must stay", "bank", bank),
+    entry("bank", "transfers between accounts, whose total must not change", "bank", bank),
     entry(
         "causal",
         "reads and writes of a few registers: nobody sees an effect without its cause",
@@ -61,22 +61,22 @@ pub const ALL: &[Entry] = &[
         convergence_register,
     ),
     entry("counter", "additions to a number, each of which must count once", "counter", counter),
-    entry("election", "questions for the leader: no term has two", "leader", election),
+    entry("election", "asks nodes for the leader: no term may have two leaders", "leader", election),
     entry(
         "exactly-once",
-        "work that is handed in again and again, and must be done once",
+        "jobs that are submitted repeatedly and must run exactly once",
         "jobs",
         exactly_once,
     ),
     entry(
         "herd",
-        "reads of a cached value that must not be computed by each of them when it expires",
+        "reads of a cached value, which must be recomputed only once when it expires",
         "cached",
         herd,
     ),
     entry(
         "idempotent-retry",
-        "work that each client hands in until it is answered, and that must be done once",
+        "jobs that clients retry and that must run exactly once",
         "jobs",
         idempotent_retry,
     ),
@@ -106,16 +106,11 @@ pub const ALL: &[Entry] = &[
         "register",
         sequential,
     ),
-    entry(
-        "session",
-        "clients that move between nodes and rely on what they saw",
-        "register-session",
-        session,
-    ),
-    entry("set", "adds unique elements, and looks which of them are still there at the end", "set", set),
+    entry("session", "session guarantees for clients that move between nodes", "register-session", session),
+    entry("set", "adds unique elements, and checks that none is lost", "set", set),
     entry(
         "set-reads",
-        "the same with frequent reads, for short runs: it also sees brief stale reads",
+        "like set with frequent reads, for short runs: also detects brief stale reads",
         "set",
         set_reads,
     ),

@@ -39,11 +39,11 @@ const HABITS: [Habit; 13] = [
     ("a write that names only its key takes the value of its ok", named_writes),
     ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
     (
-        "reads return lists without their key, so a list that begins with the key is taken as it is",
+        "reads return lists without their key, so a list that begins with the key is also read as a whole",
         bare_lists,
     ),
     (
-        "writes are completed and read with another value than they were invoked with, so that counts",
+        "writes complete with a value that extends their argument, and reads return it: that value is used",
         stored_values,
     ),
     ("a cas to null takes the new value of its ok", chosen_by_cas),

@@ -92,8 +92,8 @@ pub(crate) fn by_time(history: &mut History) -> Option<Vec<String>> {
     if let Some(process) = shared.first() {
         let first = separate(history, &shared)?;
         warnings.push(format!(
-            "process {process} has operations that overlap: each operation of such a process is taken for one \
-             of a client of its own, numbered from {first}"
+            "process {process} has operations that overlap: each operation of such a process is assigned to \
+             a separate client, numbered from {first}"
         ));
     }
     // Among equal timestamps invocations come first, but the order within each process is preserved.

@@ -467,7 +467,7 @@ impl Loader {
                 self.lines.of(joint)
             ))
         } else if self.order.is_by_end() {
-            let why = "events stand in the order in which operations ended; they were put in the order of their times";
+            let why = "events are in the order in which operations ended; they were put in the order of their times";
             Some(why.to_owned())
         } else {
             return;
@@ -487,15 +487,14 @@ impl Loader {
                 keying::share_keys(&mut self.history, |event| has_key(&self.key_changes, event));
             }
             if repeated_keys::drop_repeated_keys(&mut self.history) {
-                self.warnings.push(
-                    "values begin with the key that stands beside them: read as [key, value]".to_owned(),
-                );
+                self.warnings
+                    .push("values begin with a copy of their key field: read as [key, value]".to_owned());
             }
         }
         self.warnings.extend(self.names.renumber(&mut self.history));
         if self.anonymous.unnamed > 1 {
             let key = self.key("process");
-            let why = format!("no operation has a {key}: each is taken for one of a client of its own");
+            let why = format!("no operation has a {key}: each is assigned to a separate client");
             self.warnings.push(why);
         }
         if let Some(line) = self.uninvoked {

@@ -117,7 +117,7 @@ impl<'a> Fressian<'a> {
             To::Kept(place) => {
                 let value = frame.parts.pop().unwrap_or_default();
                 let copy = copy(&value, DEPTH_MAX - depth, &mut self.copies_left);
-                let copy = copy.ok_or_else(|| Misread::new(self.at, too_deep(), "too much that repeats"))?;
+                let copy = copy.ok_or_else(|| Misread::new(self.at, too_deep(), "too much repeated data"))?;
                 // The cache may have been cleared in the meantime.
                 if let Some(kept) = self.values.get_mut(place) {
                     *kept = Some(copy);
@@ -212,7 +212,7 @@ impl<'a> Fressian<'a> {
             return Err(Misread::new(start, "a value that came before", format!("number {place}")));
         };
         copy(value, DEPTH_MAX - depth, &mut self.copies_left)
-            .ok_or_else(|| Misread::new(start, too_deep(), "too much that repeats"))
+            .ok_or_else(|| Misread::new(start, too_deep(), "too much repeated data"))
     }
 
     fn known_struct(&self, place: usize, start: usize) -> Parse<Form> {

@@ -278,12 +278,12 @@ impl<'a> Ops<'a> {
             other => other.to_string(),
         };
         Some(match log.mixed {
-            true => format!(
-                "{name} and \"{name}\" are both sent to, and in what a poll returns they have one name"
-            ),
+            true => {
+                format!("{name} and \"{name}\" are both sent to, and poll results cannot distinguish them")
+            }
             false => format!(
-                "nobody sends to a key of the name {name}, of which a poll has messages: but some keys are neither \
-                 integers nor strings, and may have another name there"
+                "a poll has messages of key {name}, to which nothing was sent; but some keys are neither \
+                 integers nor strings, and may be named differently in poll results"
             ),
         })
     }

@@ -379,7 +379,7 @@ fn keys_that_are_no_strings_are_found_by_their_names() {
     assert_eq!(of_keys(&[json!(null)], &["nil"]).valid, Valid::True, "as EDN's null is read");
     assert_eq!(of_keys(&[json!("nil")], &["nil"]).valid, Valid::True);
     let other = of_keys(&[json!([1, 2])], &["(1, 2)"]);
-    assert!(other.reason.as_deref().unwrap().contains("a key of the name (1, 2)"), "{other:?}");
+    assert!(other.reason.as_deref().unwrap().contains("has messages of key (1, 2)"), "{other:?}");
     assert_eq!(of_keys(&[json!(1)], &["(1, 2)"]).anomalies[0].kind, "phantom-read", "integers have one name");
 }
 
