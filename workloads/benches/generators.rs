@@ -1,4 +1,4 @@
-//! What it costs to ask a generator for an operation and to tell it of both events.
+//! Measures the cost of polling a generator for an operation and passing it both events.
 //!
 //! The controller asks from one thread, so this is a lower bound on its time for an operation: at 200,000 operations a
 //! second it has 5 µs in all.

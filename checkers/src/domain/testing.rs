@@ -51,10 +51,10 @@ pub(super) fn wholes(history: &History) -> Vec<Whole> {
     history.iter().filter(invoked).map(whole).collect()
 }
 
-/// What an operation may be: the function, the argument, and what it returns if it is acknowledged.
+/// A possible operation: the function, the argument, and the result if it is acknowledged.
 pub(super) type Choice = (&'static str, Value, Value);
 
-/// What a plain definition says of a history: the kinds of anomalies, or `"unknown"` alone.
+/// A naive reference checker. Returns the kinds of anomalies in a history, or only `"unknown"`.
 pub(super) type Naive = fn(&[Whole]) -> BTreeSet<&'static str>;
 
 /// Compares on histories of up to `tiny` operations out of `choices` (of the longest, all only at night), and on

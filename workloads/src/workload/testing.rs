@@ -47,8 +47,8 @@ pub(super) fn simulate(
     (schedule, check_all(&workload.name, &workload.checkers, &history, &Budget::default()))
 }
 
-/// What each workload finds in a store with a fault: an anomaly of this kind, perhaps among others. Variants that find
-/// something else are here by their op set.
+/// The kind of anomaly that each workload must find in a faulty store, possibly among others. Variants that find a
+/// different kind are listed by their op set.
 const FOUND: &[(&str, Fault, &str)] = &[
     ("append", Fault::StaleRead(50), "G-single-realtime"),
     ("bank", Fault::LostWrite(50), "wrong-total"),

@@ -137,7 +137,7 @@ mod tests {
 
     type Plain = (bool, String, Option<i64>, String);
 
-    /// What was told; keys and values are numbered as they come.
+    /// A sink that records its calls. Keys and values are numbered in order of arrival.
     #[derive(Default)]
     struct Told {
         texts: Vec<String>,

@@ -42,7 +42,7 @@ fn letter(key: &Value) -> u8 {
 
 struct Naive<'a> {
     ops: Vec<(&'a Whole, Vec<Mop>)>,
-    /// What lies where: the key, the offset, the value.
+    /// The observed positions of messages: (key, offset, value).
     shown: BTreeSet<(u8, i64, i64)>,
 }
 

@@ -27,7 +27,7 @@ fn ambiguous(ops: &[Whole]) -> bool {
     ops.iter().filter(|op| is_watch(op) && op.ok()).any(|op| list(op).iter().any(both))
 }
 
-/// What an acknowledged watch returned.
+/// The changes that an acknowledged watch returned.
 fn list(op: &Whole) -> &Vec<Value> {
     let list = if op.told.is_object() { &op.told["log"] } else { &op.told };
     list.as_array().unwrap()
@@ -37,7 +37,7 @@ fn is_watch(op: &Whole) -> bool {
     op.f.ends_with("watch")
 }
 
-/// What each process saw.
+/// The changes that each process saw.
 fn logs(ops: &[Whole]) -> Vec<(Process, Vec<Change>)> {
     let processes: BTreeSet<Process> = ops.iter().filter(|op| is_watch(op)).map(|op| op.process).collect();
     let seen = |process: Process| {
