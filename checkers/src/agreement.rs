@@ -1,5 +1,5 @@
-//! The engines of all families agree on larger histories than any oracle could take, and stronger models imply weaker
-//! ones.
+//! Tests that the checkers of different families agree, and that stronger models imply weaker ones, on histories too
+//! large for a brute-force oracle.
 
 use std::array;
 use std::thread;
@@ -13,7 +13,7 @@ use crate::transactions::txn::{Shape, Txns};
 use crate::{Budget, CausalModel, Consistency, History, IsolationLevel, PolygraphModel, RwRegister};
 use crate::{causal, isolation, polygraph, registers};
 
-/// Tries so many random histories, by two threads, and counts how often each thing held.
+/// Tries `rounds` random histories on two threads, and counts how often each of the `N` properties held.
 pub(crate) fn each<const N: usize>(
     rounds: u64,
     seed: u64,
@@ -33,13 +33,14 @@ pub(crate) fn each<const N: usize>(
     array::from_fn(|at| a[at] + b[at])
 }
 
-/// Mostly a dozen or two, sometimes sixty.
+/// A random history length: usually 10 to 17, and 20 to 60 in one case out of 40.
 pub(crate) fn size(rng: &mut Random) -> usize {
     if rng.below(40) == 0 { 20 + rng.below(41) } else { 10 + rng.below(8) }
 }
 
-/// Whether an isolation level holds, straight from its definition: the axiom's edges with those of sessions and reads
-/// have no cycle. Every read is of another's last write, of the transaction's own or of the initial value.
+/// Whether an isolation level holds by its definition: the edges that the axiom forces, together with session order and
+/// reads-from, form no cycle. Every read must return another transaction's last write, its own transaction's write or
+/// the initial value.
 fn by_definition(level: IsolationLevel, txns: &[TinyTxn]) -> bool {
     let writes = |txn: usize, key: usize, value: Option<u8>| {
         let mut mops = txns[txn].mops.iter();
@@ -48,7 +49,7 @@ fn by_definition(level: IsolationLevel, txns: &[TinyTxn]) -> bool {
         )
     };
     let mut direct = vec![0u64; txns.len()];
-    // By whom, which key, from whom, and from whom the reads before were.
+    // For each read: the reader, the key, the writer, and the writers that the reader's earlier reads saw.
     let mut reads: Vec<(usize, usize, Option<usize>, u64)> = Vec::new();
     for (by, txn) in txns.iter().enumerate() {
         let earlier = (0..by).filter(|&a| txns[a].process == txn.process);
@@ -165,8 +166,8 @@ fn registers_with_a_known_version_order_agree_with_the_search_for_one() {
     assert!(held.iter().all(|&held| held > rounds / 50 && held < rounds * 49 / 50));
 }
 
-/// Reads and writes of sessions that each have a replica. Writes reach the others late; now and then one overtakes
-/// another. Of two writes the later or the one that arrived last stays.
+/// Simulates reads and writes by sessions that each have a replica. Writes reach the other replicas late and sometimes
+/// out of order. Conflicts are won either by the later write or by the last to arrive.
 fn replicated(rng: &mut Random, count: usize) -> Vec<Tiny> {
     let (sessions, keys, settled) = (2 + rng.below(3), 1 + rng.below(3), rng.below(2) == 0);
     let overtakes = [0, 10, 30, 60][rng.below(4)];
@@ -193,8 +194,8 @@ fn replicated(rng: &mut Random, count: usize) -> Vec<Tiny> {
         .collect()
 }
 
-/// Causal convergence of single operations is causal consistency of transactions, each of one operation, by another
-/// engine.
+/// Causal convergence of single operations equals causal consistency of one-operation transactions, which a different
+/// checker decides.
 #[test]
 fn causal_models_agree_across_families_and_imply_each_other() {
     const MODELS: [CausalModel; 4] = [CausalModel::Cc, CausalModel::Ccv, CausalModel::Cm, CausalModel::Pram];

@@ -1,10 +1,11 @@
-//! The short way: a history in, a verdict out.
+//! Convenience functions that check a history in one call.
 
 use crate::{Budget, History, Judge, Verdict};
 
-/// Judges a history as [`Judge::of`] chooses: as its run did, or else by the strongest model that its operations
-/// suggest (a linearizable register, a queue, strictly serializable transactions …). The result is the verdict of the
-/// checker that decides. If no checker fits, it is unknown and gives the reason.
+/// Checks a history with the checkers that [`Judge::of`] chooses: those of the run that recorded it, or else those of
+/// the strongest model that its operations suggest (a linearizable register, a queue, strictly serializable
+/// transactions …). Returns the verdict of the deciding checker. If no checker fits, the verdict is unknown and gives
+/// the reason.
 ///
 /// ```
 /// use squall_checkers::{check, history};
@@ -42,7 +43,7 @@ pub fn check(history: &History) -> Verdict {
 /// ```
 ///
 /// # Errors
-/// There is no such model, or it is none of such operations: the text says what there is.
+/// If there is no such model, or the model does not apply to these operations. The message lists the alternatives.
 pub fn check_model(history: &History, model: &str) -> Result<Verdict, String> {
     Ok(Judge::of_model(history, model)?.deciding_part(history, &Budget::default()))
 }

@@ -1,4 +1,4 @@
-//! Names of the first release, which forward to today's.
+//! Deprecated names from the first release, which forward to the current API.
 #![expect(deprecated)]
 
 use crate::checker::check_all;
@@ -14,7 +14,7 @@ pub struct Begun {
 }
 
 impl Begun {
-    /// The checkers' verdict on it.
+    /// Runs the checkers on the history and returns their combined verdict.
     pub fn check(
         &self,
         _own: &History,
@@ -26,7 +26,7 @@ impl Begun {
     }
 }
 
-/// As [`begin_with`], of a copy.
+/// Like [`begin_with`], but works on a copy of the history.
 ///
 /// # Errors
 /// As [`begin_with`].
@@ -42,10 +42,10 @@ pub fn with_initial(
     Ok(Begun { history })
 }
 
-/// Every checker takes an initial value.
+/// Does nothing, because every checker supports an initial value.
 ///
 /// # Errors
-/// None.
+/// Never fails.
 #[deprecated(note = "every checker takes an initial value")]
 pub fn mind_initial(_checkers: &[Box<dyn Checker>], _facts: &Facts) -> Result<(), String> {
     Ok(())

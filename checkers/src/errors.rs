@@ -9,7 +9,7 @@ use crate::{Budget, Checker, History, Type, Verdict};
 
 /// Groups operations that failed or are of unknown outcome by their error, the commonest first.
 ///
-/// Always valid: an error says nothing against a database, but a person wants to know which there were.
+/// Always valid: an error is not a consistency violation, but the user wants to know which errors occurred.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnhandledErrors;
 

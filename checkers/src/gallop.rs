@@ -1,7 +1,7 @@
 //! Galloping search from a hint.
 
-/// The first of `items` for which `before` is false, where it is true for all before that one: looked for around the
-/// hint, and then farther and farther away.
+/// Like `partition_point`: the index of the first item for which `before` is false, given that `items` is partitioned
+/// by it. Searches near `hint` first, then in exponentially growing windows.
 pub(crate) fn partition_near<T>(items: &[T], hint: usize, before: impl Fn(&T) -> bool) -> usize {
     let mut near = 2;
     loop {

@@ -1,5 +1,5 @@
 //! A directed graph with labelled edges in compressed sparse rows, its strongly connected components, and shortest
-//! paths inside them. Nothing here recurses: the depth of a search lives on the heap.
+//! paths inside them. No function recurses: search stacks are on the heap.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use crate::{Budget, Lease, Spent};
 /// Which edges a search may take: one bit for each label.
 pub(crate) type Mask = u8;
 
-/// One labelled edge. `via` is whatever explains it: a key, an operation.
+/// A labelled edge. `via` identifies the cause of the edge, such as a key or an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Arc {
     pub(crate) from: u32,
@@ -18,7 +18,7 @@ pub(crate) struct Arc {
     pub(crate) via: u32,
 }
 
-/// Edges or nodes between two looks at the budget.
+/// The number of edges or nodes processed between two budget checks.
 const ASK_EVERY: usize = 1 << 14;
 
 /// The graph: edges sorted by source.
@@ -32,7 +32,8 @@ pub(crate) struct Graph<'a> {
 }
 
 impl<'a> Graph<'a> {
-    /// The graph of `nodes` nodes with these edges; parallel edges stay. Takes 9 bytes an edge and 4 a node.
+    /// Builds a graph with `nodes` nodes and these edges, keeping parallel edges. Takes 9 bytes per edge and 4 per
+    /// node.
     pub(crate) fn new(nodes: usize, arcs: &[Arc], budget: &'a Budget) -> Result<Graph<'a>, Spent> {
         let row = size_of::<u32>() * (nodes + 1);
         let edge = 2 * size_of::<u32>() + size_of::<Mask>();
@@ -92,7 +93,7 @@ impl<'a> Graph<'a> {
     ) -> Result<Vec<Vec<u32>>, Spent> {
         const NEW: u32 = u32::MAX;
         let n = self.nodes();
-        // The two stacks are paid for as they grow, and what is found with them.
+        // The two stacks and the components found are charged to the budget as they grow.
         let fixed = n * (2 * size_of::<u32>() + size_of::<bool>());
         let mut lease = budget.lease(fixed)?;
         let mut steps = 0usize;

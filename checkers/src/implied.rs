@@ -1,14 +1,15 @@
-//! Linearizability in place of a weaker model, where deletes or repeated values hide which write a read saw.
+//! Checks linearizability as a fallback for a weaker model, when deletes or repeated values hide which write a read
+//! saw.
 
 use crate::entry::Facts;
 use crate::model::{MultiRegister, Register};
 use crate::{Budget, Checker, History, Linearizable, Model, Type, Verdict};
 
-/// Configurations that an object may cost: the search is only a second try.
+/// The maximum number of configurations to explore per object. It is low because this search is only a fallback.
 const STEPS_MAX: u64 = 1_000_000;
 
-/// The verdict on the linearizability of registers, with or without transactions. Unless it is `explained`, which takes
-/// time, a history that is not linearizable is unknown.
+/// Checks the linearizability of registers, with or without transactions. Explaining a violation takes time, so unless
+/// `explained` is set, a non-linearizable history yields an unknown verdict.
 pub(crate) fn linearizability(history: &History, explained: bool, budget: &Budget) -> Verdict {
     fn bounded<M: Model>(model: M, explained: bool) -> Linearizable<M> {
         let checker = Linearizable::new("linearizable", model).steps_max(STEPS_MAX);

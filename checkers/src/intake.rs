@@ -13,11 +13,12 @@ use crate::{
     Budget, Checker, History, Linearizable, Op, Process, RwRegister, SetFull, Type, Valid, Verdict, history,
 };
 
-/// A function, what is asked and what is told.
+/// A function, the value of its invocation and the value of its completion.
 type Case = (&'static str, Value, Value);
 
-/// There were three notions of a keyed history, which disagreed: one looked at reads and writes alone, so that a
-/// history of nothing but cas had keys; one took a null in the invocation of a read for a value without a key.
+/// All parsers must use one definition of a keyed history. Two easy mistakes are to look only at reads and writes, so
+/// that a history of only cas operations seems keyed, and to treat null in a read's invocation as a value without a
+/// key.
 #[test]
 fn all_readers_of_a_history_agree_on_whether_it_has_keys() {
     let cases: [(&[Case], Option<bool>); 12] = [
@@ -38,7 +39,7 @@ fn all_readers_of_a_history_agree_on_whether_it_has_keys() {
             ],
             Some(false),
         ),
-        // Keys may stand alone, and answers need not repeat them.
+        // An invocation may hold only the key, and a completion need not repeat it.
         (&[("put", json!([0, 1]), json!(null)), ("get", json!(0), json!(1))], Some(true)),
         (&[("put", json!([0, 1]), json!(null)), ("get", json!([0, null]), json!(1))], Some(true)),
         (&[("write", json!([0, 1]), json!([0, 1])), ("cas", json!([1, 2]), json!([1, 2]))], None),
@@ -57,8 +58,8 @@ fn all_readers_of_a_history_agree_on_whether_it_has_keys() {
     }
 }
 
-/// A read that was invoked with null and returned `["x", 1]` was one of an object of its own, where nobody had written:
-/// a phantom read, for linearizability alone.
+/// A read that is invoked with null and returns `["x", 1]` reads key `x`. If the linearizability checker assigned it to
+/// a separate, unwritten object, it would report a phantom read.
 #[test]
 fn a_read_may_name_its_key_at_its_end() {
     let case = |f: &'static str, told: Value| {
@@ -74,11 +75,11 @@ fn a_read_may_name_its_key_at_its_end() {
     let writes = [case("write", json!(["x", 1])), case("write", json!(["y", 2]))];
     for (value, valid) in [(json!(["x", 1]), Valid::True), (json!(["x", 2]), Valid::False)] {
         let mut ops = writes.to_vec();
-        // That of a read which did not return is not known.
+        // The key of a read that did not succeed is unknown.
         ops.push([Op::new("read"), Op::new("read").kind(Type::Fail)]);
         ops.push(case("read", value.clone()));
         assert_eq!(judge("linearizable-registers", &ops), (valid, json!(2)), "{value}");
-        // So it is where values are written again, and where the object is a map.
+        // The same holds if values are written twice, and if the object is a map.
         ops.insert(1, case("write", json!(["x", 1])));
         assert_eq!(judge("linearizable-registers", &ops), (valid, json!(2)), "{value}");
         let map = [case("put", json!(["x", 1])), case("append", json!(["y", "a"])), case("get", value)];
@@ -136,8 +137,8 @@ fn where_a_read_names_its_key_changes_no_verdict() {
     assert!(valid > rounds / 10 && valid < rounds * 9 / 10);
 }
 
-/// Integers beyond 64 bits became floating-point numbers, so that neighbours were one value: ids that differ were told
-/// to be duplicates, and a lost write, a read of what nobody wrote and a stale read of such values passed.
+/// Integers beyond 64 bits must not be rounded to floating point. Otherwise neighbouring values are equal: distinct ids
+/// are reported as duplicates, and lost writes, phantom reads and stale reads go unnoticed.
 #[test]
 fn integers_beyond_64_bits_are_told_apart() {
     let (b, next) = ("12345678901234567890123", "12345678901234567890124");
@@ -171,7 +172,8 @@ fn integers_beyond_64_bits_are_told_apart() {
     assert_eq!((txns(b), txns(next)), (Valid::True, Valid::False));
 }
 
-/// Two locks were one, and an operation without a key was one on an object of its own.
+/// A `key` field distinguishes objects of any kind, such as two locks. An operation without a key among keyed ones must
+/// not be treated as acting on a separate object.
 #[test]
 fn a_key_beside_the_value_names_an_object_of_any_kind() {
     let judged = |ops: &[(&str, &str, &str, &str)]| {

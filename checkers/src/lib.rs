@@ -2,8 +2,8 @@
 //!
 //! A *history* is what a test recorded: invocations and completions of operations by concurrent processes. A *checker*
 //! turns a history into a *verdict*: valid, invalid with an anomaly and its witness, or unknown with the reason.
-//! This crate is pure: no network, no clock but that of a [`Budget`], no threads that outlive a call. A verdict is a
-//! function of the bytes of a history. It is useful alone, without the rest of squall:
+//! This crate is pure: it uses no network, no clock except for a [`Budget`], and no threads that outlive a call. A
+//! verdict is a function of the bytes of a history. The crate can be used without the rest of squall:
 //!
 //! ```
 //! use squall_checkers::{Valid, check, check_model, history};
@@ -34,7 +34,7 @@
 //! - [`isolation`]: read committed, read atomic and causal transactions, by the commit orders that reads force.
 //! - [`polygraph`]: prefix, PSI, SI, serializable and strict serializable transactions whose version order is unknown,
 //!   by pruning and a solver.
-//! - [`domain`]: sets, counters, queues, ids, banks and locks as they are used, in one pass or a few.
+//! - [`domain`]: application-level invariants of sets, counters, queues, ids, banks and locks, in one or a few passes.
 //!
 //! [`read_file`] reads a history in any format. [`check`] picks the checkers, [`check_model`] checks a named model, and
 //! [`Profile`] checks all models of an object. All of them use the [`Judge`], which also takes a budget and checkers of

@@ -9,9 +9,9 @@ use crate::{History, Type};
 /// The shape of a history's operations, from which its object is inferred.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// The functions of the clients' operations.
+    /// The function names (`f`) of the client operations.
     pub fs: BTreeSet<String>,
-    /// Every one of them failed.
+    /// Every client operation failed.
     pub all_failed: bool,
     /// There are transactions over lists.
     pub lists: bool,
@@ -21,24 +21,25 @@ pub struct Facts {
     pub logs: bool,
     /// Every value of a single operation on registers, maps or counters is `[key, value]`.
     pub keyed: bool,
-    /// The same of sets. Where nothing is added, reads of anything but lists are of two elements, and not of a key.
+    /// Like `keyed`, for sets. If the history has no `add`, a read of `[a, b]` where `b` is not a list or null is a set
+    /// of two elements, not a key and a value.
     pub keyed_sets: bool,
-    /// A read returned a list: beside its key, where there are keys. Null is the empty list if elements are added and
-    /// no read returned anything else.
+    /// A read returned a list (`[key, list]` in a keyed history). Null counts as the empty list if the history has adds
+    /// and no read returned anything else.
     pub reads_lists: bool,
     /// A read returned a map.
     pub reads_maps: bool,
-    /// Every read and write is of a map, as those of several registers at once are.
+    /// The value of every read and write is a map, as in operations on several registers at once.
     pub maps: bool,
-    /// A read asks for a map: for the values of the names in it.
+    /// A read was invoked with a map, whose keys name the registers to read.
     pub asks_maps: bool,
-    /// The kind of object that the file names; `election` where nothing but leaders and their terms are read.
+    /// The kind of object that the file declares; `election` if the only operations are reads of a leader and its term.
     pub object: Option<String>,
-    /// Whether the order of events is known to be that of time.
+    /// Whether the events are known to be in real-time order.
     pub real_time: bool,
 }
 
-/// What the name of a function tells.
+/// A function name and the kind of operation that it implies.
 #[derive(Clone, Copy, Debug)]
 struct Named<'h> {
     f: &'h str,
@@ -46,40 +47,40 @@ struct Named<'h> {
 }
 
 impl Named<'_> {
-    /// An add is told as a write is.
+    /// Classifies a function name. An add counts as a write.
     fn of(f: &str) -> Named<'_> {
         if adds(f) { Named { f: "add", kind: Some(Kind::Write) } } else { Named { f, kind: Kind::of(f) } }
     }
 }
 
-/// What was seen in single operations.
+/// Observations about non-transactional operations.
 #[derive(Clone, Copy, Debug, Default)]
 struct Singles {
-    /// A read returned a list, and one beside a key.
+    /// A read returned a list; for `lists_keyed`, `[key, list]`.
     lists: bool,
     lists_keyed: bool,
-    /// A read returned, beside a key, something that is neither a list nor null.
+    /// A read returned `[key, value]` with a value that is neither a list nor null.
     scalars_keyed: bool,
-    /// A read returned, and one returned neither a list nor null.
+    /// A read succeeded; for `scalars`, with a value that is neither a list nor null.
     reads: bool,
     scalars: bool,
-    /// A value that is a map, and one that is not.
+    /// Some value is a map; for `others`, some value is not.
     maps: bool,
     others: bool,
     /// A read returned a leader and its term.
     leaders: bool,
 }
 
-/// What was seen in transactions.
+/// Observations about transactions.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     appends: bool,
     writes: bool,
     /// A read of a list.
     lists: bool,
-    /// A read of anything else but null.
+    /// A read of a value that is neither a list nor null.
     values: bool,
-    /// A transaction that is called `read` or `write`.
+    /// A transaction whose function is not `txn`, such as `read` or `write`.
     unnamed: bool,
 }
 
@@ -131,7 +132,7 @@ impl Facts {
     fn note_single(&mut self, op: OpRef<'_>, kind: Kind, seen: &mut Singles) {
         let is_map = op.raw().entries().is_some();
         self.asks_maps |= kind == Kind::Read && op.kind() == Type::Invoke && is_map;
-        // What was read is known at the end, all else from the beginning.
+        // Take the value of a read from its completion, and that of any other operation from its invocation.
         if op.kind() != (if kind == Kind::Read { Type::Ok } else { Type::Invoke }) {
             return;
         }
@@ -149,7 +150,8 @@ impl Facts {
         }
     }
 
-    /// A read of a list tells as much as an append, unless registers are written; and one of anything else as a write.
+    /// Records the kinds of steps in a transaction. A read of a list indicates lists, as an append does, unless
+    /// registers are written. A read of any other value indicates registers, as a write does.
     fn note_txn(&mut self, op: OpRef<'_>, seen: &mut Seen) {
         if self.logs || seen.appends && seen.writes {
             return;
@@ -173,7 +175,7 @@ impl Facts {
         }
     }
 
-    /// Whether there are operations of that name.
+    /// Whether the history has operations with the function `f`.
     pub fn has(&self, f: &str) -> bool {
         self.fs.contains(f)
     }
@@ -183,7 +185,7 @@ impl Facts {
         !self.fs.is_empty() && self.fs.iter().all(|f| Kind::of(f).is_some_and(|kind| kind != Kind::Delete))
     }
 
-    /// Whether the operations are those of such an object.
+    /// Whether the operations fit this data type.
     pub fn are_of(&self, object: Object) -> bool {
         match object {
             Object::Logs => self.logs,

@@ -1,4 +1,5 @@
-//! The entry of a ready-made checker. The families list theirs by it, and the [`registry`](crate::registry) lists all.
+//! The description of a built-in checker. Each family of checkers lists its entries, and the
+//! [`registry`](crate::registry) collects them all.
 
 mod facts;
 
@@ -6,51 +7,52 @@ pub use facts::Facts;
 
 use crate::Checker;
 
-/// A ready-made checker.
+/// A built-in checker.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckerEntry {
     /// Its name, as `squall check -c` takes it.
     pub name: &'static str,
     /// The property that it decides, in one line.
     pub about: &'static str,
-    /// The order that its verdict rests on.
+    /// The order of operations that the verdict depends on.
     pub order: Order,
     /// The data type that it judges.
     pub on: Object,
-    /// Makes it for a history of which these facts are known. Where operations name keys, it judges each key alone.
+    /// Builds the checker for a history with these facts. If operations have keys, each key is checked separately.
     pub build: fn(&Facts) -> Box<dyn Checker>,
 }
 
 /// The data type that a checker judges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
-    /// Lists, by transactions.
+    /// Lists, accessed by transactions.
     Lists,
-    /// Registers, by transactions or one by one.
+    /// Registers, accessed by transactions or by single operations.
     Registers,
-    /// Registers, by transactions alone.
+    /// Registers, accessed only by transactions.
     TxnRegisters,
-    /// Logs that are sent to and polled.
+    /// Logs with `send` and `poll` operations.
     Logs,
-    /// Registers of which each operation names one.
+    /// Several registers; each operation names one by its key.
     KeyedRegisters,
     /// Registers that are written and read several at a time.
     MultiRegister,
-    /// A set whose elements are removed or looked for.
+    /// A set with `remove` or `contains` operations.
     Set,
     /// A counter, or one for each key.
     Counter,
-    /// Whatever single operations are on.
+    /// Any object that is accessed without transactions.
     Single,
 }
 
 /// The order of operations that a checker needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Which had ended before which began. Where the format of a history does not tell that, the verdict is unknown.
+    /// Real-time order: which operations completed before others were invoked. If the history's format does not record
+    /// this order, the verdict is unknown.
     RealTime,
-    /// That of each session.
+    /// The order of operations within each session.
     Sessions,
-    /// None: it judges operations one by one, or counts them.
+    /// No order: the checker examines operations individually, or counts them.
     Any,
 }

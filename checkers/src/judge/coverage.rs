@@ -1,4 +1,4 @@
-//! The rule against empty passes: a history is valid only if it could have shown a violation.
+//! The rule against vacuous passes: a history is valid only if it could have shown a violation.
 
 use serde_json::Value;
 
@@ -6,13 +6,13 @@ use crate::history::CLIENT_MISTAKE;
 use crate::history::text::{count, thousands};
 use crate::{History, Type, Verdict};
 
-/// A run with fewer acknowledged operations says nothing about a system.
+/// The minimum number of acknowledged operations for a run to be meaningful.
 const OK_MIN: usize = 10;
 
-/// A client that gives a malformed answer to more than one in this many operations hides too much of what it saw.
+/// If more than one in this many operations gets a malformed answer from the client, too much information is lost.
 const MISTAKES_ONE_IN: usize = 10;
 
-/// A shorter time without a success at the end of a run is no reason to doubt the rest.
+/// A period without successes at the end of a run casts doubt on the run only if it lasts at least this long.
 const SILENCE_MIN_NS: u64 = 3_000_000_000;
 
 /// An unknown verdict, with the reason, if the history holds too little to have shown a violation.
@@ -28,7 +28,7 @@ struct Tally<'a> {
     ok: usize,
     /// Failures that prove something about the object, such as an empty queue.
     refusals: usize,
-    /// Transactions that write, up to the first that committed.
+    /// The number of writing transactions invoked before the first one committed.
     writing: usize,
     has_committed_write: bool,
     mistakes: usize,
@@ -62,7 +62,7 @@ impl<'a> Tally<'a> {
                     tally.first_mistake = tally.first_mistake.or(mistake);
                 }
             }
-            // Only a run is held to more than one success.
+            // Only the history of a squall run needs more than one success.
             if tally.ok > 0 && !history.is_of_run() {
                 break;
             }

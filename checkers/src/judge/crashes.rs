@@ -12,7 +12,7 @@ const NAME: &str = "crashes";
 pub(super) fn judge(history: &History) -> Option<Verdict> {
     let crashes = Crash::all(history);
     let (_, first) = crashes.first()?;
-    // A panic is first seen in the log, and then as the end of its process.
+    // A panic is recorded twice: first from the log, then when the process exits.
     let is_repeated = |logged: &Crash| {
         let quotes = |exit: &Crash| {
             exit.is_exit() && exit.node == logged.node && exit.log.first() == logged.log.first()

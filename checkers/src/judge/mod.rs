@@ -1,4 +1,4 @@
-//! The only way from a history to a verdict.
+//! The [`Judge`], through which every history is turned into a verdict.
 
 mod availability;
 mod coverage;
@@ -27,16 +27,18 @@ use crate::{
 /// The time that the verdict of a run may spend on its profile.
 const PROFILE_MAX: Duration = Duration::from_secs(1);
 
-/// Turns histories into verdicts: a choice of checkers, and the rules that hold whichever were chosen.
+/// Turns histories into verdicts, using a set of checkers plus rules that apply regardless of the checkers.
 ///
-/// A run, `squall check` and [`check`](crate::check) all use it, so they agree. The rules read the history alone:
+/// A run, `squall check` and [`check`](crate::check) all use the judge, so they agree. The rules depend only on the
+/// history:
 ///
-/// - A checker that panics, judged nothing, or lacks the real-time order that it needs, is unknown.
-/// - If the run was cut off, a checker that needs the final reads is unknown at worst.
+/// - A checker's verdict is unknown if it panics, checked nothing, or needs a real-time order that the history lacks.
+/// - If the run was cut off, a checker that needs the final reads reports unknown instead of invalid.
 /// - A crash that no fault explains is invalid, and so is a cluster that did not recover after its faults.
 /// - A run with `--availability` is invalid if too small a share of its operations succeeded.
-/// - A history that could not have shown a violation is unknown at best: one without a successful operation, and a run
-///   with fewer than ten, with none in its second half, or whose client gave many malformed answers.
+/// - A history that could not have shown a violation is never valid. This covers a history without a successful
+///   operation, and a run with fewer than ten successes, with none in its second half, or whose client gave many
+///   malformed answers.
 ///
 /// ```
 /// use squall_checkers::{Budget, Judge, Valid, history};
@@ -54,13 +56,13 @@ pub struct Judge {
 }
 
 impl Judge {
-    /// Judges by these checkers.
+    /// Creates a judge that uses these checkers.
     pub fn new(checkers: Vec<Box<dyn Checker>>) -> Judge {
         Judge { checkers }
     }
 
-    /// The judge of the run that the history's header names. Without a header, or for a workload that is not built in,
-    /// it checks the strongest model that the operations suggest.
+    /// Creates the judge for the run described in the history's header. If there is no header, or the workload is not
+    /// built in, the judge checks the strongest model that the operations suggest.
     ///
     /// # Errors
     /// If no checker fits the operations, or the header names an unknown model.
@@ -74,7 +76,7 @@ impl Judge {
         Ok(Judge::new(registry::chosen(history, &facts)?))
     }
 
-    /// Judges the history by a model of `squall list models`, or by another [`ModelName`].
+    /// Creates a judge for a model listed by `squall list models`, or for another [`ModelName`].
     ///
     /// # Errors
     /// If there is no such model, or it is not defined for these operations.
@@ -84,7 +86,7 @@ impl Judge {
         Ok(Judge::new(vec![(entry.build)(&facts)]))
     }
 
-    /// Its checkers, in the order of the verdict's first parts.
+    /// The checkers, in the same order as the first parts of the verdict.
     pub fn checkers(&self) -> &[Box<dyn Checker>] {
         &self.checkers
     }
@@ -107,7 +109,7 @@ impl Judge {
         Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts)
     }
 
-    /// The part that decides the verdict: the first of the worst.
+    /// The part that decides the verdict: the first one with the worst result.
     pub(crate) fn deciding_part(&self, history: &History, budget: &Budget) -> Verdict {
         let parts =
             run(&self.checkers, history, budget).into_iter().chain(rules(history).flat_map(|(_, part)| part));
@@ -115,8 +117,8 @@ impl Judge {
         worst.expect("a judge of the library has a checker")
     }
 
-    /// All models of the history's object, and a verdict that is valid if some model holds. A rule that a run breaks
-    /// follows the models as a further level.
+    /// Checks all models of the history's object. Returns the profile and a verdict that is valid if some model holds.
+    /// Each rule that is not satisfied is appended to the profile as an extra level.
     ///
     /// # Errors
     /// If no checker fits the operations.
@@ -141,7 +143,7 @@ impl Judge {
         Ok((profile, Verdict { valid, reason, parts, ..Verdict::valid("profile", summary) }))
     }
 
-    /// The event by which a history requires that at least this share of its operations succeed.
+    /// The event that records the minimum share of operations that must succeed.
     #[doc(hidden)]
     pub fn availability_event(share: f64) -> Op {
         record(availability::NAME, json!({ "at_least": share }))
@@ -153,7 +155,7 @@ impl Judge {
         record(messages::NAME, json!({ "between_servers": count }))
     }
 
-    /// Whether any of its checkers judges the order in real time.
+    /// Whether any of the checkers depends on real-time order.
     #[doc(hidden)]
     pub fn needs_real_time(&self) -> bool {
         self.checkers.iter().any(|checker| models::properties(checker.as_ref()).real_time)
@@ -164,7 +166,7 @@ impl Judge {
         self.checkers.iter().any(|checker| checker.judges_live_prefixes())
     }
 
-    /// Whether the beginning of a run's history proves that the whole will be invalid.
+    /// Whether this prefix of a run's history proves that the complete history will be invalid.
     pub fn finds_violation(&self, prefix: &History, budget: &Budget) -> bool {
         let mut implied: Vec<&str> = Vec::new();
         for checker in self.checkers.iter().filter(|checker| checker.judges_live_prefixes()) {
@@ -193,7 +195,7 @@ impl fmt::Debug for Judge {
     }
 }
 
-/// The verdict of each checker, as far as the history gives the checker what it needs.
+/// Runs each checker. A verdict becomes unknown if the history lacks something that the checker needs.
 fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec<Verdict> {
     let (is_cut_off, facts) = (history.is_cut_off(), LazyCell::new(|| Facts::of(history)));
     let parts = check_all("", checkers, history.canonical(), budget).parts;
@@ -221,18 +223,18 @@ fn record(f: &'static str, fields: Value) -> Op {
     Op::new(f).process(Process::Nemesis).kind(Type::Info).value(fields)
 }
 
-/// A field of the first event that [`record`] made with this function.
+/// A field of the first event that [`record`] created with the function `f`.
 fn recorded(history: &History, f: &str, field: &str) -> Option<Value> {
     history.labels().find(|label| label.f == f)?;
     history.iter().find(|event| !event.is_client() && event.f() == f)?.value().get(field).cloned()
 }
 
-/// Whether the cluster recovered, if the history says that it had to.
+/// The verdict on whether the cluster recovered; `None` if the history does not require recovery.
 fn recovery(history: &History) -> Option<Verdict> {
     Recovered::applies(history).then(|| Recovered.check(history))
 }
 
-/// The name of each rule that holds whichever checkers were chosen, and its verdict if it applies.
+/// The name of each rule that is independent of the checkers, with its verdict if the rule applies.
 fn rules(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdict>)> {
     [
         ("crashes", crashes::judge(history)),
@@ -243,8 +245,8 @@ fn rules(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdic
     .into_iter()
 }
 
-/// The models that hold, are refuted and are undecided, in one line. Models that these verdicts decide are not checked
-/// again.
+/// A one-line summary of which models hold, are refuted or are undecided. Models that the `known` verdicts decide are
+/// not checked again.
 fn summarize_profile(history: &History, known: &[Verdict]) -> Option<Verdict> {
     let profile = Profile::beside(history, &Budget::default().time(PROFILE_MAX), known).ok()?;
     let group = |(word, valid)| {

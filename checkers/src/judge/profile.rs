@@ -1,9 +1,9 @@
-//! Profiles: all models that a history satisfies, and what refutes the others.
+//! Profiles: all models that a history satisfies, and the anomalies that refute the others.
 //!
-//! The models of an object form a hierarchy, from the strongest to the weakest: registers from linearizable to
-//! eventually consistent, transactions from strict serializable to read uncommitted, queues, sets and counters from
-//! linearizable to what their use asks for. They are checked from the top. What follows from a model that holds is not
-//! checked, and where a model cannot be decided but a weaker one is refuted, it is refuted, too.
+//! The models of an object form a hierarchy from strongest to weakest: for registers, from linearizable to eventually
+//! consistent; for transactions, from strict serializable to read uncommitted; for queues, sets and counters, from
+//! linearizable to the guarantees that applications typically need. Models are checked strongest first, skipping any
+//! that is implied by a model that holds. An undecided model counts as refuted if a weaker one is refuted.
 
 use crate::history::Kind;
 use crate::models::{self, Hierarchy};
@@ -23,11 +23,11 @@ pub struct Profile {
 /// A model in a [`Profile`].
 #[derive(Clone, Debug)]
 pub struct Level {
-    /// Its name; `squall explain` knows it.
+    /// The model's name, as accepted by `squall explain`.
     pub model: &'static str,
     /// Whether it holds; if not, the anomalies that refute it.
     pub verdict: Verdict,
-    /// The model whose verdict decides this one, so that it was not checked by itself.
+    /// The model whose verdict implies this one's, if this model was not decided directly.
     pub follows_from: Option<&'static str>,
 }
 
@@ -49,12 +49,12 @@ impl Profile {
     /// ```
     ///
     /// # Errors
-    /// If nothing is known to fit the operations: says which they are.
+    /// If no checker fits the operations. The message lists the operations.
     pub fn of(history: &History, budget: &Budget) -> Result<Profile, String> {
         Profile::beside(history, budget, &[])
     }
 
-    /// The same where some checkers have judged the history: what their verdicts decide is not judged again.
+    /// Like [`Profile::of`], but does not recheck models that the `known` verdicts already decide.
     ///
     /// # Errors
     /// As [`Profile::of`].
@@ -92,7 +92,7 @@ impl Profile {
     }
 }
 
-/// The verdict of one ready-made checker.
+/// Runs one built-in checker.
 fn by(entry: &CheckerEntry, history: &History, facts: &Facts, budget: &Budget) -> Verdict {
     super::run(&[(entry.build)(facts)], history, budget).remove(0)
 }
@@ -122,7 +122,7 @@ fn checker_of(rung: &Rung, facts: &Facts) -> Option<&'static CheckerEntry> {
     rung.model.checker(facts).ok().filter(|_| (rung.fits)(facts))
 }
 
-/// Refutes what could not be decided, where a weaker model is refuted.
+/// Marks each undecided model as refuted if a weaker model is refuted.
 fn refute_above(hierarchy: Hierarchy, levels: &mut [Level]) {
     for at in (0..levels.len()).filter(|&at| levels[at].verdict.valid == Valid::Unknown).collect::<Vec<_>>() {
         let refutes = |level: &&Level| {

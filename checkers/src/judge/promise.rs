@@ -1,4 +1,4 @@
-//! The checkers that judge a system which promises less than linearizability.
+//! Selects the checkers for a system that promises a weaker model than linearizability.
 
 use super::Judge;
 use crate::models::{self, Applies, Hierarchy, Row};
@@ -49,13 +49,14 @@ impl Judge {
     }
 }
 
-/// Whether a model says only that replicas agree in the end.
+/// Whether a model only requires that replicas eventually converge.
 fn is_eventual(row: &Row) -> bool {
     let is_replicated = |hierarchy| matches!(hierarchy, Hierarchy::Registers | Hierarchy::Counters);
     row.needs_final_reads && row.places.iter().any(|place| is_replicated(place.hierarchy))
 }
 
-/// Checks a promise by the checker that fits the operations, which are not known before the run.
+/// Checks a promised model. The checker is chosen when the history is checked, because the operations are not known
+/// before the run.
 struct Promised {
     model: ModelName,
     /// Whether no other checker decides a model.

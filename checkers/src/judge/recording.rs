@@ -1,10 +1,12 @@
-//! Signs that a file does not hold what its clients saw, so that a valid verdict would mean nothing.
+//! Detects history files that do not faithfully record what the clients saw, for which a valid verdict would be
+//! meaningless.
 
 use crate::history::text::list;
 use crate::history::{Does, OpRef, Raw, Scan, split_output};
 use crate::{History, Type};
 
-/// The reason to doubt a history that is not one of a run. A run checks each answer when it records it.
+/// A reason to distrust an imported history, if there is one. Histories of squall runs are exempt, because a run
+/// validates each answer as it records it.
 pub(super) fn doubt(history: &History) -> Option<String> {
     if history.is_of_run() {
         None
@@ -13,7 +15,7 @@ pub(super) fn doubt(history: &History) -> Option<String> {
     }
 }
 
-/// No event has a value, and some field was skipped.
+/// Reports a history in which no event has a value and the parser skipped a field, which may hold the values.
 fn missing_values(history: &History) -> Option<String> {
     let skipped = history.skipped_fields();
     let first = skipped.first()?;
@@ -29,7 +31,7 @@ fn missing_values(history: &History) -> Option<String> {
     })
 }
 
-/// An acknowledged transaction lacks a step that it was invoked with.
+/// Reports an acknowledged transaction whose completion lacks a step of its invocation.
 fn other_steps(history: &History) -> Option<String> {
     let invocations = || history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
     invocations().take(1).find(|first| first.f() == "txn" || first.raw().is_transaction())?;
@@ -53,8 +55,8 @@ fn other_steps(history: &History) -> Option<String> {
     })
 }
 
-/// Whether the texts are the same, except that the second has values where the first has null. It is the usual case,
-/// and much quicker to test than the steps.
+/// Whether the texts are equal except that `done` has values where `asked` has null. This is the usual case, and much
+/// faster to test than comparing steps.
 fn only_fills_in_reads(asked: Raw<'_>, done: Raw<'_>) -> bool {
     let (Raw::Text(asked), Raw::Text(done)) = (asked, done) else { return false };
     let (mut done, mut from) = (Scan::new(done), 0);

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::history::Raw;
 
-/// An operation as it was recorded: what was asked and what came back.
+/// A recorded operation: its function, argument and outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Call {
     /// The function, such as `read`.
@@ -24,11 +24,11 @@ pub enum Outcome<V = Value, E = String> {
     Ok(V),
     /// It did not take effect, for this reason.
     Fail(Option<E>),
-    /// Nobody knows whether it took effect.
+    /// The call may or may not have taken effect.
     Unknown,
 }
 
-/// A [`Call`] as it lies in the history: nothing is copied.
+/// A [`Call`] that borrows its data from the history.
 #[derive(Clone, Copy, Debug)]
 pub struct RawCall<'a> {
     /// The function, such as `read`.
@@ -40,12 +40,12 @@ pub struct RawCall<'a> {
 }
 
 impl RawCall<'_> {
-    /// Whether it is the empty string of a `get` or a `put`: a missing key, as in Porcupine's map.
+    /// Whether `value` is an empty string in a `get` or a `put`. As in Porcupine's map, that means a missing key.
     pub(crate) fn means_missing(&self, value: Raw<'_>) -> bool {
         matches!(value, Raw::Text(b"\"\"")) && matches!(self.f, "get" | "put")
     }
 
-    /// A copy that stands alone.
+    /// Converts to an owned [`Call`].
     pub fn to_call(&self) -> Call {
         let outcome = match self.outcome {
             Outcome::Ok(value) => Outcome::Ok(value.to_value()),
@@ -67,7 +67,7 @@ impl Call {
 }
 
 impl fmt::Display for Call {
-    /// `f input`, and `-> output` where the output says more than the input.
+    /// Prints `f input`, followed by `-> output` if the output differs from the input.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.f)?;
         if !self.input.is_null() {

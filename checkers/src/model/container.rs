@@ -5,24 +5,24 @@ use crate::history::{PEEKS, Raw, Refusal};
 
 /// An operation of a [`Queue`](super::Queue), [`Stack`](super::Stack) or [`PriorityQueue`](super::PriorityQueue).
 ///
-/// The usual names are known: `enqueue`, `enq`, `push`, `offer`, `put`, `insert`, `add` and `send` insert the value of
-/// the invocation; `dequeue`, `deq`, `pop`, `poll`, `take`, `receive` and `remove` remove the next value and return it;
-/// `peek`, `front`, `top`, `first` and `head` return it. A removal or a peek that returns `null`, or that failed with
-/// the error `empty` or `exhausted`, says that there was nothing; other failures say nothing. `null` itself cannot be
+/// The usual names are supported: `enqueue`, `enq`, `push`, `offer`, `put`, `insert`, `add` and `send` insert the value
+/// of the invocation; `dequeue`, `deq`, `pop`, `poll`, `take`, `receive` and `remove` remove the next value and return
+/// it; `peek`, `front`, `top`, `first` and `head` return it. A removal or peek that returns `null`, or fails with the
+/// error `empty` or `exhausted`, means that the container was empty. Other failures are ignored. `null` cannot be
 /// inserted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerOp<V> {
-    /// It inserts this.
+    /// Inserts the value.
     Insert(V),
-    /// It removed this, or found nothing.
+    /// Removed the value, or found the container empty.
     Remove(Option<V>),
-    /// It removes whatever is next, if anything is: nobody knows what it returned.
+    /// A removal with an unknown result: removes the next value, if there is one.
     RemoveAny,
-    /// It saw that this is next, or found nothing.
+    /// Saw that the value is next, or found the container empty.
     Peek(Option<V>),
 }
 
-/// What an operation's name says that it does.
+/// The action that a function name stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     Insert,
@@ -46,7 +46,7 @@ impl Action {
 }
 
 impl<'a> ContainerOp<Raw<'a>> {
-    /// The operation that a call is; `None` where it says nothing.
+    /// Converts a call to an operation; `None` if the call has no effect and reveals nothing.
     pub(crate) fn of(call: &RawCall<'a>) -> Result<Option<Self>, String> {
         let found = |found: Raw<'a>| if found == Raw::Null { None } else { Some(found) };
         Ok(match (Action::of(call.f)?, call.outcome) {
@@ -75,7 +75,7 @@ impl<'a> ContainerOp<Raw<'a>> {
     }
 }
 
-/// Why null is not inserted.
+/// The error for an attempt to insert null.
 const NO_NULL: &str = "null cannot be inserted: as a result it says that there was nothing";
 
 impl Operation for ContainerOp<Symbol> {
@@ -90,7 +90,7 @@ impl Operation for ContainerOp<i64> {
     }
 }
 
-/// The place of a value in a priority queue.
+/// The priority of a value, which must be an integer.
 pub(crate) fn priority(value: Raw<'_>) -> Result<i64, String> {
     match value {
         Raw::Int(int) => Ok(int),

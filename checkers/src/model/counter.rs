@@ -7,16 +7,16 @@ use crate::history::Raw;
 
 /// A number that starts at 0: `add n` changes it by `n` (1 where no number is given), `read` returns it.
 ///
-/// Numbers of 64 bits, signed or not, are read; their sum is one of 128 bits, which no history can exceed.
+/// Values are signed or unsigned 64-bit integers. The sum has 128 bits, so no history can overflow it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
 /// An operation of [`Counter`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterOp {
-    /// It changes the number by this.
+    /// Adds this amount.
     Add(i128),
-    /// It returned this.
+    /// A read that returned this value.
     Read(i128),
 }
 

@@ -1,14 +1,14 @@
 //! Hints for the search about states that only grow.
 
-/// How an operation bears on a state that grows, such as a string to which pieces are appended.
+/// How an operation affects a growing state, such as a string to which pieces are appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Growth {
-    /// Nothing is said.
+    /// No hint is given.
     Other,
-    /// It adds to the state.
+    /// The operation adds to the state.
     Extends,
-    /// It leaves a state that does not depend on the one before.
+    /// The operation replaces the state, regardless of the previous one.
     Resets,
-    /// It leaves the state as it is and says what it is.
+    /// The operation returns the state without changing it.
     Observes,
 }

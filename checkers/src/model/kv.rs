@@ -17,15 +17,15 @@ pub struct Kv;
 /// An operation on one key of a [`Kv`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KvOp {
-    /// It returned this.
+    /// A get that returned this value.
     Get(KvValue, Symbol),
-    /// It sets this; a delete sets nothing.
+    /// Sets this value. A delete sets the value of a missing key.
     Put(KvValue, Symbol),
-    /// It adds this at the end.
+    /// Appends this string.
     Append(Arc<str>),
 }
 
-/// The symbol stands for the value, whose text may be long and far away in memory.
+/// Hashes the symbol instead of the value, whose text may be long and cause a cache miss.
 impl Hash for KvOp {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self {
@@ -36,7 +36,7 @@ impl Hash for KvOp {
     }
 }
 
-/// What a key of a [`Kv`] holds.
+/// The value of one key of a [`Kv`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KvValue {
     /// A string; empty where the key is missing.
@@ -46,8 +46,8 @@ pub enum KvValue {
 }
 
 impl KvValue {
-    /// The value and its symbol. `null` and the empty string are the same: that of the initial value, if it is one of
-    /// them.
+    /// The value and its symbol. `null` and the empty string share a symbol, which is that of the initial value if the
+    /// initial value is either of them.
     fn new(value: Raw<'_>, values: &mut Values) -> (KvValue, Symbol) {
         match value.string() {
             _ if value == Raw::Null => (KvValue::Text(Arc::default()), values.missing()),
@@ -163,7 +163,7 @@ impl Operation for KvOp {
     }
 }
 
-/// With the two counts of an [`Arc`].
+/// The heap size of the string, including the two reference counts of its [`Arc`].
 fn shared_bytes(text: &Arc<str>) -> usize {
     text.len() + 2 * size_of::<usize>()
 }

@@ -1,6 +1,6 @@
-//! Sequential models: what an object does when one operation at a time acts on it.
+//! Sequential specifications: how an object behaves when operations run one at a time.
 //!
-//! A model needs an initial state and a step; the rest is optional. A lock, whole:
+//! A specification needs an initial state and a step function; the rest is optional. A complete lock:
 //!
 //! ```
 //! use squall_checkers::model::{Call, Model};
@@ -23,8 +23,8 @@
 //! }
 //! ```
 //!
-//! [`Call`] is the recorded operation as it stands, with JSON values. A model that must be fast names a compact
-//! operation type instead and says in [`Operation::decode`] how a [`RawCall`] becomes one.
+//! [`Call`] is the operation as recorded, with JSON values. For speed, a specification can use a compact operation type
+//! instead and implement [`Operation::decode`] to convert a [`RawCall`] into it.
 
 mod call;
 pub(crate) mod container;
@@ -63,10 +63,10 @@ pub use values::{Symbol, Values};
 
 /// A sequential object: the specification against which a concurrent history is judged.
 pub trait Model: Send + Sync {
-    /// A state. Equal states must behave alike: configurations are told apart by equality.
+    /// A state. Equal states must behave identically, because the search compares configurations by equality.
     type State: Clone + Eq + Hash + Send;
 
-    /// An operation with what is known of its outcome.
+    /// An operation and its outcome, as far as that is known.
     type Op: Operation;
 
     /// The state before the first operation.
@@ -76,61 +76,63 @@ pub trait Model: Send + Sync {
     /// With an unknown outcome the operation takes whatever effect it has in `state`.
     fn step(&self, state: &Self::State, op: &Self::Op) -> Option<Self::State>;
 
-    /// The state before the first operation of an object that holds `value` then, where that can be said of it.
+    /// The initial state of an object that starts with `value`; `None` if the specification does not support that
+    /// value.
     fn starting_at(&self, _value: &Value) -> Option<Self::State> {
         None
     }
 
-    /// The object that a call acts on, where the model is many independent objects: each is then checked alone.
-    /// An operation without a key belongs to one unnamed object.
+    /// The key of the object that a call acts on, if the specification describes many independent objects. Each object
+    /// is then checked separately. All operations without a key belong to one unnamed object.
     fn partition(&self, _call: &RawCall<'_>) -> Option<Value> {
         None
     }
 
-    /// The call in words, such as `write 3`.
+    /// A description of the call, such as `write 3`.
     fn describe(&self, call: &Call) -> String {
         call.to_string()
     }
 
-    /// Whether `op` leaves every state in which it is legal as it was. Optional: `false` is always right, `true`
-    /// lets the checker take the operation as soon as it can and drop it when its outcome is unknown.
+    /// Whether `op` never changes a state in which it is legal. Optional: `false` is always safe. `true` lets the
+    /// checker linearize the operation as early as possible, and drop it if its outcome is unknown.
     fn read_only(&self, _op: &Self::Op) -> bool {
         false
     }
 
-    /// Bytes that a state owns elsewhere, such as those of a string: without them a cap on memory does not hold.
+    /// The heap bytes that a state owns, such as those of a string. The memory limit is enforced only if these are
+    /// counted.
     fn state_bytes(&self, _state: &Self::State) -> usize {
         0
     }
 
-    /// How an operation bears on a state that grows. Optional: with [`leads_to`](Model::leads_to) it lets the checker
-    /// drop an order as soon as a later observation contradicts it.
+    /// How an operation affects a growing state. Optional: together with [`leads_to`](Model::leads_to), it lets the
+    /// checker discard an order as soon as a later observation contradicts it.
     fn growth(&self, _op: &Self::Op) -> Growth {
         Growth::Other
     }
 
-    /// Whether operations that extend the state which `op` leaves in `state` can make `goal` legal, which observes.
-    /// `op` extends or resets; `true` is always right.
+    /// Whether the observation `goal` can become legal after applying `op` to `state` and then any number of extending
+    /// operations. `op` is an operation that extends or resets. `true` is always safe.
     fn leads_to(&self, _state: &Self::State, _op: &Self::Op, _goal: &Self::Op) -> bool {
         true
     }
 
-    /// The names under which a history records reads and writes of the object, where it is a register and values
-    /// stand in the history as they are: a read's result, a write's argument, a cas's `[old, new]`. Optional: it saves
-    /// building operations where writes are unique. Not for a model that partitions, nor without
-    /// [`as_register`](Model::as_register).
+    /// The function names of reads and writes, if the object is a register whose values appear unchanged in the
+    /// history: as a read's result, a write's argument and a cas's `[old, new]`. Optional: it lets the checker skip
+    /// decoding operations when writes are unique. Requires [`as_register`](Model::as_register), and must not be
+    /// combined with partitioning.
     fn register_names(&self) -> Option<RegisterNames> {
         None
     }
 
-    /// The collection that this model is exactly, so that its engine can judge.
+    /// The collection that this specification describes exactly, if any, so that the specialized engine can be used.
     #[doc(hidden)]
     fn collection(&self) -> Option<CollectionKind> {
         None
     }
 
-    /// The operation as one on a read-write register, where it is one. Optional: it opens the near-linear check of
-    /// registers whose writes are unique, and names the anomaly (`stale-read` …) where there is one.
+    /// The equivalent operation on a read-write register, if there is one. Optional: it enables the near-linear check
+    /// for registers with unique writes, and specific anomaly names (`stale-read` …).
     fn as_register(&self, _op: &Self::Op) -> Option<RegisterOp> {
         None
     }
@@ -146,16 +148,17 @@ pub enum CollectionKind {
     Set,
 }
 
-/// How a recorded call becomes a model's operation.
+/// Decodes a recorded call into an operation of a specification.
 pub trait Operation: Clone + Eq + Hash + Send + Sync + Sized {
-    /// The operation, or `None` where the call says nothing: it failed, or it only reads and its result is unknown.
+    /// Returns `None` if the call can be ignored: it failed, or it only reads and its result is unknown.
     /// Values are interned in `values`, which is shared by all calls of a history.
     ///
     /// # Errors
-    /// A call that the model does not have, in a few words.
+    /// A short message if the specification does not support the call.
     fn decode(call: &RawCall<'_>, values: &mut Values) -> Result<Option<Self>, String>;
 
-    /// Bytes that the operation owns elsewhere, such as those of a string: without them a cap on memory does not hold.
+    /// The heap bytes that the operation owns, such as those of a string. The memory limit is enforced only if these
+    /// are counted.
     fn heap_bytes(&self) -> usize {
         0
     }

@@ -7,13 +7,14 @@ use serde_json::Value;
 use super::{Model, Operation, Outcome, RawCall, Symbol, Values};
 use crate::history::{Does, Kind, Raw, split_input, split_output};
 
-/// Several registers that one operation reads and writes at once. Any JSON values; `null` at first, unless something
-/// else is said.
+/// Several registers that one operation reads and writes atomically. They hold any JSON values, and start as `null`
+/// unless another initial value is given.
 ///
 /// `read` and `write` carry a map from register to value, as in Knossos; `txn` carries micro-operations
 /// `[["r", register, value], ["w", register, value]]`, as in Jepsen, which take effect one after the other with
-/// nothing in between. Beside them may stand `read`, `write`, `cas` and `delete` of one register, as
-/// `[register, value]`. A read of `null` in a map or a micro-operation that did not return is of no value.
+/// nothing in between. They may be mixed with `read`, `write`, `cas` and `delete` of one register, written as
+/// `[register, value]`. Two kinds of read are ignored: a read of `null` in a map, and a read in a transaction that did
+/// not return.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MultiRegister;
 
@@ -29,7 +30,7 @@ struct Micro {
 }
 
 impl MultiRegisterOp {
-    /// Of reads and writes in order: whether it writes, the register and the value.
+    /// Builds the operation from its reads and writes in order, each given as `(is_write, register, value)`.
     pub fn new(micros: impl IntoIterator<Item = (bool, Symbol, Symbol)>) -> MultiRegisterOp {
         let micro = |(writes, register, value)| Micro { writes, register, value };
         MultiRegisterOp(micros.into_iter().map(micro).collect())
@@ -140,7 +141,7 @@ fn map(value: Raw<'_>, writes: bool, values: &mut Values) -> Result<Vec<Micro>, 
     let Value::Object(map) = &built else {
         return Err(format!("a multi-register takes a map from register to value, not {built}"));
     };
-    // A register's name is text here and may be a number in a micro-operation. `07` is no number.
+    // A register's name is a string here but may be a number in a micro-operation. `07` stays a string.
     let micro = |(name, value): (&String, &Value)| {
         let number = name.parse::<i64>().ok().filter(|number| number.to_string() == *name);
         let register = number.map_or_else(|| Value::from(name.as_str()), Value::from);
@@ -149,7 +150,7 @@ fn map(value: Raw<'_>, writes: bool, values: &mut Values) -> Result<Vec<Micro>, 
     Ok(map.iter().filter(|(_, value)| writes || !value.is_null()).map(micro).collect())
 }
 
-/// The micro-operations of a transaction; those that read only where they returned something.
+/// The micro-operations of a transaction. Reads are included only if the transaction returned.
 fn micros(value: Raw<'_>, returned: bool, values: &mut Values) -> Result<Vec<Micro>, String> {
     let wrong = || {
         format!(

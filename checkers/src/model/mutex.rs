@@ -4,16 +4,16 @@ use serde_json::Value;
 
 use super::{Model, Operation, Outcome, RawCall, Values};
 
-/// A lock that one holder has at a time: `acquire` and `release`. Free at first.
+/// A mutual exclusion lock with `acquire` and `release`. Initially free.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mutex;
 
 /// An operation of [`Mutex`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexOp {
-    /// It took the free lock.
+    /// Acquires the lock, which must be free.
     Acquire,
-    /// It freed the held lock.
+    /// Releases the lock, which must be held.
     Release,
 }
 

@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::{Call, Model, Operation, RawCall};
 
-/// An object of which an operation may leave one of several states, such as a queue that may lose what it is given.
+/// An object in which an operation may lead to one of several states, such as a queue that may lose elements.
 ///
-/// Checked as a [`PowerSet`]. A counter whose `add` may get lost though it was acknowledged:
+/// Check it by wrapping it in a [`PowerSet`]. For example, a counter that may lose an acknowledged `add`:
 ///
 /// ```
 /// use squall_checkers::model::{CounterOp, Nondeterministic, PowerSet};
@@ -41,13 +41,13 @@ pub trait Nondeterministic: Send + Sync {
     /// A state. Equal states must behave alike.
     type State: Clone + Ord + std::hash::Hash + Send;
 
-    /// An operation with what is known of its outcome.
+    /// An operation and its outcome, as far as that is known.
     type Op: Operation;
 
-    /// The states before the first operation.
+    /// The possible initial states.
     fn init(&self) -> Vec<Self::State>;
 
-    /// The states that `op` may leave, or none where it could not have had its recorded outcome in `state`.
+    /// The states that `op` may lead to. Empty if `op` could not have had its recorded outcome in `state`.
     fn step(&self, state: &Self::State, op: &Self::Op) -> Vec<Self::State>;
 
     /// As [`Model::partition`].
@@ -66,13 +66,13 @@ pub trait Nondeterministic: Send + Sync {
     }
 }
 
-/// A nondeterministic object as a deterministic one, whose states are the sets of the states that are possible: the
-/// power-set construction of automata (Rabin & Scott 1959).
+/// Makes a nondeterministic object deterministic by tracking the set of its possible states: the power-set construction
+/// for automata (Rabin & Scott 1959).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PowerSet<N>(pub N);
 
 impl<N: Nondeterministic> Model for PowerSet<N> {
-    /// In order, each once.
+    /// Sorted, without duplicates.
     type State = Vec<N::State>;
     type Op = N::Op;
 

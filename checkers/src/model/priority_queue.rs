@@ -12,7 +12,7 @@ pub struct PriorityQueue {
 }
 
 impl PriorityQueue {
-    /// One that gives the greatest value first.
+    /// A priority queue that returns the greatest value first.
     pub fn greatest_first() -> PriorityQueue {
         PriorityQueue { greatest_first: true }
     }

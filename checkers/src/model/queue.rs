@@ -10,7 +10,7 @@ use super::{CollectionKind, ContainerOp, Model, Symbol};
 pub struct Queue;
 
 impl Model for Queue {
-    /// The first value first.
+    /// The values, from front to back.
     type State = Arc<[Symbol]>;
     type Op = ContainerOp<Symbol>;
 

@@ -5,40 +5,41 @@ use serde_json::Value;
 use super::{Call, Model, Operation, Outcome, RawCall, Symbol, Values};
 use crate::history::{Raw, Refusal};
 
-/// A read-write register with compare-and-set. Any JSON value; `null` at first, unless something else is said.
+/// A read-write register with compare-and-set. It holds any JSON value, and starts as `null` unless another initial
+/// value is given.
 ///
-/// `read` returns the value; `write v` sets it; `cas [old, new]` sets `new` where the value is `old`; `delete` sets
-/// `null`. A cas that failed with the error `cas-mismatch` says that the value was not `old`; other failures say
-/// nothing.
+/// `read` returns the value; `write v` sets it; `cas [old, new]` sets `new` if the value is `old`; `delete` sets
+/// `null`. A cas that failed with the error `cas-mismatch` shows that the value was not `old`; other failures are
+/// ignored.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
 /// An operation of [`Register`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterOp {
-    /// It returned this value.
+    /// A read that returned this value.
     Read(Symbol),
-    /// It sets this value.
+    /// A write of this value.
     Write(Symbol),
-    /// It sets the second value where the first was found.
+    /// A cas that expects the first value and sets the second.
     Cas(Symbol, Symbol),
-    /// It found another value than this one.
+    /// A cas that failed because the register did not hold this value.
     Mismatch(Symbol),
 }
 
-/// What the operations of a register are called: see [`Model::register_names`].
+/// The function names of a register's operations. See [`Model::register_names`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RegisterNames {
     /// Returns the value.
     pub read: &'static str,
     /// Sets a value.
     pub write: &'static str,
-    /// Sets a value where another was found.
+    /// Sets a value if the register holds the expected one.
     pub cas: Option<&'static str>,
 }
 
 impl RegisterOp {
-    /// The value that the register must hold before, where it must be one.
+    /// The value that the register must hold before the operation, if it requires a specific one.
     pub fn observes(self) -> Option<Symbol> {
         match self {
             RegisterOp::Read(v) | RegisterOp::Cas(v, _) => Some(v),
@@ -46,7 +47,7 @@ impl RegisterOp {
         }
     }
 
-    /// The value that the register holds after, where the operation sets it.
+    /// The value that the operation writes, if any.
     pub fn sets(self) -> Option<Symbol> {
         match self {
             RegisterOp::Write(v) | RegisterOp::Cas(_, v) => Some(v),
@@ -54,7 +55,7 @@ impl RegisterOp {
         }
     }
 
-    /// Whether it is legal on a register that holds `value`.
+    /// Whether the operation is legal on a register that holds `value`.
     pub fn accepts(self, value: Symbol) -> bool {
         match self {
             RegisterOp::Read(v) | RegisterOp::Cas(v, _) => v == value,

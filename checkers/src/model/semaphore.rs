@@ -5,22 +5,22 @@ use serde_json::Value;
 use super::{Model, Operation, Outcome, RawCall, Values};
 use crate::history::Raw;
 
-/// Permits that are taken and given back: `acquire n` takes n (1 where no number is given) and is legal only where so
-/// many are free, `release n` gives n back. A failed acquire says nothing.
+/// A counting semaphore: `acquire n` takes n permits (1 by default) and is legal only if that many are free; `release
+/// n` returns n permits. A failed acquire is ignored.
 ///
-/// At first all permits are free; `release` never leaves more than all.
+/// Initially all permits are free. A `release` that would exceed the total is illegal.
 #[derive(Clone, Copy, Debug)]
 pub struct Semaphore {
-    /// All permits.
+    /// The total number of permits.
     pub permits: u32,
 }
 
 /// An operation of [`Semaphore`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SemaphoreOp {
-    /// It took so many.
+    /// Acquires this many permits.
     Acquire(u32),
-    /// It gave so many back.
+    /// Releases this many permits.
     Release(u32),
 }
 
@@ -35,7 +35,7 @@ impl Model for Semaphore {
     type State = (u32, u32);
     type Op = SemaphoreOp;
 
-    /// Free permits, and all.
+    /// The state is the number of free permits and the total.
     fn init(&self) -> (u32, u32) {
         (self.permits, self.permits)
     }

@@ -6,28 +6,28 @@ use super::{CollectionKind, Model, Operation, Outcome, RawCall, Symbol, Values};
 use crate::history::Raw;
 
 /// A set: `add v`, `remove v`, `contains v`, which returns `true` or `false`, and `read`, which returns the list of all
-/// elements in any order. Empty at first. `insert`, `delete` and `has` are known too,
-/// and `contains_true` and `contains_false`, whose names hold the result.
+/// elements in any order. Initially empty. `insert`, `delete` and `has` are also supported, as are `contains_true` and
+/// `contains_false`, whose names give the result.
 ///
-/// An `add` or a `remove` that returned `true` or `false` says whether it changed the set; any other acknowledgement
-/// says only that the element is in it, or out of it, afterwards. A failed operation says nothing.
+/// If an `add` or a `remove` returns `true` or `false`, that states whether it changed the set. Any other
+/// acknowledgement means only that the element is present, or absent, afterwards. Failed operations are ignored.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 
 /// An operation of [`Set`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SetOp {
-    /// It adds this, and whether it was not there, where that is known.
+    /// Adds the element. The flag, if known, is whether the element was new.
     Add(Symbol, Option<bool>),
-    /// It removes this, and whether it was there, where that is known.
+    /// Removes the element. The flag, if known, is whether the element was present.
     Remove(Symbol, Option<bool>),
-    /// Whether it found this.
+    /// Looks up the element. The flag is whether it was found.
     Contains(Symbol, bool),
-    /// It found just these, in ascending order.
+    /// A read that returned exactly these elements, in ascending order.
     Read(Arc<[Symbol]>),
 }
 
-/// An operation of [`Set`], as it lies in the history.
+/// An operation of [`Set`] that borrows its values from the history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RawSetOp<'a> {
     Add(Raw<'a>, Option<bool>),
@@ -38,7 +38,7 @@ pub(crate) enum RawSetOp<'a> {
 }
 
 impl<'a> RawSetOp<'a> {
-    /// The operation that a call is; `None` where it says nothing.
+    /// Converts a call to an operation; `None` if the call has no effect and reveals nothing.
     pub(crate) fn of(call: &RawCall<'a>) -> Result<Option<Self>, String> {
         let output = match call.outcome {
             Outcome::Ok(output) => Some(output),

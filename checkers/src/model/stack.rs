@@ -10,7 +10,8 @@ use super::{CollectionKind, ContainerOp, Model, Symbol};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stack;
 
-/// The values of a [`Stack`]. Stacks share what lies below their tops, so a step takes constant time and space.
+/// The contents of a [`Stack`], as a persistent linked list. States share their lower layers, so a step takes constant
+/// time and space.
 #[derive(Clone, Debug, Default)]
 pub struct Pile(Option<Arc<Layer>>);
 
@@ -66,7 +67,7 @@ impl Hash for Pile {
     }
 }
 
-/// One layer after the other: a high stack must not take a deep call stack.
+/// Drops layers in a loop, because recursion would overflow the call stack on a long list.
 impl Drop for Layer {
     fn drop(&mut self) {
         let mut below = self.below.0.take();
@@ -97,7 +98,7 @@ impl Model for Stack {
         }
     }
 
-    /// Its top layer: the others are owned by the stacks that they were the tops of.
+    /// Counts only the top layer. Each lower layer is counted by the state whose top it was.
     fn state_bytes(&self, _state: &Pile) -> usize {
         size_of::<Layer>() + 2 * size_of::<usize>()
     }

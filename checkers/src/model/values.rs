@@ -10,11 +10,11 @@ use crate::intern::Interner;
 pub struct Symbol(pub u32);
 
 impl Symbol {
-    /// The symbol of the initial value: JSON's `null`, unless something else is said.
+    /// The symbol of the initial value, which is JSON's `null` by default.
     pub const NIL: Symbol = Symbol(0);
 }
 
-/// The values that the calls of a history carry.
+/// An interner for the values in the calls of a history.
 #[derive(Clone, Debug)]
 pub struct Values(Interner);
 
@@ -25,7 +25,7 @@ impl Default for Values {
 }
 
 impl Values {
-    /// With this initial value.
+    /// Creates an interner in which `initial` is the initial value.
     pub fn starting_at(initial: &Value) -> Values {
         let mut all = Interner::default();
         all.intern(initial);
@@ -37,7 +37,8 @@ impl Values {
         Symbol(self.0.intern_raw(value))
     }
 
-    /// The symbol of what is missing: that of the initial value where that is empty, else of null.
+    /// The symbol for a missing value: that of the initial value if it is null or the empty string, otherwise that of
+    /// null.
     pub(crate) fn missing(&mut self) -> Symbol {
         match self.value(Symbol::NIL) {
             Value::Null => Symbol::NIL,
@@ -46,17 +47,17 @@ impl Values {
         }
     }
 
-    /// The symbol of a value that was built.
+    /// The symbol of an already parsed value.
     pub(crate) fn intern_value(&mut self, value: &Value) -> Symbol {
         Symbol(self.0.intern(value))
     }
 
-    /// The value of a symbol that came from here.
+    /// The value of a symbol that this interner issued.
     pub fn value(&self, symbol: Symbol) -> Value {
         self.0.value(symbol.0)
     }
 
-    /// Bytes held, and what the next values may take.
+    /// The bytes in use, plus an allowance for the next values.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.0.memory_bytes()
     }

@@ -1,5 +1,5 @@
-//! Elle's isolation levels: the part of the table from which [`Consistency`](crate::Consistency), its lattice and its
-//! checkers are generated too.
+//! Elle's isolation levels. This part of the model table also generates [`Consistency`](crate::Consistency), its
+//! lattice and its checkers.
 
 /// Calls a macro with a row for each level: its names, its meaning, the next weaker levels, and the phenomena that it
 /// forbids beyond theirs. A level comes after those that it implies.

@@ -1,8 +1,8 @@
 //! The table of models, and its views.
 //!
-//! A row says everything about a model that is not an algorithm: its names, the models that it implies, its checkers,
-//! and what it needs of a history. `squall list models`, profiles, promises and the [`Judge`](crate::Judge) all read
-//! these rows; no other code decides anything by the name of a checker.
+//! A row describes everything about a model except its algorithm: its names, the models that it implies, its checkers,
+//! and what it requires of a history. `squall list models`, profiles, promised models and the [`Judge`](crate::Judge)
+//! all read these rows. No other code makes decisions based on a checker's name.
 
 mod levels;
 mod table;
@@ -20,11 +20,11 @@ use crate::{Checker, Properties};
 pub struct ModelEntry {
     /// Its name, as `squall check --model` takes it.
     pub name: &'static str,
-    /// Other names of it.
+    /// Alternative names.
     pub aliases: &'static [&'static str],
     /// Its meaning, in one line.
     pub about: &'static str,
-    /// The checkers that decide it: the first that fits the history does.
+    /// The checkers that can decide the model. The first one that fits the history is used.
     pub checkers: &'static [&'static str],
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Row {
     pub(crate) applies: Applies,
     /// The checker that takes over when a system promises less than this model.
     pub(crate) fallback: Option<&'static str>,
-    /// Whether it is decided only for histories that say which operation ended before which began.
+    /// Whether the model can be checked only on histories that record real-time order.
     pub(crate) needs_real_time: bool,
     /// Whether a violation counts only after the final reads of a healed and quiet system.
     pub(crate) needs_final_reads: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Row {
     pub(crate) is_linearizability: bool,
     /// Whether its object holds elements, so that its initial value is a list.
     pub(crate) holds_elements: bool,
-    /// Whether its operations only look like those of a hierarchy, so that a profile shows this model alone.
+    /// Whether its operations only resemble those of a hierarchy's object, so that a profile shows just this model.
     pub(crate) stands_alone: bool,
     /// Whether it only counts operations, and so says nothing about the values that they returned.
     only_counts: bool,
@@ -67,7 +67,7 @@ pub(crate) enum Source {
     Checker,
     /// Elle's isolation levels.
     Level,
-    /// None: linearizability of whatever object the operations act on.
+    /// No list: the row stands for linearizability of whichever object the operations act on.
     Generic,
 }
 
@@ -86,7 +86,7 @@ pub(crate) enum Hierarchy {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place {
     pub(crate) hierarchy: Hierarchy,
-    /// The name of the model there, if it is not that of its row.
+    /// The model's name in this hierarchy, if it differs from the name of its row.
     name: Option<&'static str>,
     /// The next weaker models.
     implies: &'static [&'static str],
@@ -94,14 +94,14 @@ pub(crate) struct Place {
     fits: fn(&Facts) -> bool,
 }
 
-/// When a workload's checker of this model judges a system that promises less than linearizability.
+/// Whether a workload keeps its checker for this model when the system promises less than linearizability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Applies {
-    /// The model defines the object, whatever the order of operations: a queue invents no elements.
+    /// Always: the model holds regardless of the order of operations. For example, a queue never invents elements.
     Always,
     /// Only if the promise implies the model.
     IfImplied,
-    /// Unless the system promises only to converge and the workload does not wait for that before it reads.
+    /// Unless the system promises only convergence and the workload reads without waiting for it.
     IfReadsAreFresh,
 }
 
@@ -110,25 +110,25 @@ pub(crate) fn rows() -> impl Iterator<Item = &'static Row> {
     table::TABLE.iter().chain(table::LEVELS)
 }
 
-/// The row of a name that a user gave: a listed model, else another row, by any name and in any letter case.
+/// Looks up a row by any of its names, ignoring case. Listed models take precedence over other rows.
 pub(crate) fn named(name: &str) -> Option<&'static Row> {
     rows()
         .find(|row| row.source == Source::Model && row.is_called(name))
         .or_else(|| rows().find(|row| row.is_called(name)))
 }
 
-/// The row of the model that the ready-made checker of this name decides.
+/// The row of the model that the built-in checker with this name decides.
 pub(crate) fn decided_by(checker: &str) -> Option<&'static Row> {
     let deciding = || rows().filter(|row| row.entry.checkers.contains(&checker));
     deciding().find(|row| row.entry.name == checker).or_else(|| deciding().next())
 }
 
-/// The row of the model that a checker states, or else decides as a ready-made one.
+/// The row of the model that a checker declares, or else the row of the built-in checker with its name.
 pub(crate) fn of(checker: &dyn Checker) -> Option<&'static Row> {
     checker.properties().model.map_or_else(|| decided_by(checker.name()), |model| named(&model))
 }
 
-/// The properties that a checker states, and those of its model.
+/// The properties that a checker declares, combined with those of its model.
 pub(crate) fn properties(checker: &dyn Checker) -> Properties {
     let mut properties = checker.properties();
     if let Some(row) = of(checker) {
@@ -160,7 +160,7 @@ impl Row {
         self.source == Source::Generic || self.entry.name == TRANSACTIONS[0].name
     }
 
-    /// Whether every history of this model is one of the other.
+    /// Whether every history that satisfies this model also satisfies `weaker`.
     pub(crate) fn implies(&self, weaker: &Row) -> bool {
         let in_hierarchy = |place: &Place| {
             let name = |row: &Row| row.rung(place.hierarchy).map(|rung| rung.name);
@@ -178,7 +178,7 @@ impl Hierarchy {
         table::TABLE.iter().filter_map(move |row| row.rung(self))
     }
 
-    /// Whether the first model implies the second, which is another one.
+    /// Whether `stronger` implies `weaker`. A model does not count as implying itself.
     pub(crate) fn implies(self, stronger: &str, weaker: &str) -> bool {
         let mut next = self.rungs().filter(|rung| rung.name == stronger).flat_map(|rung| rung.implies);
         next.any(|&next| next == weaker || self.implies(next, weaker))

@@ -239,7 +239,8 @@ pub(super) const TABLE: &[Row] = &[
         &["append-read-uncommitted", "rw-register-read-uncommitted"],
     )
     .places(&[place(Transactions, &[])]),
-    // PRAM does not imply the session guarantees: they ask whether a cas by others found what it expected.
+    // PRAM does not imply the session guarantees, which also check whether another session's cas found its expected
+    // value.
     model("pram", &["fifo-consistency"], "each session's writes are seen in its order", &["pram"])
         .places(&[place(Registers, &[])]),
     model("session-guarantees", &["session"], "what one session may rely on", &["session"])
@@ -270,7 +271,7 @@ pub(super) const TABLE: &[Row] = &[
     )
     .real_time()
     .places(&[place(Registers, &[])]),
-    // Properties of objects with a use.
+    // Application-level properties.
     model("bank", &[], "transfers keep the total", &["bank"])
         .implied_by("parallel-snapshot-isolation")
         .alone(),
@@ -367,7 +368,7 @@ const fn model(name: &'static str, aliases: Names, about: &'static str, checkers
     row(Source::Model, name, aliases, about, checkers)
 }
 
-/// A model that goes by the name and the description of its only checker.
+/// A model that takes its name and description from its only checker.
 const fn checker(name: &'static [&'static str; 1]) -> Row {
     row(Source::Checker, name[0], &[], "", name).applies(Always)
 }

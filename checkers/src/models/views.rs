@@ -57,7 +57,7 @@ pub const TRANSACTIONS: &[Rung] = &{
 /// The model of that name.
 ///
 /// # Errors
-/// If there is none: names those that there are, and the nearest.
+/// If there is no such model. The error lists the known models and suggests the closest match.
 pub fn find_model(name: &str) -> Result<&'static ModelEntry, Unknown> {
     let lower = name.to_ascii_lowercase();
     let known = |model: &&ModelEntry| model.name == lower || model.aliases.contains(&lower.as_str());

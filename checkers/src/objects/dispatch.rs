@@ -1,4 +1,4 @@
-//! [`Linearizable`] as a checker: a model that has a fast engine gets it.
+//! Implements `Checker` for [`Linearizable`], using a specialized engine if the specification has one.
 
 use std::sync::LazyLock;
 
@@ -15,7 +15,7 @@ impl<M: Model> Checker for Linearizable<M> {
         &self.name
     }
 
-    /// An order of all operations begins with one of those in any prefix.
+    /// Linearizability is prefix-closed: a violation in a prefix is a violation of the whole history.
     fn judges_prefixes(&self) -> bool {
         true
     }

@@ -1,6 +1,6 @@
-//! Values that are inserted more than once, told apart by a guess of which copy each removal took.
+//! Handles values that are inserted more than once, by guessing which copy each removal took.
 //!
-//! A history that is legal with a name for each copy is legal without them. A guess that fails proves nothing.
+//! If a history is legal when the copies are distinct values, the original is legal too. A failed guess proves nothing.
 
 use std::collections::VecDeque;
 
@@ -9,9 +9,9 @@ use super::object::{Act, Object};
 
 /// Which copy each removal takes, by value.
 pub(super) struct Guess {
-    /// Whether that is the newest copy instead of the oldest, at first.
+    /// Whether removals take the newest copy by default, instead of the oldest.
     newest: bool,
-    /// The values for which the other end is tried.
+    /// For each value, whether the opposite of the default is tried.
     flipped: Vec<bool>,
     /// The value of each copy.
     values: Vec<u32>,
@@ -26,12 +26,12 @@ impl Guess {
         }
     }
 
-    /// The operations with a value of its own for each insertion; none if a removal finds no copy.
+    /// Rewrites the operations so that each insertion has a distinct value. Returns `None` if a removal finds no copy.
     pub(super) fn apply(&mut self, object: &Object) -> Option<Object> {
         let mut copied = object.clone();
         let mut order: Vec<usize> = (0..object.ops.len()).collect();
-        // Insertions count from their start and the others from their end, so that each finds every copy that it may
-        // have seen.
+        // Sort insertions by their start and other operations by their end, so that each operation comes after every
+        // copy that it may have seen.
         order.sort_by_key(|&at| {
             Some(object.ops[at]).map(|op| if op.act == Act::Insert { op.start } else { op.end })
         });
@@ -59,14 +59,14 @@ impl Guess {
             }
         }
         copied.values = self.values.len() as u32;
-        // Of equal priorities the older copy comes first.
+        // Among equal priorities, the older copy comes first.
         let priority =
             |(&value, copy): (&u32, i128)| Some((object.priorities.get(value as usize)? << 32) + copy);
         copied.priorities = self.values.iter().zip(0..).filter_map(priority).collect();
         Some(copied)
     }
 
-    /// Tries the other end for the values of these copies. Returns whether that changes the guess.
+    /// Switches between oldest and newest for the values of these copies. Returns whether the guess changed.
     pub(super) fn flip(&mut self, copies: &[u32]) -> bool {
         let mut counts = vec![0_u32; self.flipped.len()];
         self.values.iter().for_each(|&value| counts[value as usize] += 1);

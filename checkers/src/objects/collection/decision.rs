@@ -5,15 +5,15 @@
 pub(crate) enum Decision {
     Legal,
     Illegal(Found),
-    /// The engine cannot tell: a search must.
+    /// The engine cannot decide, so a search is needed.
     Unsure,
 }
 
-/// A part of the operations that fails by itself: all those on some values, and some that saw what was next.
+/// A subset of the operations that is illegal by itself: all operations on `values`, plus some peeks or empty results.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) values: Vec<u32>,
-    /// Operations, by number.
+    /// The peeks and empty results, as indices of operations.
     pub(crate) observations: Vec<u32>,
 }
 

@@ -4,15 +4,16 @@ use super::decision::Found;
 use super::facts::{Facts, Span};
 use super::object::{NEVER, Object};
 
-/// The first operation that found nothing though in every gap of it a value is critical, or more values were left than
-/// removals of unknown result can have taken by then.
+/// Finds the first operation that returned "empty" although the collection cannot have been empty. That is so if, in
+/// every gap that the operation spans, either a value is critical, or there are more never-removed values than the
+/// removals with unknown results can have taken by then.
 ///
-/// A collection can be empty in a gap `g` exactly if no value is critical there. Proof: Take a legal order and cut it
-/// at `g`. A value that it holds there has an insertion or a removal that spans `g`. Move such insertions
-/// behind the cut and the other values' removals before it, each group in the order in which the collection gives them.
-/// Every part stays legal: it holds fewer values beside those it had. Removals of unknown result are such removals if
-/// enough began before `g`; that the exchange then costs no later removal holds for queues (see `queue.rs`).
-/// So the operations that found nothing can be put in such gaps one by one, and then left out.
+/// A collection can be empty in a gap `g` if and only if no value is critical there. Proof: Take a legal order and cut
+/// it at `g`. Any value in the collection at the cut has an insertion or a removal that spans `g`. Move such insertions
+/// after the cut, and the other values' removals before it, each group in the order in which the collection returns
+/// them. Every part stays legal, because it only holds fewer other values than before. Removals with unknown results
+/// can serve as such removals if enough of them began before `g`; for queues, this exchange deprives no later removal
+/// (see `queue.rs`). So the "empty" operations can be placed in such gaps one by one, and then ignored.
 pub(crate) fn false_empty(facts: &Facts, object: &Object) -> Option<u32> {
     if facts.empties.is_empty() {
         return None;
@@ -26,7 +27,7 @@ pub(crate) fn false_empty(facts: &Facts, object: &Object) -> Option<u32> {
     facts.empties.iter().find(full).copied()
 }
 
-/// The values that show that this operation, which found nothing, should have found something.
+/// The values that prove that the collection was not empty during operation `at`, which returned "empty".
 pub(crate) fn empty(facts: &Facts, object: &Object, at: u32) -> Found {
     let op = object.ops[at as usize];
     let last = op.end - 1;
@@ -35,7 +36,7 @@ pub(crate) fn empty(facts: &Facts, object: &Object, at: u32) -> Found {
     Found { values, observations: vec![at] }
 }
 
-/// For every gap the last one up to it in which the collection can be empty, or [`NEVER`].
+/// For each gap, the latest gap at or before it in which the collection can be empty, or [`NEVER`].
 fn last_open_gaps(facts: &Facts) -> Vec<u32> {
     let mut change = vec![(0i32, 0i32); facts.end as usize + 1];
     for span in facts.spans.iter().filter(|span| span.critical()) {
@@ -61,7 +62,7 @@ fn last_open_gaps(facts: &Facts) -> Vec<u32> {
     gaps.collect()
 }
 
-/// The fewest values, one of which is critical in every gap from `first` to `last`, among those that are wanted.
+/// A smallest set of `wanted` values such that one of them is critical in each gap from `first` to `last`.
 pub(crate) fn chain(
     facts: &Facts,
     first: u32,
@@ -88,7 +89,7 @@ pub(crate) fn chain(
     Some(chain)
 }
 
-/// The values that are critical in some gap from `first` to `last`, among those that are wanted.
+/// The `wanted` values that are critical in some gap from `first` to `last`.
 pub(crate) fn overlapping(
     facts: &Facts,
     first: u32,

@@ -14,7 +14,7 @@ use crate::model::{Outcome, RawCall};
 use crate::operations::operation;
 use crate::{Anomaly, History, Type};
 
-/// Turns operations back into what was recorded.
+/// Builds anomalies by mapping the engine's operations back to the recorded events.
 pub(crate) struct Explainer<'a> {
     pub(crate) kind: Kind,
     pub(crate) history: &'a History,
@@ -23,7 +23,7 @@ pub(crate) struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// A value that is flawed by itself.
+    /// The anomaly for a value whose own operations are inconsistent.
     pub(crate) fn flaw(&self, object: &Object, value: u32, flaw: Flaw) -> Anomaly {
         let (insert, remove) = self.kind.words();
         let ops: Vec<Op> =
@@ -79,7 +79,7 @@ impl Explainer<'_> {
         self.anomaly(object, kind, &sentence, &ops, true)
     }
 
-    /// A smallest part that fails.
+    /// The anomaly for a minimal illegal subset of the operations.
     pub(crate) fn core(&self, core: &Core) -> Anomaly {
         let object = &core.object;
         let (_, remove) = self.kind.words();
@@ -118,7 +118,7 @@ impl Explainer<'_> {
         self.anomaly(object, kind, &sentence, &object.ops, core.minimal)
     }
 
-    /// An element of a set that is not linearizable.
+    /// The anomaly for a set element whose operations are not linearizable.
     pub(crate) fn element(&self, object: &Object, ops: &[u32]) -> Anomaly {
         let ops: Vec<Op> = ops.iter().map(|&at| object.ops[at as usize]).collect();
         let find = |acts: &[Act]| ops.iter().find(|op| acts.contains(&op.act));
@@ -167,14 +167,14 @@ impl Explainer<'_> {
         operation(self.independent, self.history.get(invoke), completion).1
     }
 
-    /// The value that an operation has to do with.
+    /// The value that an operation inserted or returned.
     fn value(&self, object: &Object, op: &Op) -> String {
         let call = self.call(object, op);
         let value = output(&call).filter(|_| matches!(op.act, Act::Remove | Act::Peek)).unwrap_or(call.input);
         value.to_value().to_string()
     }
 
-    /// `pop -> 3 by process 1 from 0.100 s to 0.200 s`.
+    /// Describes an operation, such as `pop -> 3 by process 1 from 0.100 s to 0.200 s`.
     fn says(&self, object: &Object, op: &Op) -> String {
         let call = self.call(object, op);
         let invoke = object.event(op.start);
@@ -196,7 +196,7 @@ impl Explainer<'_> {
         }
     }
 
-    /// The operations in the order in which they ended, in short.
+    /// A short list of the first eight operations, in order of completion.
     fn order(&self, object: &Object) -> String {
         let mut ops: Vec<&Op> = object.ops.iter().collect();
         ops.sort_unstable_by_key(|op| op.end);

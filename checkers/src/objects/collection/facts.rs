@@ -5,10 +5,10 @@ use std::collections::{BTreeSet, HashMap};
 use super::Kind;
 use super::object::{Act, NEVER, Object};
 
-/// The insertion and the removal of one value, from their first gaps to their ends.
+/// The start and end positions of one value's insertion and removal.
 ///
-/// From `inserted` to the gap before `removing` the value is in the collection in every order: these are its *critical*
-/// gaps. There are none where the insertion and the removal overlap.
+/// From gap `inserted` to the gap before `removing`, the value is in the collection in every possible order: these are
+/// its *critical* gaps. A value has none if its insertion and removal overlap.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     pub(crate) inserting: u32,
@@ -17,39 +17,41 @@ pub(crate) struct Span {
     pub(crate) removed: u32,
 }
 
-/// What is wrong with a single value, whatever the others did.
+/// A violation that involves a single value, regardless of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flaw {
-    /// It was removed or seen, and nobody inserted it.
+    /// The value was removed or seen, but never inserted.
     Nowhere,
-    /// It was removed twice.
+    /// The value was removed twice.
     Twice,
-    /// It was removed or seen before it was inserted.
+    /// The value was removed or seen before it was inserted.
     Early,
-    /// It was seen after it was removed.
+    /// The value was seen after it was removed.
     Late,
 }
 
-/// What is known of the values that were inserted once each, of removals that found nothing, and of removals of unknown
-/// result.
+/// A summary of a collection's history: the values that were inserted exactly once, the operations that returned
+/// "empty", and the removals with unknown results.
 ///
-/// An insertion of unknown outcome whose value was removed or seen took effect before that was over. One whose value
-/// nobody saw is left out: at most a removal of unknown result has taken it, and a legal order stays legal without all
-/// operations on a value. Values that were inserted more than once are left out for the same reason: what is illegal
-/// without them is illegal with them. So is what is flawed, after it was reported.
+/// If an insertion has an unknown outcome and its value was removed or seen, it took effect before that operation
+/// ended. If its value was never seen, it is omitted: at most a removal with an unknown result took the value, and a
+/// legal order stays legal when all operations on a value are dropped. Values that were inserted more than once are
+/// omitted for the same reason: a history that is illegal without them is also illegal with them. Flawed values are
+/// recorded in `flaws` and then omitted too.
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
-    /// By value. Those that are left out have an `inserting` of [`NEVER`]. Those that were not removed have a
-    /// `removing` beyond `end`, the last gap.
+    /// Indexed by value. Omitted values have an `inserting` of [`NEVER`]. Values that were never removed (*leftover*
+    /// values) have a `removing` beyond `end`, the last gap.
     pub(crate) spans: Vec<Span>,
     pub(crate) end: u32,
-    /// Operations that found nothing.
+    /// The operations that returned "empty".
     pub(crate) empties: Vec<u32>,
     /// Starts of the removals of unknown result, in order.
     pub(crate) lost: Vec<u32>,
-    /// Operations that saw which value is next.
+    /// The peeks that returned a value.
     pub(crate) peeks: Vec<u32>,
-    /// For values that were left and seen: the start of the last such operation, before which nothing took them.
+    /// For each leftover value that was peeked at, the start of the last peek. The value cannot have been removed
+    /// before that.
     pub(crate) last_seen: HashMap<u32, u32>,
     pub(crate) flaws: Vec<(u32, Flaw)>,
     /// Whether every value was inserted once.
@@ -103,7 +105,7 @@ impl Facts {
         facts
     }
 
-    /// Finds flaws, gives every span an end, and leaves out what says nothing.
+    /// Finds flaws, gives every span an end, and omits values that carry no information.
     fn tune(&mut self, kind: Kind, object: &Object, states: &mut [u8]) {
         // A value removed twice may also have been inserted twice, later.
         for (value, span) in self.spans.iter_mut().enumerate() {
@@ -134,7 +136,8 @@ impl Facts {
         }
     }
 
-    /// A value that was seen was in the collection then. Only the priority queue's engine can tell more from that.
+    /// Applies the peeks: a value that was seen was in the collection at that time. Only the priority queue's engine
+    /// draws further conclusions from this.
     fn peeked(&mut self, kind: Kind, object: &Object, states: &mut [u8]) {
         for &at in &self.peeks {
             let op = object.ops[at as usize];
@@ -164,15 +167,16 @@ impl Facts {
         }
     }
 
-    /// Whether a value was in the collection, and was not removed by a removal whose result is known.
+    /// Whether a value is left over: it was inserted, and no removal with a known result returned it.
     pub(crate) fn left(&self, span: &Span) -> bool {
         span.known() && span.removing > self.end
     }
 }
 
-/// Takes a removal of unknown result for each of these values, which were inserted by these gaps: the last that began
-/// before, for it can take the value at once, or else the first after that. All must have begun by `gap`; none is taken
-/// where one is missing.
+/// Assigns a removal with an unknown result to each value, given the gaps by which the values were `inserted`, and
+/// returns the removals' starts. Prefers the last removal that began before the insertion ended, since it can take the
+/// value at once, and otherwise the first one after that. All must have begun by `gap`; if there are too few, `lost` is
+/// left unchanged and the result is `None`.
 pub(crate) fn take(
     lost: &mut BTreeSet<(u32, usize)>,
     inserted: impl Iterator<Item = u32>,
@@ -197,8 +201,8 @@ pub(crate) fn take(
 }
 
 impl Facts {
-    /// The facts where every value that was left was taken as early as any removal of unknown result allows. `None`
-    /// where there is nothing to take.
+    /// The facts under the assumption that every leftover value was taken as early as any removal with an unknown
+    /// result allows. `None` if there is no such value or no such removal.
     pub(crate) fn all_taken(&self) -> Option<Facts> {
         let first = *self.lost.first()?;
         if !self.spans.iter().any(|span| self.left(span)) {

@@ -1,15 +1,15 @@
 //! Counts of the critical values in each class of gaps.
 
-/// Counts over a range of classes that are lowered range by range. Which class is at zero is found in logarithmic time.
+/// A count for each class, with range decrements. Finds a class whose count is zero in logarithmic time.
 ///
-/// A tree of minima in which each node holds its minimum less its parent's share, so that a change of a range
-/// touches two paths (after the segment trees of Bentley 1977, bottom up).
+/// A min segment tree (after Bentley 1977, bottom up) in which each node stores its minimum relative to its parent's,
+/// so that a range update touches only two paths.
 pub(crate) struct Layers {
     leaves: usize,
     nodes: Vec<i32>,
 }
 
-/// Above every count.
+/// Larger than every count. Marks padding and the classes already returned.
 const PASSED: i32 = i32::MAX / 4;
 
 impl Layers {
@@ -25,7 +25,7 @@ impl Layers {
         layers
     }
 
-    /// Moves what both children share to their parent.
+    /// Moves the minimum of the two children up into their parent.
     fn settle(&mut self, node: usize) {
         let shared = self.nodes[2 * node].min(self.nodes[2 * node + 1]);
         self.nodes[2 * node] -= shared;
@@ -41,7 +41,7 @@ impl Layers {
         }
     }
 
-    /// Takes one layer off the classes from `first` to the one before `end`, of which there is at least one.
+    /// Decrements the counts of the classes in `first..end`, which must not be empty.
     pub(crate) fn lower(&mut self, first: usize, end: usize) {
         let (mut low, mut high) = (first + self.leaves, end + self.leaves);
         while low < high {
@@ -59,7 +59,7 @@ impl Layers {
         self.settle_above(end - 1 + self.leaves);
     }
 
-    /// A class without a layer that was not given before.
+    /// Returns a class whose count is zero and that has not been returned before.
     pub(crate) fn next_bare(&mut self) -> Option<usize> {
         if self.nodes[1] > 0 {
             return None;
@@ -74,19 +74,19 @@ impl Layers {
     }
 }
 
-/// Ranges of classes, from which those that hold a class are taken.
+/// A set of ranges of classes that supports removing a range that contains a given class.
 pub(crate) struct Ranges {
-    /// In ascending order.
+    /// The first class of each range, in ascending order.
     firsts: Vec<u32>,
-    /// Level by level, the last class of each range, and the largest of each [`FAN`] entries of the level before. Plus
-    /// one; 0 where the range was taken.
+    /// Level 0 holds the last class of each range plus one, or 0 if the range was removed. Each higher level holds the
+    /// maximum of each group of [`FAN`] entries of the level below.
     levels: Vec<Vec<u32>>,
 }
 
 const FAN: usize = 16;
 
 impl Ranges {
-    /// From first and last classes, in ascending order of the first.
+    /// Builds the set from each range's first and last class, sorted by first class.
     pub(crate) fn new(firsts: Vec<u32>, lasts: impl Iterator<Item = u32>) -> Ranges {
         let mut levels: Vec<Vec<u32>> = vec![lasts.map(|last| last + 1).collect()];
         while let Some(level) = levels.last().filter(|level| level.len() > 1) {
@@ -96,7 +96,7 @@ impl Ranges {
         Ranges { firsts, levels }
     }
 
-    /// Takes a range that holds `class`, and returns its number.
+    /// Removes a range that contains `class`, and returns its index.
     pub(crate) fn take(&mut self, class: u32) -> Option<usize> {
         let count = self.firsts.partition_point(|&first| first <= class);
         let at = self.before(count, class)?;
@@ -107,7 +107,7 @@ impl Ranges {
     /// The last of the first `count` ranges that reaches `class`.
     fn before(&self, count: usize, class: u32) -> Option<usize> {
         let (mut level, mut end) = (0, count);
-        // Up, until the entries before `end` in the same group have one; then down again.
+        // Climb until the entries before `end` in the same group include a match, then descend to it.
         let mut at = loop {
             let begin = (end.checked_sub(1)?) / FAN * FAN;
             let group = self.levels.get(level)?.get(begin..end)?;

@@ -1,17 +1,17 @@
 //! Linearizability of queues, stacks, priority queues and sets in near-linear time.
 //!
-//! Where each value is inserted at most once, what was removed says when it must have been there, and there is an order
-//! exactly if a few patterns are absent. [`queue`] needs linear time (Henzinger, Sezgin & Vafeiadis, CONCUR 2013),
-//! [`stack`] and [`priority`] O(n log n) (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581), and [`set`] judges a set one
-//! element after the other. Each module says why it is right, and what becomes of operations that found nothing
-//! and of those whose outcome is unknown.
+//! If each value is inserted at most once, each removal identifies its insertion, and the history is linearizable if
+//! and only if a few patterns are absent. [`queue`] takes linear time (Henzinger, Sezgin & Vafeiadis, CONCUR 2013),
+//! [`stack`] and [`priority`] take O(n log n) (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581), and [`set`] checks each
+//! element separately. Each module argues its correctness, and explains how it treats "empty" results and unknown
+//! outcomes.
 //!
-//! What the engines cannot tell goes to the general search of [`Linearizable`](crate::Linearizable): values
-//! that were inserted more than once, unless the others show a violation or a guess tells the [`copies`] apart; peeks
-//! of queues and stacks; reads of whole sets; and removals of unknown result of stacks and priority queues where
-//! neither of the bounds in [`priority`] decides.
+//! Cases that these engines cannot decide go to the general search of [`Linearizable`](crate::Linearizable): values
+//! that were inserted more than once, unless the other values show a violation or a guess distinguishes the [`copies`];
+//! peeks at queues and stacks; reads of whole sets; and removals with unknown results from stacks and priority queues,
+//! if neither of the bounds in [`priority`] decides.
 //!
-//! A witness holds all operations on the fewest values that fail by themselves: no value can be left out.
+//! A witness holds all operations on a minimal set of values that is illegal by itself: no value can be left out.
 
 mod copies;
 mod decision;
@@ -43,14 +43,14 @@ use crate::model::CollectionKind as Kind;
 use crate::prefilled::prefilled;
 use crate::{Anomaly, Budget, Checker, History, Valid, Verdict};
 
-/// Anomalies that are explained; further ones are counted.
+/// The maximum number of anomalies to explain. Further ones are only counted.
 const EXPLAINED_MAX: usize = 8;
 
-/// Bytes that a check takes for each event of the history: of its pairs, its operations, the numbers and the spans of
-/// its values, and what an engine needs besides.
+/// The memory that a check needs per event of the history: for event pairs, operations, value numbers and spans, and
+/// the engine's working data.
 const BYTES_PER_EVENT: usize = 64;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "linearizable-queue",
@@ -162,7 +162,7 @@ impl Collection {
         Collection { independent: true, ..self }
     }
 
-    /// The same where the history has keys.
+    /// Like [`Collection::independent`] if `keyed` is true.
     pub(super) fn keyed(self, keyed: bool) -> Collection {
         Collection { independent: keyed, ..self }
     }
@@ -220,7 +220,7 @@ impl Checker for Collection {
     }
 }
 
-/// Facts of a queue, a stack or a priority queue, and what its engine says.
+/// Computes the facts of a queue, a stack or a priority queue, and its engine's decision.
 fn judge_container(kind: Kind, object: &Object) -> (Facts, Decision) {
     let facts = Facts::new(kind, object);
     let decision = match kind {
@@ -232,18 +232,18 @@ fn judge_container(kind: Kind, object: &Object) -> (Facts, Decision) {
     (facts, decision)
 }
 
-/// What was found on one collection.
+/// The result for one collection.
 #[derive(Default)]
 struct Outcome {
     anomalies: Vec<Anomaly>,
-    /// Anomalies that are not explained.
+    /// The number of further anomalies, which are not explained.
     more: usize,
     /// Why it is undecided, and whether a search was needed.
     undecided: Option<String>,
     searched: bool,
 }
 
-/// Judges one collection after the other.
+/// The context for checking the collections one at a time.
 struct Judge<'a> {
     collection: &'a Collection,
     explainer: &'a Explainer<'a>,
@@ -279,7 +279,7 @@ impl Judge<'_> {
         outcome
     }
 
-    /// Whether one of a few guesses tells repeated values apart so that the history is legal.
+    /// Whether the history is legal under one of a few guesses about which copy of a repeated value each removal took.
     fn copies_are_legal(&self, kind: Kind, object: &Object) -> bool {
         const GUESSES: usize = 32;
         let Ok(_copy) = self.budget.lease(object.ops.len() * 2 * BYTES_PER_EVENT) else { return false };
@@ -318,7 +318,7 @@ impl Judge<'_> {
     }
 }
 
-/// What was found on all collections.
+/// The combined results for all collections.
 #[derive(Default)]
 struct Tally {
     keys: usize,

@@ -15,35 +15,35 @@ use crate::{Budget, History, Type};
 /// The end of an operation that never returned.
 pub(crate) const NEVER: u32 = u32::MAX;
 
-/// Events between two looks at the clock.
+/// The number of events between two budget checks.
 const EVENTS_PER_ASK: usize = 1 << 16;
 
-/// What an operation did.
+/// The effect or observation of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Act {
-    /// It inserts the value; of a set: where it may have been in it already, unless it returned `true`.
+    /// Inserts the value. In a set, the value may already be present unless the operation returned `true`.
     Insert,
-    /// It removed the value; of a set: where it was in it.
+    /// Removed the value. In a set, removes the value if it is present.
     Remove,
-    /// It removed whatever was next, or nothing: nobody knows.
+    /// A removal with an unknown result: it removed the next value, or nothing.
     RemoveAny,
-    /// It found nothing.
+    /// Found the collection empty.
     Empty,
-    /// It found that the value is next.
+    /// Saw that the value is next.
     Peek,
-    /// Of a set: it removed the value, which was in it.
+    /// Sets only: removed the value, which was present.
     RemovePresent,
-    /// Of a set: it found the value in it.
+    /// Sets only: found the value present.
     Present,
-    /// Of a set: it did not find the value in it.
+    /// Sets only: found the value absent.
     Absent,
-    /// Of a set: it found just some values.
+    /// Sets only: read the whole set.
     Read,
 }
 
-/// An operation. Its times are positions: it takes effect in a *gap*, where gap `g` follows position `g`, from gap
-/// `start` to gap `end - 1`.
+/// An operation. `start` and `end` are positions in the order of events, and *gap* `g` is the interval after position
+/// `g`. The operation takes effect in one of the gaps from `start` to `end - 1`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Op {
     pub(crate) start: u32,
@@ -60,9 +60,9 @@ pub(crate) struct Object {
     /// Number of positions, and of values.
     pub(crate) len: u32,
     pub(crate) values: u32,
-    /// Of a priority queue: the value of each number, negated where the greatest comes first.
+    /// Priority queues only: the priority of each value number, negated if the greatest comes first.
     pub(crate) priorities: Vec<i128>,
-    /// The event at each position, where that is not its number.
+    /// The event index at each position; `None` if positions equal event indices.
     events: Option<Vec<u32>>,
     names: Interner,
 }
@@ -73,7 +73,7 @@ impl Object {
         self.events.as_ref().map_or(position, |events| events[position as usize]) as usize
     }
 
-    /// The operations that are wanted, with times and values numbered anew.
+    /// A copy with only the `wanted` operations, with times and values renumbered.
     pub(crate) fn only(&self, mut wanted: impl FnMut(usize, &Op) -> bool) -> Object {
         let kept = self.ops.iter().enumerate().filter(|&(at, op)| wanted(at, op)).map(|(_, op)| *op);
         let mut object = Object { key: self.key, ops: kept.collect(), ..Object::default() };
@@ -110,7 +110,7 @@ impl Object {
 /// The collections of a history, and the numbers of their keys.
 ///
 /// # Errors
-/// An operation that the collection does not have, with its event's index; or a spent budget.
+/// If the collection does not support an operation (the error names the event), or the budget is exhausted.
 pub(crate) fn objects(
     kind: Kind,
     independent: bool,
@@ -178,11 +178,11 @@ impl Object {
     }
 }
 
-/// An act, and the value that it has to do with.
+/// An [`Act`] and its value, if it has one.
 pub(crate) type Decoded<'a> = (Act, Option<Raw<'a>>);
 
 impl Kind {
-    /// What a call did; `None` where it says nothing.
+    /// Decodes a call; `None` if it has no effect and reveals nothing.
     pub(crate) fn decode<'a>(self, call: &RawCall<'a>) -> Result<Option<Decoded<'a>>, String> {
         if self == Kind::Set {
             return Ok(RawSetOp::of(call)?.map(|op| match op {
@@ -210,7 +210,7 @@ impl Kind {
 
 #[cfg(test)]
 impl Object {
-    /// From operations in the order of their invocations; the value of a priority queue is its priority.
+    /// Builds an object from operations in invocation order. In a priority queue, each value is its own priority.
     pub(crate) fn of(ops: Vec<Op>, len: u32, values: u32) -> Object {
         let priorities = (0..i128::from(values)).collect();
         Object { ops, len, values, priorities, ..Object::default() }

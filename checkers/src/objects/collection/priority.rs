@@ -1,16 +1,16 @@
 //! Priority queues whose values are distinct, in O(n log n) (Lee & Mathur, "Efficient decrease-and-conquer
 //! linearizability monitoring", OOPSLA 2025, section 5).
 //!
-//! A value can be polled or seen in a gap exactly if no value that comes before it is critical there: the queue
-//! can then be empty of all such values (see `cover.rs`; the proof is the same). So the values are taken in the order
-//! of their priority, and the critical gaps of those taken are united: each operation must have a gap outside the
-//! union. That nothing is found is what comes last of all. A value that was seen is critical from the first such end to
-//! the last such start.
+//! A value can be polled or peeked at in a gap if and only if no value of higher priority is critical there, because
+//! the queue can then be free of all such values (the proof is the same as in `empty_results.rs`). So the values are
+//! processed in order of priority while their critical gaps are collected in a union, and each operation must have a
+//! gap outside that union. An "empty" result counts as the lowest priority. A value that was peeked at is critical from
+//! the earliest end of its peeks to their latest start.
 //!
-//! **Polls of unknown result.** Which value each took decides which gaps are critical, and no order of choice is always
-//! right. So three questions are asked: whether the history is legal if they took nothing, which makes it legal;
-//! whether it is illegal even if each value that was left was taken as early as any could, which makes it illegal; and
-//! whether it is legal if each poll takes what is in the way when something is. If that fails too, a search must tell.
+//! **Polls with unknown results.** The critical gaps depend on which value each such poll took, and no greedy choice is
+//! always right. So three tests are made. If the history is legal when these polls take nothing, it is legal. If it is
+//! illegal even when every leftover value is taken as early as any poll could take it, it is illegal. If it is legal
+//! when the polls take values as these block other operations, it is legal. Otherwise a search must decide.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use super::empty_results::{chain, overlapping};
 use super::facts::{Facts, Span, take};
 use super::object::Object;
 
-/// Gaps that are tried for one operation before a search must tell.
+/// The number of gaps to try for one operation before falling back to a search.
 const TRIES: usize = 64;
 
 pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
@@ -37,7 +37,7 @@ pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     }
 }
 
-/// The first operation without a gap, and the values that are in its way.
+/// The first operation that has no possible gap, and the values that block it.
 fn violation(facts: &Facts, object: &Object) -> Option<Found> {
     let mut union = Union::new(facts.end);
     let priority = |value: u32| object.priorities[value as usize];
@@ -63,13 +63,13 @@ fn violation(facts: &Facts, object: &Object) -> Option<Found> {
     Some(Found { values: way(op.start, op.end - 1, &|_, _| true), observations: vec![at] })
 }
 
-/// Gaps of which one must be outside the union of what comes before.
+/// A range of gaps, one of which must be outside the critical gaps of all values of higher priority.
 struct Check {
     value: u32,
     first: u32,
     last: u32,
-    /// The operation that saw the value; none for the one that removed it, which is there for every value. What is left
-    /// has no gaps.
+    /// The peek being checked, or `None` for the removal. Every value has a removal check; that of a leftover value has
+    /// an empty range.
     peek: Option<u32>,
 }
 
@@ -96,7 +96,7 @@ fn checks(facts: &Facts, object: &Object) -> impl Iterator<Item = Check> {
     })
 }
 
-/// The facts where each poll of unknown result took a value that is in the way of an operation, as they come.
+/// The facts under a greedy assignment in which polls with unknown results take the values that block other operations.
 fn taken_from_the_way(facts: &Facts, object: &Object) -> Option<Facts> {
     let mut taken = facts.clone();
     let mut lost: BTreeSet<(u32, usize)> = facts.lost.iter().copied().zip(0..).collect();
@@ -124,7 +124,8 @@ fn taken_from_the_way(facts: &Facts, object: &Object) -> Option<Facts> {
     Some(taken)
 }
 
-/// Lets polls of unknown result take what is in the way in the first gap where there are enough of them.
+/// Finds the first gap in which there are enough polls with unknown results to take all blocking values, and assigns
+/// those polls.
 fn clear_a_gap(
     first: u32,
     last: u32,
@@ -161,18 +162,19 @@ fn clear_a_gap(
     None
 }
 
-/// A union of ranges of gaps that only grows: each gap points towards the next one outside.
+/// A growing union of ranges of gaps, as a union-find structure: each gap points towards the next gap outside the
+/// union.
 struct Union {
     next: Vec<u32>,
 }
 
 impl Union {
-    /// Of gaps up to `end`, and the one after them, which stays outside.
+    /// An empty union over the gaps up to `end`, plus a sentinel gap that always stays outside.
     fn new(end: u32) -> Union {
         Union { next: (0..end + 3).collect() }
     }
 
-    /// The first gap from `gap` on that is outside.
+    /// The first gap at or after `gap` that is outside the union.
     fn open(&mut self, gap: u32) -> u32 {
         let mut at = gap as usize;
         while self.next[at] as usize != at {

@@ -1,21 +1,22 @@
 //! Queues whose values are distinct, in linear time.
 //!
-//! Without operations that found nothing and without crashes a history is illegal exactly if a value was dequeued
-//! twice, from nowhere or before it was enqueued, or if two values show a *FIFO violation*: `x` was enqueued before
-//! `y`, and `y` was dequeued before `x` or `x` never was (Henzinger, Sezgin & Vafeiadis, "Aspect-oriented
-//! linearizability proofs", CONCUR 2013; Bouajjani, Emmi, Enea & Hamza, ICALP 2015). A sweep finds the second: among
-//! the values that were enqueued before `y` only the one whose dequeue began last matters.
+//! Without "empty" results and crashes, a history is illegal if and only if a value was dequeued twice, without being
+//! enqueued, or before it was enqueued, or if two values show a *FIFO violation*: `x` was enqueued before `y`, and `y`
+//! was dequeued before `x` or `x` never was (Henzinger, Sezgin & Vafeiadis, "Aspect-oriented linearizability proofs",
+//! CONCUR 2013; Bouajjani, Emmi, Enea & Hamza, ICALP 2015). One sweep finds FIFO violations: among the values enqueued
+//! before `y`, only the one whose dequeue began last matters.
 //!
-//! **Removals of unknown result.** One that began at `c` may take any value that nobody else dequeued, at any time
-//! after `c`. Such a value `v` has a deadline: the end of the first dequeue among values enqueued after it. Nothing
-//! else constrains it, for a dequeue that never returns precedes nothing. A removal that began at `c` serves every
-//! deadline after `c`, so enough removals exist exactly if, for every time `T`, no more deadlines than removals lie
-//! before `T` (Hall).
+//! **Removals with unknown results.** Such a removal that began at `c` may take any leftover value (one that no other
+//! dequeue returned) at any time after `c`. A leftover value has a deadline: the end of the first dequeue among values
+//! enqueued after it. Nothing else constrains it, because a dequeue that never returns precedes nothing. A removal that
+//! began at `c` can meet any deadline after `c`. So, by Hall's theorem, there are enough removals if and only if, for
+//! every time `T`, there are no more deadlines than removals before `T`.
 //!
-//! **With operations that found nothing as well**, one in gap `g` gives the deadline `g` to all values that were left
-//! and enqueued by `g`. That needs as many removals before `g`; and that is enough: the deadlines grow in the order
-//! of the enqueues, so if a value enqueued after `g` has a deadline before some `T`, all values enqueued before `g`
-//! have one too, and the count at `T` is the same without the empty result; if there is none, it is that at `g`.
+//! **With "empty" results as well.** An "empty" result in gap `g` imposes the deadline `g` on all leftover values
+//! enqueued by `g`. That requires as many removals before `g`, which is also sufficient. Deadlines grow in enqueue
+//! order, so if a value enqueued after `g` has a deadline before some `T`, so do all values enqueued before `g`, and
+//! the count at `T` is the same as without the empty result. If there is no such value, the count is the same as at
+//! `g`.
 
 use super::decision::{Decision, Found};
 use super::empty_results::{empty, false_empty};
@@ -35,11 +36,11 @@ pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     if facts.peeks.is_empty() { Decision::Legal } else { Decision::Unsure }
 }
 
-/// Values of which the first was enqueued before the second was, and dequeued after it or never.
+/// Finds two values such that the first was enqueued before the second, but dequeued after it or never.
 fn overtaken(facts: &Facts, object: &Object) -> Option<(u32, u32)> {
     let mut enqueued = vec![NEVER; facts.end as usize + 1];
     for (value, span) in (0..).zip(&facts.spans) {
-        // What a removal of unknown result may have taken has a deadline instead.
+        // Skip values that a removal with an unknown result may have taken: they are checked by their deadlines.
         if span.known() && (facts.lost.is_empty() || !facts.left(span)) {
             enqueued[span.inserted as usize] = value;
         }
@@ -62,8 +63,8 @@ fn overtaken(facts: &Facts, object: &Object) -> Option<(u32, u32)> {
     None
 }
 
-/// Values that had to be dequeued by some time and were not, more of them than removals of unknown result began by
-/// then, with the values that were dequeued before them.
+/// Finds leftover values that had to be dequeued by some time and that outnumber the removals with unknown results
+/// begun by then. Returns them together with the values that overtook them.
 fn too_few_removals(facts: &Facts, object: &Object) -> Option<Vec<u32>> {
     if facts.lost.is_empty() {
         return None;

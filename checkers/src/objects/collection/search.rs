@@ -8,7 +8,7 @@ use crate::history::Pairs;
 use crate::model::{Model, PriorityQueue, Queue, RawCall, Set, SetOp, Stack};
 use crate::{Budget, History, Linearizable, Verdict};
 
-/// A set whose elements are judged one by one: without reads of the whole.
+/// A set whose elements are checked separately. Does not support reads of the whole set.
 struct ByElement;
 
 impl Model for ByElement {
@@ -36,7 +36,8 @@ impl Model for ByElement {
     }
 }
 
-/// The verdict of the general engines on some operations of a collection. Events have the numbers of the whole history.
+/// Runs the general search on the `wanted` operations of a collection. Event indices in the verdict refer to the whole
+/// history.
 pub(crate) fn search(
     collection: &Collection,
     object: &Object,

@@ -1,31 +1,33 @@
 //! Sets, element by element, in linear time where each element was added and removed at most once.
 //!
-//! The operations on different elements do not depend on each other, so a set is linearizable exactly if each element
-//! is (Herlihy & Wing 1990, locality). An element is out of the set, then in it from its addition to its removal, then
-//! out. What found it in there pulls the addition to before the first end of such an operation and the removal to after
-//! the last start of one. Within these limits a late addition and an early removal are best for what did not
-//! find it; where the limits let them meet, the element is in for a single gap, and all that found it are in that gap.
+//! Operations on different elements are independent, so a set is linearizable if and only if each element is (Herlihy &
+//! Wing 1990, locality). An element is absent, then present from its addition to its removal, then absent again. The
+//! operations that found it present force the addition to precede their earliest end, and the removal to follow their
+//! latest start. Within these limits, a late addition and an early removal are best for the operations that found it
+//! absent. If the limits let the two meet, the element is present for a single gap, in which all operations that found
+//! it take effect.
 //!
-//! Three cases are tried: the removal follows the addition; it came before it and changed nothing, or has not
-//! taken effect; or the addition has not. Elements that were added or removed more than once are for a search.
+//! Three cases are tried: the removal follows the addition; the removal had no effect, because it preceded the addition
+//! or never happened; or the addition never happened. Elements that were added or removed more than once are left to a
+//! search.
 
 use super::object::{Act, NEVER, Object, Op};
 
-/// What is known of an element.
+/// A summary of the operations on one element.
 #[derive(Clone, Copy, Debug)]
 struct Element {
     adding: u32,
     added: u32,
     removing: u32,
     removed: u32,
-    /// Whether the removal found it there.
+    /// Whether the removal reported that the element was present.
     was_there: bool,
     /// Added or removed more than once.
     repeated: bool,
-    /// Of operations that found it: the first end and the last start.
+    /// The earliest end and the latest start of the operations that found the element present.
     found_end: u32,
     found_start: u32,
-    /// Operations that did not find it, which exclude the first case and the second; or [`NEVER`].
+    /// For each of the first two cases, an operation that rules it out by finding the element absent, or [`NEVER`].
     against: [u32; 2],
 }
 
@@ -41,15 +43,15 @@ const UNKNOWN: Element = Element {
     against: [NEVER; 2],
 };
 
-/// What a set's operations amount to.
+/// The result of checking a set element by element.
 #[derive(Debug, Default)]
 pub(crate) struct Judged {
-    /// For elements that are not linearizable: operations that show it, none of which can be left out but additions and
-    /// removals.
+    /// For each element that is not linearizable, the operations that prove it. Apart from additions and removals, none
+    /// can be left out.
     pub(crate) illegal: Vec<Vec<u32>>,
-    /// Elements for a search.
+    /// Elements that were added or removed more than once, and so need a search.
     pub(crate) repeated: Vec<u32>,
-    /// Whether the set was read as a whole, which is for a search too.
+    /// Whether the set was read as a whole, which also needs a search.
     pub(crate) read: bool,
 }
 
@@ -114,12 +116,12 @@ fn elements(ops: &[Op], values: usize) -> Vec<Element> {
 }
 
 impl Element {
-    /// The last gap in which it can be added, where it is.
+    /// The last gap in which the addition, if any, can take effect.
     fn last_add(&self) -> u32 {
         (self.added - 1).min(self.found_end.saturating_sub(1))
     }
 
-    /// The first gap in which it can be removed, where it is.
+    /// The first gap in which the removal, if any, can take effect.
     fn first_remove(&self) -> u32 {
         self.removing.max(self.found_start)
     }
@@ -137,7 +139,7 @@ impl Element {
     }
 }
 
-/// The operations that show that an element is not linearizable, of all those on it.
+/// Selects, from all operations on an element, those that prove that it is not linearizable.
 fn core(object: &Object, ops: Vec<u32>, element: &Element) -> Vec<u32> {
     let op = |at: u32| object.ops[at as usize];
     let mut kept: Vec<u32> = ops

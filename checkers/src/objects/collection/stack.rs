@@ -1,16 +1,17 @@
 //! Stacks whose values are distinct, in O(n log n), after the decrease-and-conquer of Lee & Mathur (OOPSLA 2025,
 //! section 5).
 //!
-//! A value whose push and pop overlap can be pushed and popped in one gap, whatever else is there. Of the others,
-//! some value must be pushed onto an empty stack and popped when nothing is above it. That is possible exactly if its
-//! push and its pop each have a gap where no value is critical: the stack can be empty there (see `cover.rs`), and
-//! between the two the value lies below all others. Such a value is taken away, which lowers the count of
-//! critical values in its gaps, and so on: the history is legal exactly if all can be taken. What stays has no bottom.
+//! A value whose push and pop overlap can be pushed and popped in one gap, regardless of the other values. Among the
+//! rest, some value must be pushed onto an empty stack and popped when nothing is above it. That is possible if and
+//! only if its push and its pop each have a gap in which no value is critical: the stack can be empty there (see
+//! `empty_results.rs`), and in between the value is at the bottom. The algorithm repeatedly eliminates such a value,
+//! which lowers the count of critical values in its gaps. The history is legal if and only if all values can be
+//! eliminated; otherwise none of the remaining values can be at the bottom.
 //!
-//! Gaps between two critical ends are alike; they form a class. Each class falls to zero once, and each push or
-//! pop is taken once, by the first such class that it has.
+//! The gaps between two consecutive endpoints of critical ranges are equivalent, and form a *class*. The count of each
+//! class falls to zero once, and each push or pop is processed once, when the first of its classes reaches zero.
 //!
-//! **Pops of unknown result** are treated as those of priority queues are: see `priority.rs`.
+//! **Pops with unknown results** are treated like polls with unknown results: see `priority.rs`.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -33,7 +34,7 @@ pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     if are_enough(facts, object) { legal } else { Decision::Unsure }
 }
 
-/// What fails where removals of unknown result took nothing.
+/// Finds a violation, assuming that removals with unknown results took nothing.
 fn violation(facts: &Facts, object: &Object) -> Option<Found> {
     let untaken = Facts { lost: Vec::new(), ..facts.clone() };
     match false_empty(&untaken, object) {
@@ -42,7 +43,7 @@ fn violation(facts: &Facts, object: &Object) -> Option<Found> {
     }
 }
 
-/// The fewest of these values that fail by themselves: those of one run.
+/// The values of the smallest run. The values of one run are illegal by themselves.
 fn smallest_run(bottomless: &[(u32, u32)]) -> Option<Vec<u32>> {
     let mut sizes: HashMap<u32, usize> = HashMap::new();
     bottomless.iter().for_each(|(run, _)| *sizes.entry(*run).or_default() += 1);
@@ -50,7 +51,8 @@ fn smallest_run(bottomless: &[(u32, u32)]) -> Option<Vec<u32>> {
     Some(bottomless.iter().filter(|(run, _)| *run == smallest).map(|&(_, value)| value).collect())
 }
 
-/// Values none of which can be at the bottom, each with the run of gaps in which some of them are there all the time.
+/// The values that cannot be eliminated, as `(run, value)`. A run is a stretch of gaps in each of which one of these
+/// values is critical.
 fn bottomless(facts: &Facts) -> Vec<(u32, u32)> {
     let critical = || (0u32..).zip(&facts.spans).filter(|(_, span)| span.critical());
     let last_gap = facts.end as usize + 1;
@@ -66,7 +68,7 @@ fn bottomless(facts: &Facts) -> Vec<(u32, u32)> {
     drop(change);
     let class = |gap: u32| classes[gap as usize];
     let mut counts = vec![0i32; class(last_gap as u32) as usize + 2];
-    // Of each push and pop the first and the last class, and its value.
+    // For each push and pop: its first class, its last class and its value.
     let mut ranges: Vec<(u32, u32, u32)> = Vec::new();
     for (value, span) in critical() {
         counts[class(span.inserted) as usize] += 1;
@@ -104,9 +106,9 @@ fn bottomless(facts: &Facts) -> Vec<(u32, u32)> {
     stuck.map(|(value, span)| (run_of[class(span.inserted) as usize], value)).collect()
 }
 
-/// Whether there is an order in which pops of unknown result took some of the values that were left. First go those
-/// that must be gone by some time, the most urgent first, then what is still in the way, as long as something is and a
-/// pop can take it.
+/// Whether a greedy assignment of leftover values to pops with unknown results makes the history legal. Values with a
+/// deadline are assigned first, most urgent first. Then values that still block an operation are assigned, until none
+/// is left or no pop can take one.
 fn are_enough(facts: &Facts, object: &Object) -> bool {
     let mut taken = Facts { lost: Vec::new(), ..facts.clone() };
     let mut lost: BTreeSet<(u32, usize)> = facts.lost.iter().copied().zip(0..).collect();
@@ -138,8 +140,8 @@ fn are_enough(facts: &Facts, object: &Object) -> bool {
     }
 }
 
-/// For values that were left and lie above one that was popped, or were there before nothing was found: by when they
-/// must be gone. In order, and those that were pushed last first.
+/// The deadlines by which leftover values must be popped, because they are above a value that was popped or precede an
+/// "empty" result. Sorted by deadline, with the most recently pushed value first among equals.
 fn deadlines(facts: &Facts, object: &Object) -> Vec<(u32, u32, u32)> {
     const NONE: u32 = u32::MAX;
     let mut left: Vec<u32> = (0..).zip(&facts.spans).filter(|(_, s)| facts.left(s)).map(|(v, _)| v).collect();

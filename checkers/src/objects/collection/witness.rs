@@ -1,4 +1,4 @@
-//! The smallest part of an illegal collection that fails by itself.
+//! Shrinks a violation of a collection to a minimal witness.
 
 use super::Kind;
 use super::decision::{Decision, Found};
@@ -6,31 +6,32 @@ use super::judge_container;
 use super::object::{Act, Object};
 use crate::shrink::without_pieces;
 
-/// Operations that all attempts together may judge, for each one in the part to begin with, and besides.
+/// The work limit for shrinking, in operations checked over all attempts: `WORK_PER_OP` per initial operation, plus
+/// `WORK`.
 const WORK_PER_OP: usize = 64;
 const WORK: usize = 1 << 18;
 
-/// A part of a collection's operations that fails by itself.
+/// A subset of a collection's operations that is illegal by itself.
 pub(crate) struct Core {
     pub(crate) object: Object,
-    /// Whether no value, and no operation that saw what was next, can be left out. Otherwise the budget ran out.
+    /// Whether no value, peek or "empty" result can be left out. False if the budget ran out.
     pub(crate) minimal: bool,
 }
 
-/// What is left out as a whole.
+/// A group of operations that is kept or dropped as a whole.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Unit {
     /// All operations on this value that insert or remove it.
     Value(u32),
-    /// An operation that saw what was next.
+    /// A peek or an "empty" result.
     Observation(u32),
 }
 
-/// Leaves out of what was found whatever it does without.
+/// Shrinks `found` by dropping everything that the violation does not need.
 ///
-/// A legal order stays legal without all operations on a value, or without one that only sees what is next; so what
-/// fails in part fails as a whole. An insertion or a removal alone is never left out: without its removal each value
-/// would seem lost. For the same reason removals of unknown result stay wherever they can matter.
+/// A legal order stays legal without all operations on a value, or without an operation that only observes. So if a
+/// subset is illegal, the whole is too. An insertion or a removal is never dropped alone: without its removal, any
+/// value would seem lost. For the same reason, removals with unknown results are kept wherever they can matter.
 pub(crate) fn core(kind: Kind, object: &Object, found: &Found) -> Core {
     let mut values = found.values.clone();
     values.sort_unstable();
@@ -54,7 +55,7 @@ pub(crate) fn core(kind: Kind, object: &Object, found: &Found) -> Core {
     Core { object: part(&start, &units), minimal }
 }
 
-/// The operations of some units, in ascending order, with removals of unknown result where a value is left.
+/// The operations of these units in ascending order, plus the removals with unknown results if a value is left over.
 fn part(object: &Object, units: &[Unit]) -> Object {
     let mut has_value = vec![false; object.values as usize];
     let mut observed = vec![false; object.ops.len()];

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::model::{Call, Growth, Model, RawCall, RegisterNames, RegisterOp};
 
-/// A model whose objects hold a given value at first, where one is given.
+/// Wraps a specification so that its objects start with `initial`, if that is given.
 pub(crate) struct Begun<'m, M> {
     pub(crate) model: &'m M,
     pub(crate) initial: Option<&'m Value>,

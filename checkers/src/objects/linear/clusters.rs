@@ -1,12 +1,13 @@
 //! Registers whose values are set once each, in near-linear time: Gibbons & Korach ("Testing shared memories", 1997,
 //! section 4), here also with compare-and-set.
 //!
-//! Where each value is set once, a read says which operation it follows. What sets a value and the reads of it form a
-//! *cluster*. In any order that a register allows nothing sets another value between the two, so a cluster is
-//! contiguous; and a cas that replaced a value is next to that value's cluster, so that a chain of cas is one *block*,
-//! in which the clusters stand in the order of the chain. Hence an order of all operations exists exactly if
+//! If each value is set once, a read identifies the operation that it follows. The *setter* of a value (a write or a
+//! cas) and the reads of that value form a *cluster*. In a legal order no other value is set between a setter and its
+//! reads, so a cluster is contiguous. A cas directly follows the cluster of the value that it replaced, so a chain of
+//! cas operations forms one *block*, with its clusters in chain order. Hence a legal order of all operations exists if
+//! and only if
 //!
-//! 1. every block has one that respects real time: no operation ends before one of an earlier group of its block
+//! 1. every block can be ordered in real time: no operation ends before one of an earlier group of its block
 //!    begins, where the groups are the setter, its reads, the next setter, its reads …;
 //! 2. the blocks can be ordered. Block A must precede B where some operation of A ends before one of B begins: where
 //!    A's first end `a.end` is before B's last start `b.start`. This relation is acyclic exactly if no two blocks must
@@ -16,17 +17,18 @@
 //! Two blocks must precede each other exactly if their zones, from the first end to the last start, overlap, or if one
 //! ends after all its starts and lies inside the other's zone.
 //!
-//! Crashed setters may be left out where nobody observed their values but crashed setters that are left out too: every
-//! order stays legal without them. Other crashed setters have no end.
+//! A crashed setter may be left out if its value was observed by nothing except crashed setters that are also left out:
+//! every order stays legal without them. Other crashed setters have no end time.
 
 use super::meter::Limit;
 use crate::Budget;
 use crate::gallop::partition_near;
 
-/// A time that never comes, and no cluster.
+/// Means "never" as a time, and "none" as a cluster index.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// What sets a value, and the reads of it. Times are positions in the history from 1 up; 0 is before it.
+/// The setter of a value and the reads of that value. Times are positions in the history, counted from 1; 0 is before
+/// the first event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cluster {
     pub(crate) object: u32,
@@ -43,17 +45,17 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Of a value that nobody set yet.
+    /// The cluster of a value that has no setter yet.
     pub(crate) fn new(object: u32) -> Cluster {
         Cluster { object, from: NONE, called: NONE, returned: NONE, first_end: NONE, last_start: 0 }
     }
 
-    /// Of the initial value.
+    /// The cluster of the initial value.
     pub(crate) fn initial(object: u32) -> Cluster {
         Cluster { called: 0, returned: 0, ..Cluster::new(object) }
     }
 
-    /// One more read.
+    /// Adds a read to the cluster.
     #[inline]
     pub(crate) fn read(&mut self, called: u32, returned: u32) {
         self.first_end = self.first_end.min(returned);
@@ -75,7 +77,7 @@ struct Zone {
 impl Zone {
     const EMPTY: Zone = Zone { end: NONE, start: 0 };
 
-    /// With a cluster that comes after what is in it; nothing if that cannot respect real time.
+    /// Extends the zone by the block's next cluster. Returns `None` if that order contradicts real time.
     #[inline]
     fn with(self, cluster: &Cluster) -> Option<Zone> {
         let start = self.start.max(cluster.called);
@@ -88,9 +90,9 @@ impl Zone {
 /// Bytes that [`illegal`] takes for each cluster.
 pub(crate) const BYTES_PER_CLUSTER: usize = size_of::<Zone>() + size_of::<(u32, Zone)>() + 8;
 
-/// For each of so many objects whether its operations have no order.
+/// For each object, whether its operations have no legal order.
 ///
-/// Clusters that need not be in one are taken out.
+/// Clears the setters of clusters that need not appear in an order.
 pub(crate) fn illegal(clusters: &mut [Cluster], objects: usize, budget: &Budget) -> Result<Vec<bool>, Limit> {
     let mut illegal = vec![false; objects];
     let chained = clusters.iter().any(|cluster| cluster.from != NONE);
@@ -120,14 +122,14 @@ pub(crate) fn illegal(clusters: &mut [Cluster], objects: usize, budget: &Budget)
     Ok(illegal)
 }
 
-/// Whether somebody observed the value of this cluster.
+/// Whether any operation observed the value of this cluster.
 fn used(at: usize, clusters: &[Cluster], next: &[u32]) -> bool {
     clusters[at].last_start > 0 || next.get(at).is_some_and(|&next| next != NONE)
 }
 
-/// For each cluster the one that replaced it. Takes out what crashed and nobody observed.
+/// For each cluster, the cluster that replaced it. Clears crashed setters whose values were never observed.
 fn chain(clusters: &mut [Cluster], illegal: &mut [bool]) -> Vec<u32> {
-    // What returned, what was read and what was replaced by one of these must be in an order.
+    // A cluster is needed if its setter returned, its value was read, or a needed cluster replaced it.
     let mut needed = vec![false; clusters.len()];
     for (mut at, cluster) in clusters.iter().enumerate() {
         let observed = cluster.returned != NONE || cluster.last_start > 0;
@@ -144,7 +146,7 @@ fn chain(clusters: &mut [Cluster], illegal: &mut [bool]) -> Vec<u32> {
     }
     let mut next = vec![NONE; clusters.len()];
     for (at, cluster) in clusters.iter().enumerate().filter(|(_, cluster)| cluster.from != NONE) {
-        // A value that is replaced never comes back: two cannot replace it, and nobody can one that nobody set.
+        // A replaced value never comes back, so only one cas can replace it, and only if it was set.
         let before = &mut next[cluster.from as usize];
         illegal[cluster.object as usize] |= *before != NONE || !clusters[cluster.from as usize].set();
         *before = at as u32;
@@ -152,7 +154,8 @@ fn chain(clusters: &mut [Cluster], illegal: &mut [bool]) -> Vec<u32> {
     next
 }
 
-/// The zone of the block that begins with this cluster, where it can be ordered, and how many clusters it has.
+/// The zone of the block that begins with cluster `root` (`None` if the block cannot be ordered), and its number of
+/// clusters.
 #[inline]
 fn block(root: usize, clusters: &[Cluster], next: &[u32]) -> (Option<Zone>, usize) {
     let (mut zone, mut length) = (Some(Zone::EMPTY), 0);
@@ -168,7 +171,8 @@ fn block(root: usize, clusters: &[Cluster], next: &[u32]) -> (Option<Zone>, usiz
     }
 }
 
-/// Convicts the objects whose clusters are in no block: they replace each other in a circle.
+/// Marks objects as illegal if they have clusters that are in no block, which means that these replace each other in a
+/// cycle.
 fn unplaced(clusters: &[Cluster], next: &[u32], illegal: &mut [bool]) {
     let mut placed = vec![false; clusters.len()];
     for (root, _) in clusters.iter().enumerate().filter(|(_, cluster)| cluster.set() && cluster.from == NONE)
@@ -188,9 +192,10 @@ fn unplaced(clusters: &[Cluster], next: &[u32], illegal: &mut [bool]) {
 
 /// The zones of blocks, by object.
 struct Zones {
-    /// Those whose first end comes first: object by object. The others fit into any moment.
+    /// The zones whose first end precedes their last start, grouped by object. The other blocks fit into a single
+    /// instant.
     forward: Vec<Zone>,
-    /// Where each object's lie: begin, and end as far as it is filled.
+    /// Each object's range in `forward`: its beginning, and the end of the filled part.
     ranges: Vec<(u32, u32)>,
     backward: Vec<(u32, Zone)>,
 }

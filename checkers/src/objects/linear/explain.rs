@@ -17,15 +17,15 @@ use crate::model::{Call, Model, Operation, RawCall, RegisterOp, Symbol, Values};
 use crate::operations::operation;
 use crate::{Anomaly, Budget, History};
 
-/// Pending operations that a proof names.
+/// The maximum number of pending operations that a proof lists.
 const PENDING_MAX: usize = 8;
 
-/// Operations of an order that are named: its last ones.
+/// The maximum number of operations to show from the end of an order.
 const ORDER_MAX: usize = 6;
 
-/// The questions that sentences ask of a model.
+/// The parts of a specification that are needed to describe anomalies.
 pub(crate) trait Wording: Sync {
-    /// The call in words.
+    /// A description of the call.
     fn words(&self, call: &Call) -> String;
 
     /// The object that the call acts on, where the model partitions.
@@ -62,13 +62,13 @@ pub(crate) struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// The anomaly of a key on which no order passes the return that the engine reached.
+    /// The anomaly for a key on which the engine found no order that gets past the return it reached.
     pub(crate) fn anomaly(&self, part: &Part<'_>, report: &Report) -> Anomaly {
         let problem = &part.problem;
         let Step::Return(blocked) = problem.steps[report.reached] else {
             unreachable!("a search fails at a return");
         };
-        // A misread convicts whatever the others did, so it is a core.
+        // A misread is a violation regardless of the other operations, so it is already a core.
         let misread = misread::find(problem, blocked as usize);
         let core = match &misread {
             Some(misread) => Core { kept: misread.core(), minimal: true },
@@ -120,7 +120,7 @@ impl Explainer<'_> {
         format!("{}: {why}, or test fewer operations a key; {decided}", subject(part))
     }
 
-    /// How many events of the history come before the one that is not decided, or that no order passes.
+    /// The number of events before the first return that is undecided, or that no order gets past.
     pub(crate) fn decided_events(&self, part: &Part<'_>, report: &Report) -> usize {
         let next = part.problem.steps.get(report.legal..).into_iter().flatten();
         let mut returns = next.filter_map(|step| if let Step::Return(at) = step { Some(*at) } else { None });
@@ -175,10 +175,11 @@ impl Explainer<'_> {
         steps
     }
 
-    /// The longest order of a core that fits, and why none of its other operations can come next.
+    /// Describes the longest legal order of a core's operations, and why none of the remaining ones can come next.
     fn longest(&self, problem: &Problem<'_>, core: &[usize]) -> Vec<String> {
         let all = witness::with_sources(problem, core, longest::OPS_MAX);
-        // A source that does not fit lacks operations of its own, which says nothing of the core.
+        // If a source does not fit, that is because operations it depends on are missing, which proves nothing about
+        // the core.
         let found =
             longest::find(problem, &all).filter(|longest| longest.next.iter().all(|at| core.contains(at)));
         let Some(Longest { order, next }) = found else { return Vec::new() };
@@ -204,7 +205,7 @@ impl Explainer<'_> {
         std::iter::once(first).chain(next.iter().map(cannot)).collect()
     }
 
-    /// `write 15 by process 2`.
+    /// Names an operation, such as `write 15 by process 2`.
     fn named(&self, entry: &Entry) -> String {
         let process = sentence::Part::process(self.history.get(entry.invoke as usize).process());
         format!("{} by {process}", self.model.words(&self.call(entry)))
