@@ -1,15 +1,15 @@
-//! An operation from the two events that record it: its key, its input and its outcome. Every checker of
-//! objects starts here; those of transactions do so for single operations.
+//! Parses an invocation and its completion into an operation: a key, an input and an outcome. All checkers of objects
+//! use this module, and checkers of transactions use it for single operations.
 //!
-//! Whether operations have keys, [`History::keying`](crate::History::keying) decides for the whole history. Then an
-//! invocation names its key: `["x", 1]`, or `"x"` alone where there is no argument. A completion repeats the key or
-//! leaves it out, and a read may name it there alone.
+//! [`History::keying`](crate::History::keying) decides for the whole history whether operations have keys. If so, an
+//! invocation names its key: `["x", 1]`, or just `"x"` if there is no argument. A completion may repeat or omit the
+//! key, and a read may name its key only in the completion.
 
 use crate::history::{OpRef, Raw, adds, split_input, split_output};
 use crate::model::{Outcome, RawCall};
 use crate::{Anomaly, History, Type, Valid, Verdict};
 
-/// Whether a function puts in the value which it is given. An `add` may be one to a number, which returns the sum.
+/// Whether the function stores its argument. Excludes `add`, which may increment a counter and return the sum.
 #[inline]
 fn puts(f: &str) -> bool {
     matches!(f, "write" | "put" | "enqueue" | "enq" | "push" | "offer" | "insert" | "send")
@@ -25,7 +25,7 @@ pub(crate) fn operation<'h>(
     parse(keyed, invocation, completion, puts)
 }
 
-/// The same on an object that is no counter, so that the server may choose the element of an `add` too.
+/// Like [`operation`], for objects other than counters. Here the server may also choose the element of an `add`.
 pub(crate) fn operation_on_elements<'h>(
     keyed: bool,
     invocation: OpRef<'h>,
@@ -50,7 +50,7 @@ fn parse<'h>(
     let outcome = match completion.map(|c| (c.kind(), c)) {
         Some((Type::Fail, c)) => Outcome::Fail(c.error()),
         Some((kind, c)) if kind == Type::Ok || matches!(input, Raw::Null) && puts(f) => {
-            // What was asked without a key has none.
+            // If the invocation has an argument but no key, the completion has no key either.
             let (late, output) =
                 split_output(keyed && (key.is_some() || matches!(input, Raw::Null)), key, c.raw());
             key = key.or(late);
@@ -68,7 +68,8 @@ fn parse<'h>(
 /// Anomalies that say that a value was never written.
 const PHANTOMS: [&str; 3] = ["phantom-read", "phantom-dequeue", "thin-air-read"];
 
-/// The verdict without the phantoms that a write of an unrecorded value may explain; unknown if no anomaly is left.
+/// Removes the phantoms that a write with an unrecorded value could explain. The verdict becomes unknown if no anomaly
+/// is left.
 pub(crate) fn excuse_phantoms(mut verdict: Verdict, history: &History) -> Verdict {
     if !verdict.all_anomalies().iter().any(|anomaly| PHANTOMS.contains(&anomaly.kind.as_str())) {
         return verdict;
@@ -96,8 +97,8 @@ pub(crate) fn excuse_phantoms(mut verdict: Verdict, history: &History) -> Verdic
     Verdict { valid: Valid::Unknown, summary: reason.clone(), reason: Some(reason), ..verdict }
 }
 
-/// The writes of unknown outcome whose value the server chose, with their keys. Where clients name their values and no
-/// completion brings one, a write of null is just that.
+/// The writes with unknown outcomes whose values the server chose, with their keys. If clients supply their values and
+/// no completion supplies one, a write of null is taken literally.
 fn unrecorded_writes(history: &History) -> Vec<(OpRef<'_>, Option<Raw<'_>>)> {
     let (pairs, keyed) = (history.pairs(), history.is_keyed());
     let (mut writes, mut by_client, mut by_server) = (Vec::new(), false, false);

@@ -1,4 +1,4 @@
-//! Independent work on all cores.
+//! Runs independent work on all cores.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{iter, panic, thread};

@@ -11,8 +11,9 @@ use crate::{Anomaly, Budget, History, Op, Type, Value, Verdict};
 /// Memory for the two events of an insertion, with short values.
 const INSERT_BYTES: usize = 128;
 
-/// The verdict of `judge`, for which collections begin empty. If the history has an initial value, `judge` gets a copy
-/// that begins with an `insert` of each element into each collection; the verdict's indices are those of the original.
+/// Runs `judge`, which assumes that collections start empty. If the history has an initial value, `judge` gets a copy
+/// that begins with an `insert` of each element into each collection. The verdict's indices refer to the original
+/// history.
 pub(crate) fn prefilled(
     name: &str,
     (insert, keyed): (&'static str, bool),
@@ -32,8 +33,8 @@ pub(crate) fn prefilled(
     after(name, history, budget, &keys, inserts, judge)
 }
 
-/// The same for transactions over lists. Weak models let a read miss the first appends, so reads are compared with the
-/// initial list first.
+/// Like [`prefilled`], for transactions over lists. Weak models would let a read miss the initial appends, so reads are
+/// first compared with the initial list.
 pub(crate) fn prefilled_lists(
     name: &str,
     history: &History,

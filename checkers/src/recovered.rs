@@ -4,17 +4,18 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::{Expected, FinalRecovery, Silence, node_names};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 
-/// Invalid if after the last healing of a run a node does not answer clients, or no data can be written, within the
-/// limit.
+/// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
+/// not answer clients or no data can be written.
 ///
-/// It judges the last `recover` event of the nemesis, and only if that says what was [`Expected`]. Nodes whose data a
-/// fault has damaged for good are excused; where they leave no majority, so is the cluster. If such a node stays down
-/// and the others run but do not serve, the verdict is unknown: a system without replicas needs every node.
+/// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. Nodes whose data a
+/// fault has permanently damaged are excused, and so is the cluster if the other nodes are not a majority. If such a
+/// node stays down and the others run but do not serve, the verdict is unknown, because a system without replicas needs
+/// every node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovered;
 
 impl Recovered {
-    /// Whether a history says anything that it can judge.
+    /// Whether the history records an expected recovery for this checker to judge.
     pub fn applies(history: &History) -> bool {
         FinalRecovery::last(history).is_some_and(|recovery| recovery.expected.is_some())
     }
@@ -71,7 +72,7 @@ impl Checker for Recovered {
     }
 }
 
-/// What a node did instead of answering: what it said, for how long, and since what.
+/// Describes a node that did not recover: what it reported, for how long, and since which event.
 fn silence(node: &str, said: &str, expected: &Expected) -> String {
     let since = expected.since.get(node).map_or("the last fault was healed", String::as_str);
     let within_s = expected.within_s;

@@ -1,4 +1,4 @@
-//! Operations in words.
+//! Describes register operations in anomaly messages.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use super::{Kv, NONE, Source};
 use crate::Anomaly;
 use crate::history::Relation;
 
-/// Puts operations into words.
+/// Formats operations and builds anomalies from them.
 pub(crate) struct Describer<'a> {
     pub(crate) kv: &'a Kv<'a>,
     /// If given, only reads of this key are steps of a causal path.
@@ -49,17 +49,17 @@ impl Describer<'_> {
         self.kv.history.moment(event)
     }
 
-    /// A value in words.
+    /// An interned value as text.
     pub(crate) fn value(&self, value: u32) -> String {
         self.kv.registers.values.value(value).to_string()
     }
 
-    /// What `op` wrote.
+    /// The value that `op` wrote, as text.
     pub(crate) fn wrote(&self, op: u32) -> String {
         self.value(self.kv.ops[op as usize].wrote)
     }
 
-    /// What `op` read.
+    /// The value that `op` read, as text.
     pub(crate) fn read(&self, op: u32) -> String {
         match self.kv.ops[op as usize].read {
             read if read == self.kv.registers.initial => "the initial value".to_owned(),
@@ -98,7 +98,7 @@ impl Describer<'_> {
         Anomaly { key, ..Anomaly::new(kind, sentence, events) }
     }
 
-    /// The operation, and where its outcome is unknown the reads by which it is known to have taken effect.
+    /// The operation and, if its outcome is unknown, the reads that prove it took effect.
     fn proof(&self, op: u32) -> Vec<u32> {
         let mut proof = vec![op];
         let mut last = op;
@@ -147,8 +147,8 @@ impl Describer<'_> {
         }
     }
 
-    /// The shortest way from `from` to `to` by session order and reads-from; a run inside a session is one step. Empty
-    /// if there is none.
+    /// The shortest path from `from` to `to` by session order and reads-from. Consecutive steps within a session are
+    /// merged. Empty if there is no path.
     pub(crate) fn path(&self, from: u32, to: u32) -> Vec<(u32, Relation)> {
         let mut next: HashMap<u32, (u32, Relation)> = HashMap::new();
         let mut layer = vec![to];

@@ -1,16 +1,16 @@
 //! Eventual consistency, as far as a finite history shows it (Vogels, *Eventually consistent*, CACM 52(1), 2009: if no
 //! new updates are made, eventually all accesses return the last updated value).
 //!
-//! A key is *quiet* once the last acknowledged write to it has ended. Of the reads that begin after that, the last one
-//! of each session counts: they must all return the same value, and somebody must have written it (or it is the initial
-//! one). A write of unknown outcome may take effect later still, so a read of its value contradicts no other. Which of
-//! the writes it is, is left to the store: nobody promised an order. Earlier reads may be stale; for how long some were
-//! is the stat `converged_after_ns`.
+//! A key is *quiet* once the last acknowledged write to it has ended. Among the reads that begin after that, the last
+//! of each session counts. These must all return the same value, which must be the initial value or one that was
+//! written. A write with an unknown outcome may take effect even later, so a read of its value contradicts no other
+//! read. The store may choose which write wins, because no order is promised. Earlier reads may be stale; the stat
+//! `converged_after_ns` says for how long.
 //!
-//! The definition promises nothing for any given time: end a test with a pause and with final reads by several
-//! processes. A key that fewer than two sessions read when it was quiet says nothing, and if all are such, the verdict
-//! is unknown. Stronger than this for one key at the end is strong eventual consistency (Shapiro, Preguiça, Baquero and
-//! Zawirski, SSS 2011), of which a client sees no more than this. O(operations).
+//! The definition sets no deadline, so a test should end with a pause and final reads by several processes. A key that
+//! fewer than two sessions read while it was quiet proves nothing; if that applies to all keys, the verdict is unknown.
+//! Strong eventual consistency (Shapiro, Preguiça, Baquero and Zawirski, SSS 2011) is a stronger model, but a client
+//! can observe no more of it than is checked here. O(operations).
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,10 @@ use crate::history::FinalRecovery;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::{Anomaly, Budget, Checker, History, Verdict};
 
-/// How many anomalies a verdict spells out; its numbers count all.
+/// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[CheckerEntry {
     name: "eventual-consistency",
     about: "once writes have ended, the final reads of all processes agree on each key",
@@ -55,7 +55,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[CheckerEntry {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EventualConsistency;
 
-/// The end of a key's life.
+/// The reads of a key after it became quiet.
 #[derive(Default)]
 struct End {
     /// The event after which it was quiet.
@@ -82,8 +82,9 @@ impl Checker for EventualConsistency {
     }
 }
 
-/// Writes of unknown outcome end nothing: they may take effect at any later time. In a run of squall, reads count from
-/// its last recovery on: those before it need not have seen the last write yet.
+/// Finds each key's final reads. Writes with unknown outcomes do not delay the quiet point, since they may take effect
+/// at any later time. In a squall run, only reads after the last recovery count, because earlier ones need not have
+/// seen the last write.
 fn ends(kv: &Kv) -> Vec<End> {
     let recovered = FinalRecovery::last_event(kv.history).map_or(0, |(event, _)| event as u32);
     let mut ends: Vec<End> = (0..kv.keys).map(|_| End { quiet: recovered, ..End::default() }).collect();
@@ -101,8 +102,8 @@ fn ends(kv: &Kv) -> Vec<End> {
     ends
 }
 
-/// Whether a read returned what was there when the last write had ended: not what one of unknown outcome wrote, perhaps
-/// only then.
+/// Whether a read returned a value that was settled when the last write ended, as opposed to one from a write with an
+/// unknown outcome, which may have taken effect later.
 fn is_settled(kv: &Kv, read: u32) -> bool {
     match kv.ops[read as usize].source {
         Source::Several => false,

@@ -1,5 +1,5 @@
-//! A cas that found another value than the expected one has read something, but does not say what. Models that need to
-//! know which write a read saw can judge it only where no write is left that it could have seen.
+//! Checks cas operations that failed on their comparison. Such a cas read a value without reporting it, so models that
+//! need to know which write a read saw can judge it only if there is no write that it could have seen.
 
 use super::Kv;
 use crate::{Anomaly, Valid, Verdict};

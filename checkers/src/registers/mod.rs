@@ -1,19 +1,21 @@
-//! Histories of registers, as all the checkers of this part of the crate take them: `read`, `write` and `cas`, or
-//! `get`, `put` and `delete`, on one register or on independent keys (`[key, value]`).
+//! The register histories that all checkers in this module accept: `read`, `write` and `cas`, or `get`, `put` and
+//! `delete`, on one register or on independent keys (`[key, value]`).
 //!
 //! Registers start as null, and a delete writes null. A successful cas is a read of its old value and a write of its
 //! new one, at one point.
 //!
-//! **Sessions.** Each process id is a session: a client thread. An operation of unknown outcome ends its session; the
-//! thread goes on under a new process id, which is a new session, for whatever it does next need not come after that
-//! operation took effect. (Where a history uses the id again, a new session starts all the same.)
+//! **Sessions.** Each process id is a session, which is a client thread. An operation with an unknown outcome ends its
+//! session, because the thread's later operations need not take effect after it. The thread continues under a new
+//! process id, as a new session. (If a history reuses the id, a new session starts anyway.)
 //!
-//! **Outcomes.** A write or cas of unknown outcome counts if its value was read, and else as if it never was. Reads of
-//! unknown outcome and failed operations drop out. A read of what only a failed operation wrote is an anomaly.
+//! **Outcomes.** A write or cas with an unknown outcome counts if its value was read, and is ignored otherwise. Reads
+//! with unknown outcomes and failed operations are dropped. A read of a value that only a failed operation wrote is an
+//! anomaly.
 //!
-//! **Which write a read saw** follows from its value where each value is written to a key once. Where several writes
-//! could be the one, or a null that of a delete, the read is left aside. A checker that must know is then `unknown`,
-//! unless the rest fails already, or the history is linearizable, which implies all that these checkers check.
+//! **The write that a read saw** follows from its value if each value is written to a key once. If several writes are
+//! candidates, or a null may come from a delete, the read is ignored. A checker that needs this information then
+//! reports `unknown`, unless the rest of the history is already invalid, or the history is linearizable, which implies
+//! every model checked here.
 
 pub mod atomicity;
 pub mod causal;
@@ -37,11 +39,11 @@ use crate::operations::excuse_phantoms;
 pub(crate) use crate::stop::Stop;
 use crate::{Budget, Checker, History, Valid, Verdict};
 
-/// No operation, no value.
+/// Means "no operation" or "no value".
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// Resolves a history and judges it; `unknown` where that cannot be done. Where a failed operation was seen and all
-/// would be well had it been recorded as `info`, the anomaly says so.
+/// Resolves a history and runs `judge` on it; `unknown` if it cannot be resolved. If a failed operation was observed,
+/// and recording it as `info` would remove all violations, the anomaly says so.
 pub(crate) fn judge(
     checker: &dyn Checker,
     history: &History,

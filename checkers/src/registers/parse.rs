@@ -11,7 +11,7 @@ use crate::operations::operation;
 pub(crate) use crate::outcome::Outcome;
 use crate::{Budget, History, Lease, Process, Type, Value};
 
-/// Events between two looks at the budget.
+/// The number of events between two budget checks.
 const STRIDE: usize = 1 << 16;
 
 /// A read, write or cas.
@@ -24,7 +24,7 @@ pub(crate) struct RawOp {
     /// The interned value that it writes if it took effect, or `NONE`.
     pub(crate) writes: u32,
     pub(crate) invoke: u32,
-    /// `NONE` if nobody saw it complete.
+    /// `NONE` if the operation has no completion.
     pub(crate) complete: u32,
     pub(crate) outcome: Outcome,
 }
@@ -35,7 +35,7 @@ impl RawOp {
     }
 }
 
-/// All operations of a register history, in order of invocation, with the tables that give back keys and values.
+/// All operations of a register history in invocation order, with the interners for their keys and values.
 #[derive(Debug)]
 pub(crate) struct Registers<'a> {
     pub(crate) ops: Vec<RawOp>,
@@ -50,7 +50,7 @@ pub(crate) struct Registers<'a> {
     pub(crate) lease: Lease<'a>,
 }
 
-/// There is no such function.
+/// The error for a function that registers do not support.
 fn unfit(op: OpRef) -> Stop {
     let hint = match op.f() {
         "append" => "check it as linearizable-kv",
@@ -60,10 +60,10 @@ fn unfit(op: OpRef) -> Stop {
 }
 
 impl<'a> Registers<'a> {
-    /// Reads the operations of the clients on registers, in one pass; others are left out.
+    /// Parses the client operations in one pass, skipping other events.
     ///
     /// # Errors
-    /// Which event has a value that does not fit, or what is spent.
+    /// If an event does not fit a register (the error names it), or the budget is exhausted.
     pub(crate) fn parse(history: &History, budget: &'a Budget) -> Result<Registers<'a>, Stop> {
         let most = history.len().div_ceil(2);
         let lease = budget.lease(most * (size_of::<RawOp>() + 2 * size_of::<u64>()))?;
@@ -100,7 +100,7 @@ impl<'a> Registers<'a> {
             let kind = kinds[history.get(invoke as usize).label()];
             kind.map_or(Ok(()), |kind| registers.read(history, op, kind))?;
         }
-        // A read that returned nothing says nothing.
+        // Drop reads that did not succeed.
         if registers.ops.iter().any(RawOp::is_empty) {
             registers.ops.retain(|op| !op.is_empty());
         }
@@ -124,7 +124,7 @@ impl<'a> Registers<'a> {
 
 impl Registers<'_> {
     fn invoke(&mut self, event: OpRef, slot: &mut Slot) {
-        // An open operation gets no completion, and the process starts a new session.
+        // If the process still has a pending operation, that one never completes and a new session starts.
         if std::mem::replace(&mut slot.open, self.ops.len() as u32) != NONE {
             slot.session = NONE;
         }
@@ -143,7 +143,7 @@ impl Registers<'_> {
         });
     }
 
-    /// The position of the operation that ends, if one was open.
+    /// Records a completion. Returns the position of the operation, if one was pending.
     fn complete(&mut self, event: OpRef, slot: &mut Slot) -> Option<usize> {
         let open = std::mem::replace(&mut slot.open, NONE) as usize;
         let op = self.ops.get_mut(open)?;
@@ -156,7 +156,7 @@ impl Registers<'_> {
         Some(open)
     }
 
-    /// Fills in the key, what is read and what is written.
+    /// Fills in the operation's key and the values that it reads and writes.
     fn read(&mut self, history: &History, at: usize, kind: Kind) -> Result<(), Stop> {
         let RawOp { invoke, complete, .. } = self.ops[at];
         let invocation = history.get(invoke as usize);
@@ -203,7 +203,7 @@ impl Registers<'_> {
     }
 }
 
-/// What each process has open, and its session.
+/// The pending operation and the session of each process.
 #[derive(Default)]
 struct Processes {
     dense: Vec<Slot>,
@@ -213,7 +213,7 @@ struct Processes {
 #[derive(Clone, Copy)]
 struct Slot {
     session: u32,
-    /// The position of the operation.
+    /// The position of the pending operation, or `NONE`.
     open: u32,
 }
 

@@ -4,18 +4,19 @@ use super::problem::{Entry, NEVER, Problem};
 use crate::History;
 use crate::model::RegisterOp;
 
-/// The functions of nemesis events after which a node may have forgotten data.
+/// The nemesis functions after which a node may have lost data.
 const WIPES: [&str; 9] =
     ["kill", "power-off", "term", "restart", "roll", "start-crash-loop", "replace", "at-point", "crash"];
 
 /// The fate of the missed write, as far as the history shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It was read again, or nothing suggests that it is lost.
+    /// The value was read again, or nothing suggests that it is lost.
     Missed,
-    /// It was not read again, but the node was killed or the run was stopped before further reads could tell.
+    /// The value was not read again, but a node was killed or the run was stopped before further reads could settle the
+    /// matter.
     Undecided,
-    /// Several readers missed it, or a cas replaced the value before it, and it was not read again.
+    /// The value was not read again, and either several readers missed it or a cas replaced the previous value.
     Lost {
         /// The completion of the last read that returned it.
         last_read: Option<u32>,
@@ -40,7 +41,8 @@ pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader:
     }
     let mut between = (known..reader.complete).map(|index| history.get(index as usize));
     let is_wiped = between.any(|event| !event.is_client() && WIPES.contains(&event.f()));
-    // Only reads before the next write count. A kill leaves many writes unanswered: those that nobody read are ignored.
+    // Only reads before the next write count. A kill leaves many writes unanswered; those whose values were never read
+    // are ignored.
     let mut setters: Vec<_> = ops.iter().filter_map(|&(entry, op)| Some((entry, op.sets()?))).collect();
     setters.retain(|(entry, _)| entry.complete > write.complete);
     setters.sort_unstable_by_key(|(entry, _)| entry.invoke);

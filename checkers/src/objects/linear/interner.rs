@@ -7,7 +7,7 @@ use crate::intern::{probe, table_of};
 
 const EMPTY: u32 = u32::MAX;
 
-/// Distinct values by number, and numbers by value: open addressing over indices into a vector.
+/// Maps distinct values to numbers and back, with an open-addressing table of indices into a vector.
 #[derive(Clone, Debug)]
 pub(crate) struct Interner<T> {
     items: Vec<T>,
@@ -46,7 +46,7 @@ impl<T: Eq + Hash> Interner<T> {
         &self.items
     }
 
-    /// Bytes held, with the room for the next values and without what the values own elsewhere.
+    /// The bytes in use, plus an allowance for growth. Excludes heap memory that the values own.
     pub(crate) fn memory_bytes(&self) -> usize {
         growing(&self.items) + 3 * self.table.capacity() * 4
     }

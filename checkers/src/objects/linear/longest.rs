@@ -1,4 +1,4 @@
-//! The longest order of a witness's operations that the model allows, and the operations that stop it there.
+//! Finds the longest legal order of a witness's operations, and the operations that cannot extend it.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -6,21 +6,21 @@ use std::collections::HashSet;
 use super::problem::{Entry, NEVER, Problem};
 use super::transitions::Space;
 
-/// A proof of more operations is not read.
+/// The maximum number of operations. A longer proof would be unreadable.
 pub(crate) const OPS_MAX: usize = 24;
-/// Configurations that the search may cost.
+/// The maximum number of configurations to explore.
 const STEPS_MAX: usize = 50_000;
 
-/// An order that no other operation that returned can follow.
+/// A legal order that no other completed operation can extend.
 pub(crate) struct Longest {
-    /// Entries, in the order.
+    /// The entries, in linearization order.
     pub(crate) order: Vec<usize>,
-    /// Entries that returned and that real time allows next; the model forbids each of them.
+    /// The completed entries that real time allows next. The specification forbids each of them.
     pub(crate) next: Vec<usize>,
 }
 
-/// The order of these entries that has the most of those that returned, and of the others only what it needs. `None`
-/// where the entries are too many, or fit all together.
+/// Finds the legal order of these entries with the most completed operations, and with as few crashed ones as it needs.
+/// Returns `None` if there are too many entries, or if they all fit into one order.
 pub(crate) fn find(problem: &Problem<'_>, entries: &[usize]) -> Option<Longest> {
     if entries.len() > OPS_MAX {
         return None;
@@ -40,7 +40,7 @@ pub(crate) fn find(problem: &Problem<'_>, entries: &[usize]) -> Option<Longest> 
 struct Search<'p> {
     ops: Vec<Entry>,
     space: Space<'p>,
-    /// Sets of operations, as bits, with the states that they led to.
+    /// The configurations visited: a bitset of operations and the resulting state.
     seen: HashSet<(u32, u32)>,
     order: Vec<usize>,
     longest: Vec<usize>,
@@ -68,7 +68,8 @@ impl Search<'_> {
         (returned, Reverse(order.len()))
     }
 
-    /// The operations that may come after those taken: none of the others had returned before they were called.
+    /// The operations that real time allows after those in `taken`: no remaining operation returned before they were
+    /// invoked.
     fn next(&self, taken: u32) -> Vec<usize> {
         let left = || (0..self.ops.len()).filter(|at| taken >> at & 1 == 0);
         let first = left().map(|at| self.ops[at].complete).min().unwrap_or(0);

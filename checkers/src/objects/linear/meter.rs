@@ -4,15 +4,15 @@ use std::fmt;
 
 use crate::{Budget, Lease, Spent};
 
-/// Operations that may be pending at once.
+/// The maximum number of operations pending at once.
 pub(crate) const WIDTH_MAX: usize = 1 << 16;
 
-/// What an engine may spend on one object.
+/// The resources that an engine may spend on one object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits<'b> {
-    /// Configurations.
+    /// The maximum number of configurations.
     pub(crate) steps: u64,
-    /// Memory, time and a way to cancel, for all objects together.
+    /// The memory and time limits and the cancellation flag, shared by all objects.
     pub(crate) budget: &'b Budget,
 }
 
@@ -20,9 +20,9 @@ pub(crate) struct Limits<'b> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limit {
     Steps,
-    /// More operations were pending at once than a window is wide.
+    /// More operations were pending at once than the widest window can hold.
     Width,
-    /// The beginning of a sub-problem may have left the object in too many states.
+    /// The prelude of a sub-problem leads to too many possible states.
     States,
     Spent(Spent),
 }
@@ -44,29 +44,29 @@ impl From<Spent> for Limit {
     }
 }
 
-/// Ticks between two looks at the budget, where a tick is cheap.
+/// The number of cheap ticks between two budget checks.
 const INTERVAL: usize = 256;
 
-/// Counts an engine's work and holds its memory.
+/// Counts an engine's work and reserves its memory from the budget.
 pub(crate) struct Meter<'b> {
     limits: Limits<'b>,
     lease: Lease<'b>,
     interval: usize,
     ticks: usize,
     pub(crate) steps: u64,
-    /// Most bytes held.
+    /// The peak memory use in bytes.
     pub(crate) bytes_max: usize,
 }
 
 impl<'b> Meter<'b> {
-    /// For configurations of so many words.
+    /// Creates a meter for configurations whose windows have `words` words.
     pub(crate) fn new(limits: &Limits<'b>, words: usize) -> Result<Meter<'b>, Limit> {
         let interval = (INTERVAL / words).max(4);
         let lease = limits.budget.lease(0)?;
         Ok(Meter { limits: *limits, lease, interval, ticks: 0, steps: 0, bytes_max: 0 })
     }
 
-    /// One more configuration was seen. `bytes` says what is held, with the room for the next ones.
+    /// Counts one configuration. `bytes` returns the memory in use, including an allowance for growth.
     #[inline]
     pub(crate) fn step(&mut self, bytes: impl FnOnce() -> usize) -> Result<(), Limit> {
         self.steps += 1;
@@ -76,7 +76,7 @@ impl<'b> Meter<'b> {
         self.tick(bytes)
     }
 
-    /// A little work was done that is not a step.
+    /// Counts a small unit of work that is not a configuration.
     #[inline]
     pub(crate) fn tick(&mut self, bytes: impl FnOnce() -> usize) -> Result<(), Limit> {
         self.ticks += 1;
@@ -88,7 +88,7 @@ impl<'b> Meter<'b> {
         Ok(self.limits.budget.ask()?)
     }
 
-    /// A little work was done and nothing more is held.
+    /// Counts a small unit of work that needs no additional memory.
     #[inline]
     pub(crate) fn ask(&mut self) -> Result<(), Limit> {
         self.ticks += 1;
@@ -99,26 +99,26 @@ impl<'b> Meter<'b> {
         Ok(self.limits.budget.ask()?)
     }
 
-    /// So many bytes are held.
+    /// Sets the memory in use to `bytes`.
     pub(crate) fn hold(&mut self, bytes: usize) -> Result<(), Limit> {
         self.bytes_max = self.bytes_max.max(bytes);
         Ok(self.lease.resize(bytes)?)
     }
 }
 
-/// The bytes of a vector, and, where the next items may make it grow, those of the longer one beside it.
+/// The size of a vector in bytes. If it may soon reallocate, includes the new buffer, which coexists with the old one.
 pub(crate) fn growing<T>(items: &Vec<T>) -> usize {
     growing_by(items.len(), items.capacity(), size_of::<T>())
 }
 
-/// The same of any container that doubles.
+/// Like [`growing`], for any container that doubles its capacity.
 pub(crate) fn growing_by(len: usize, capacity: usize, item_bytes: usize) -> usize {
     let grows = len + INTERVAL + 1 >= capacity && len > 0;
     let next = if grows { (2 * capacity).max(len + INTERVAL + 1) } else { 0 };
     (capacity + next) * item_bytes
 }
 
-/// The bytes of a hash map and of one twice as large beside it: a configuration may add many entries at once.
+/// The size of a hash map plus that of its next, doubled table, because one configuration may add many entries at once.
 pub(crate) fn growing_map(capacity: usize, entry_bytes: usize) -> usize {
     // An eighth of the slots stays free, and each has a control byte.
     3 * (capacity * 8 / 7) * (entry_bytes + 1)

@@ -1,4 +1,4 @@
-//! The ways in which a register's reader can see what it must not.
+//! Misreads: the simple ways in which a read of a register can return an impossible value.
 
 use std::collections::HashMap;
 
@@ -6,15 +6,15 @@ use super::fate::Fate;
 use super::problem::{Entry, NEVER, Problem, Step};
 use crate::model::{RegisterOp, Symbol};
 
-/// A reader (or a cas, which reads too) and what convicts it. Numbers are entries.
+/// A read (or a cas, which also reads) and the evidence against it. The numbers are indices of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misread {
-    /// Nobody ever set the value.
+    /// The value was never written.
     Phantom { reader: usize },
     /// The value was first set by an operation that began after the reader was done.
     Future { reader: usize, write: usize },
-    /// Every operation that set the value was over when `later` began, which set or saw another value and was over when
-    /// the reader began.
+    /// The value was out of date: operation `later` set or saw another value, began after every setter of the value had
+    /// ended, and ended before the reader began.
     Stale { reader: usize, later: usize },
 }
 
@@ -35,7 +35,7 @@ impl Misread {
         reader
     }
 
-    /// The entries that fail whatever the others did.
+    /// The entries that are illegal regardless of the other operations.
     pub(crate) fn core(&self) -> Vec<usize> {
         match *self {
             Misread::Phantom { reader } | Misread::Future { reader, .. } => vec![reader],
@@ -55,19 +55,20 @@ pub(crate) fn set_or_seen(problem: &Problem<'_>, entry: &Entry) -> Option<Symbol
     op.sets().or_else(|| op.observes())
 }
 
-/// The misread of the operation on whose return a search failed, where it is one.
+/// The misread made by `blocked`, the operation at whose return a search failed, if it made one.
 pub(crate) fn find(problem: &Problem<'_>, blocked: usize) -> Option<Misread> {
     Judge { registers: problem.registers()?, entries: &problem.entries }.judge(blocked)
 }
 
-/// The first return in the schedule that is one of a reader who saw what it must not, if there is one. In O(n log n),
-/// since it is asked of all. Nothing where operations may be left out, or may have taken effect before the first.
+/// The position in the schedule of the first return of a misread, if any. Checks all operations in O(n log n). Returns
+/// `None` if the problem has optional operations or a prelude.
 pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
     if !problem.prelude.is_empty() || problem.entries.iter().any(|entry| entry.optional) {
         return None;
     }
     let registers = problem.registers()?;
-    // By value, for each operation that set it: when it began, and when the last was over that had begun by then.
+    // For each value and each of its setters: when the setter began, and the latest end among the setters begun by
+    // then.
     let mut set: HashMap<Symbol, Vec<(u32, u32)>> = HashMap::new();
     let mut ended: Vec<(u32, u32, Symbol)> = Vec::new();
     for (entry, op) in problem.entries.iter().zip(&registers) {
@@ -80,7 +81,7 @@ pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
         }
     }
     ended.sort_unstable_by_key(|&(complete, ..)| complete);
-    // Of those that had ended by each, the two that began last and left different values.
+    // For each prefix of `ended`: the two operations that began last and left different values.
     let mut latest: Vec<[Option<(u32, Symbol)>; 2]> = vec![[None; 2]];
     for &(_, invoke, left) in &ended {
         let [one, two] = latest[latest.len() - 1];
@@ -95,7 +96,7 @@ pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
     let misread = |at: u32| {
         let entry = problem.entries[at as usize];
         let Some(value) = registers[at as usize].observes() else { return false };
-        // A cas that sets what it finds is no source of it.
+        // A cas that sets the value it expects is not a source of that value.
         if registers[at as usize].sets() == Some(value) {
             return false;
         }
@@ -129,7 +130,7 @@ impl Judge<'_> {
                 return Some(Misread::Future { reader, write });
             }
         }
-        // When the last of them was over that could have given the reader its value.
+        // The latest end among the setters that could have given the reader its value.
         let over = setters.iter().map(|&at| self.entries[at]).filter(|e| e.invoke < done).map(|e| e.complete);
         let over = over.max().unwrap_or(0);
         if over == NEVER {
@@ -139,7 +140,8 @@ impl Judge<'_> {
         Some(Misread::Stale { reader, later })
     }
 
-    /// The last operation between these moments that set another value, or else that saw one.
+    /// The last operation between `over` and `begun` that set another value or, if there is none, that saw another
+    /// value.
     fn later(&self, value: Symbol, over: u32, begun: u32) -> Option<usize> {
         let between = |at: &usize| {
             let Entry { invoke, complete, .. } = self.entries[*at];

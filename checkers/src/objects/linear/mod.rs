@@ -3,11 +3,12 @@
 //!
 //! Operations whose outcome is unknown may take effect at any time after their invocation, or never.
 //!
-//! Registers whose values are set once each are judged straight from the events, in near-linear time
-//! ([`unique_writes`], [`clusters`]: Gibbons & Korach 1997). What these do not decide is split into independent objects
-//! ([`split`]), and each is searched alone and in parallel, by two engines in turns ([`portfolio`]): depth first (Wing
-//! & Gong 1993, Lowe 2017) and just in time, return by return (Lowe 2017). That is exponential in the operations that
-//! are pending at once and linear in the length of the history. A failure is explained by a small witness.
+//! Registers whose values are each set once are checked directly from the events, in near-linear time
+//! ([`unique_writes`], [`clusters`]: Gibbons & Korach 1997). Everything else is split into independent objects
+//! ([`split`]), which are searched separately and in parallel. Two engines take turns ([`portfolio`]): a depth-first
+//! search (Wing & Gong 1993, Lowe 2017) and a just-in-time search that proceeds return by return (Lowe 2017). The cost
+//! is exponential in the number of operations pending at once, and linear in the length of the history. A violation is
+//! explained by a small witness.
 
 mod begun;
 pub(crate) mod clusters;
@@ -51,16 +52,17 @@ use crate::parallel::in_parallel;
 use crate::stop::Stop;
 use crate::{Anomaly, Budget, History, Spent, Verdict};
 
-/// Configurations that a key may cost, where nothing else is said.
+/// The default limit on the configurations explored per key.
 const STEPS_MAX: u64 = 50_000_000;
 
-/// Configurations that each key may cost before it is known whether another one has no order.
+/// The limit on configurations per key in a first pass, which looks for a violation on any key before spending long on
+/// one.
 const STEPS_FIRST: u64 = 1 << 17;
 
-/// Failing keys that are explained with a witness; further ones are counted.
+/// The maximum number of failing keys to explain with a witness. Further ones are only counted.
 const EXPLAINED_MAX: usize = 8;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "linearizable-register",
@@ -148,7 +150,7 @@ pub struct Linearizable<M> {
 }
 
 impl<M: Model> Linearizable<M> {
-    /// A checker of that name, of one object or of the objects into which the model partitions a history.
+    /// Creates a checker for one object, or for the objects into which the model partitions a history.
     pub fn new(name: impl Into<String>, model: M) -> Linearizable<M> {
         let (keys, steps_max) = (Keys::Model, STEPS_MAX);
         Linearizable { name: name.into(), model, keys, steps_max, explains: true, initial: None }
@@ -159,12 +161,12 @@ impl<M: Model> Linearizable<M> {
         Linearizable { keys: Keys::Independent, ..self }
     }
 
-    /// The same checker for independent objects where the history has keys.
+    /// Like [`Linearizable::independent`] if the history has keys.
     pub(crate) fn keyed(self, facts: &Facts) -> Linearizable<M> {
         if facts.keyed { self.independent() } else { self }
     }
 
-    /// Every object holds this value before the first operation: a register or a key, a counter, a semaphore's permits.
+    /// Sets the initial value of every object: the value of a register, a key or a counter, or a semaphore's permits.
     pub fn starting_at(self, value: impl Into<Value>) -> Linearizable<M> {
         Linearizable { initial: Some(value.into()), ..self }
     }
@@ -174,17 +176,17 @@ impl<M: Model> Linearizable<M> {
         Linearizable { steps_max, ..self }
     }
 
-    /// Answers `unknown` where the history is not linearizable: to find out why takes time.
+    /// Reports `unknown` for a non-linearizable history, to save the time needed to explain the violation.
     pub(crate) fn unexplained(self) -> Linearizable<M> {
         Linearizable { explains: false, ..self }
     }
 
-    /// The verdict of the engines that take any model.
+    /// Checks the history with the general engines, which support any specification.
     pub(crate) fn search(&self, history: &History, budget: &Budget) -> Verdict {
         if let Some(unknown) = without_real_time(&self.name, history) {
             return unknown;
         }
-        // A model of one's own gets the events as they were recorded.
+        // A custom specification receives the events as they were recorded.
         let history = if self.model.register_names().is_some() { history.canonical() } else { history };
         let given = self.initial.as_ref().or(history.initial());
         let model = Begun { model: &self.model, initial: given };
@@ -241,9 +243,8 @@ impl<M: Model> Linearizable<M> {
     }
 }
 
-/// All objects share the budget. One that found too little memory because others had it is searched again alone,
-/// so that the answer does not depend on which came first. An object that takes long is given up where another has no
-/// order.
+/// Searches all objects, which share the budget. An object that ran out of memory is searched again alone, so that the
+/// answer does not depend on scheduling. Long searches are abandoned if another object is found not to be linearizable.
 fn judge(parts: &[Part<'_>], steps_max: u64, budget: &Budget) -> Vec<Report> {
     let within =
         |steps: u64| move |part: &Part<'_>| portfolio::solve(&part.problem, &Limits { steps, budget });
@@ -273,7 +274,7 @@ fn valid(name: &str, keys: usize, ops: usize, reports: &[Report]) -> Verdict {
     with_stats(Verdict::valid(name, summary), keys, ops, reports)
 }
 
-/// The verdict where some objects have no order or are not decided.
+/// The verdict for a history in which some objects are not linearizable or are undecided.
 fn explain(
     name: &str,
     explainer: &Explainer<'_>,

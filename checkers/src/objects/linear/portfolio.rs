@@ -1,4 +1,4 @@
-//! The choice of engines for an object, and their turns.
+//! Chooses the engines for an object and runs them in turns.
 
 use super::meter::{Limit, Limits, WIDTH_MAX};
 use super::misread;
@@ -22,17 +22,17 @@ const FIRST_TURN: u64 = 1 << 16;
 /// How much longer each turn is than the one before.
 const TURN_GROWTH: u64 = 8;
 
-/// Judges unique writes by their zones, and anything else by search: runs the engines in turns of growing length until
-/// one answers. A turn starts anew: the next is so much longer that all earlier ones weigh little.
+/// Checks unique writes by their zones, and anything else by running the search engines in turns of growing length
+/// until one answers. Each turn starts from scratch; turns grow so fast that the earlier ones add little cost.
 ///
-/// Depth first finds an order fast where there is one; breadth first needs little memory and sees sooner that there
-/// is none. Turns are counted in configurations, not in time, so the answer depends on the history alone.
+/// Depth-first search quickly finds an order if there is one. Breadth-first search needs little memory and shows sooner
+/// that there is none. Turns are measured in configurations, not in time, so the answer depends only on the history.
 pub(crate) fn solve(problem: &Problem<'_>, limits: &Limits<'_>) -> Report {
     if let Some(unique) = UniqueWrites::new(problem) {
         return zones(&unique, problem, limits);
     }
     let mut report = search(problem, limits);
-    // What three operations prove may take a search for ever.
+    // A search may never finish on a violation that three operations suffice to prove.
     if let Found::Exhausted(_) = report.found
         && let Some(misread) = misread::first(problem)
     {
@@ -44,11 +44,11 @@ pub(crate) fn solve(problem: &Problem<'_>, limits: &Limits<'_>) -> Report {
     report
 }
 
-/// The answer with the return that no order passes, which a search with lookahead need not have reached. A prefix of a
-/// linearizable history is linearizable, so it is found by halving. The probes share the steps that are left; one that
-/// gives up says nothing, and then the answer is the first return that is known to fail.
+/// Finds the first return that no order gets past, which a search with lookahead may not have reached. Every prefix of
+/// a linearizable history is linearizable, so bisection works. The probes share the remaining steps. If a probe gives
+/// up, the result is the first return that is known to fail.
 fn first_illegal(problem: &Problem<'_>, limits: &Limits<'_>, mut report: Report) -> Report {
-    // An order passes what comes before `low`, and none all that comes before `high`, which follows a return.
+    // Invariant: the steps before `low` are linearizable, those before `high` are not, and `high` follows a return.
     let (mut low, mut high) = (report.reached, problem.steps.len());
     while low + 1 < high {
         let middle = low + (high - low) / 2;
@@ -82,7 +82,7 @@ fn search(problem: &Problem<'_>, limits: &Limits<'_>) -> Report {
             total.found = report.found;
             match report.found {
                 Found::Exhausted(Limit::Steps) if total.steps < limits.steps => {}
-                // The other engine may do with less.
+                // The other engine may need less memory.
                 Found::Exhausted(Limit::Spent(Spent::Memory { .. })) if engine == Engine::Depth => {}
                 _ => return total,
             }
@@ -117,7 +117,8 @@ pub(crate) fn run(engine: Engine, problem: &Problem<'_>, limits: &Limits<'_>) ->
         0..=64 => run_wide::<1>(engine, problem, limits),
         65..=256 => run_wide::<4>(engine, problem, limits),
         257..=4096 => run_wide::<64>(engine, problem, limits),
-        // All moves of one configuration at once would take too much memory: one by one.
+        // Generating all moves of a configuration at once would take too much memory, so use only the depth-first
+        // engine.
         4097..=WIDTH_MAX => depth::search::<{ WIDTH_MAX / 64 }>(problem, limits),
         _ => Report::new(Found::Exhausted(Limit::Width)),
     }

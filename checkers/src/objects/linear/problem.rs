@@ -14,41 +14,41 @@ pub(crate) const NEVER: u32 = u32::MAX;
 pub(crate) struct Entry {
     pub(crate) invoke: u32,
     pub(crate) complete: u32,
-    /// Which distinct operation it is.
+    /// The number of the distinct operation (its *kind*). Equal operations share a kind.
     pub(crate) kind: u32,
-    /// The place that it holds among the pending operations from its call to its return; of an operation that never
-    /// returns, the number of its class: operations with equal effect are interchangeable.
+    /// The operation's index among the pending operations, from its call to its return. For an operation that never
+    /// returns, this is instead the number of its *class*: crashed operations with the same effect are interchangeable.
     pub(crate) slot: u32,
-    /// Whether it may be left out, as the background of a witness may: see [`Problem::subset`].
+    /// Whether the operation may be left out, as the background operations of a witness may. See [`Problem::subset`].
     pub(crate) optional: bool,
 }
 
 /// A call or a return, in the order of the history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
-    /// An operation that will return takes its slot.
+    /// The call of an operation that will return. The operation takes its slot.
     Call(u32),
-    /// It must have taken effect by here.
+    /// The return of an operation, which must have taken effect by now.
     Return(u32),
-    /// An operation that never returns.
+    /// The call of an operation that never returns.
     Crash(u32),
 }
 
-/// Everything an engine needs to know of one object's operations. It has no type of the model's, so that each engine is
-/// compiled once and not once for each model.
+/// Everything that an engine needs to know about one object's operations. The specification's types are erased, so that
+/// each engine is compiled once instead of once per specification.
 #[derive(Clone)]
 pub(crate) struct Problem<'m> {
     /// In the order of their invocations.
     pub(crate) entries: Vec<Entry>,
-    /// In the order of the history. Ends with a return: what is called after the last return decides nothing.
+    /// In history order. Ends with a return, because calls after the last return cannot affect the result.
     pub(crate) steps: Vec<Step>,
     /// The distinct operations.
     kinds: Arc<Kinds<'m>>,
-    /// For each kind whether there are several of it.
+    /// For each kind, whether several entries have it.
     pub(crate) repeated: Vec<bool>,
     /// For each class of crashed operations its kind.
     pub(crate) classes: Vec<u32>,
-    /// Number of slots: the most operations pending at once, those that never return apart.
+    /// The number of slots: the maximum number of operations pending at once, not counting those that never return.
     pub(crate) width: usize,
     /// Number of operations that return.
     pub(crate) returns: usize,
@@ -78,12 +78,13 @@ impl<O> Default for Draft<O> {
 }
 
 impl<O: Operation> Draft<O> {
-    /// Bytes that an operation takes at most, here and in the problem, without what it owns elsewhere.
+    /// An upper bound on the bytes per operation, in the draft and in the problem. Excludes heap memory that the
+    /// operation owns.
     pub(crate) const BYTES_PER_OP: usize =
         3 * size_of::<Entry>() + 3 * size_of::<O>() + 24 + 2 * size_of::<Step>() + 10;
 
-    /// Adds an operation with the indices of its events: in the order of their invocations. One that completes at
-    /// [`NEVER`] may take effect at any time after its invocation, or not at all.
+    /// Adds an operation with the indices of its events. Operations must be added in invocation order. An operation
+    /// that completes at [`NEVER`] may take effect at any time after its invocation, or not at all.
     pub(crate) fn push(&mut self, op: O, invoke: u32, complete: u32) {
         self.entries.push(Entry {
             invoke,
@@ -122,7 +123,7 @@ impl<'m> Problem<'m> {
         problem
     }
 
-    /// The object with its initial state alone.
+    /// A new state table for the object, holding only the initial state.
     pub(crate) fn states(&self) -> Box<dyn States + '_> {
         self.kinds.object.states()
     }
@@ -133,36 +134,36 @@ impl<'m> Problem<'m> {
         self.kinds.read_only[kind as usize]
     }
 
-    /// How each kind bears on a state that grows.
+    /// How each kind affects a growing state.
     pub(crate) fn growth(&self) -> &[Growth] {
         &self.kinds.growth
     }
 
-    /// The operation as one on a register, where it is one.
+    /// The entry as a register operation, if it is one.
     #[inline]
     pub(crate) fn register(&self, entry: &Entry) -> Option<RegisterOp> {
         self.register_of(entry.kind)
     }
 
-    /// The same by its kind.
+    /// The kind as a register operation, if it is one.
     #[inline]
     pub(crate) fn register_of(&self, kind: u32) -> Option<RegisterOp> {
         self.kinds.registers[kind as usize]
     }
 
-    /// All operations as those on a register, where they are.
+    /// All entries as register operations; `None` if any of them is not one.
     pub(crate) fn registers(&self) -> Option<Vec<RegisterOp>> {
         self.entries.iter().map(|entry| self.register(entry)).collect()
     }
 
-    /// The sub-problem of some entries, in order, each with whether it may be left out, after a prelude of kinds.
+    /// The sub-problem with the given prelude and entries. Each entry is `(index, optional)`, in ascending order.
     pub(crate) fn subset(&self, entries: &[(usize, bool)], prelude: Vec<u32>) -> Problem<'m> {
         let entries = entries.iter().map(|&(at, optional)| Entry { optional, ..self.entries[at] });
         let entries = entries.filter(|entry| !(entry.optional && self.read_only(entry.kind))).collect();
         Problem::scheduled(entries, Arc::clone(&self.kinds), prelude)
     }
 
-    /// The first steps alone: what is then pending need not take effect.
+    /// The problem cut off before step `end`. Operations that are pending then need not take effect.
     pub(crate) fn prefix(&self, end: usize) -> Problem<'m> {
         let mut steps = self.steps[..end].to_vec();
         let returns = steps.iter().rposition(|step| matches!(step, Step::Return(_))).map_or(0, |at| at + 1);

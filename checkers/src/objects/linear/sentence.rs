@@ -153,7 +153,8 @@ impl Explainer<'_> {
         self.history.get(entry.invoke as usize).actor()
     }
 
-    /// How to say that a value was there at first, where it may have been: nothing had been set when `reader` began.
+    /// A hint to pass `--initial`, if the value may have been the initial one because no write had completed when
+    /// `reader` began.
     fn at_first(&self, part: &Part<'_>, reader: &Entry) -> String {
         let is_before = |entry: &&Entry| entry.complete < reader.invoke;
         let mut before = part.problem.entries.iter().filter(is_before);
@@ -179,7 +180,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// What is said of a value whose write failed. A cas that compared is no mistake of the client.
+    /// The explanation for a value whose write failed. A cas that failed on its comparison is not blamed on the client.
     fn refused(&self, failed: usize) -> String {
         let (event, at) = (self.history.get(failed), self.history.moment(failed));
         let by = event.actor();

@@ -1,4 +1,4 @@
-//! Contradictions on a register that have a name, among the operations of a witness.
+//! Recognizes common patterns of contradiction among the register operations of a witness.
 
 use super::problem::{Entry, NEVER, Problem};
 use crate::model::{RegisterOp, Symbol};
@@ -6,7 +6,7 @@ use crate::model::{RegisterOp, Symbol};
 /// Operations that contradict each other, by entry. Every value that they name was set once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// Two cas replaced the same value.
+    /// Two cas operations replaced the same value.
     TwoCas([usize; 2]),
     /// Both values had been set when `known` returned, and both were found after that.
     Apart { found: [usize; 2], known: usize },
@@ -14,7 +14,7 @@ pub(crate) enum Shape {
     Back { before: usize, between: usize, again: usize },
 }
 
-/// The contradiction of a witness, where it has a name.
+/// The pattern that a witness matches, if any.
 pub(crate) fn find(problem: &Problem<'_>, witness: &[usize]) -> Option<Shape> {
     let ops: Vec<Touch> = witness
         .iter()
@@ -62,7 +62,7 @@ fn two_cas(ops: &[Touch], value: Symbol) -> Option<Shape> {
     Some(Shape::TwoCas([cas.next()?.at, cas.next()?.at]))
 }
 
-/// A value that was there from the return of `first` to the call of `last`.
+/// A value that the register must have held from the return of `first` to the call of `last`.
 #[derive(Clone, Copy)]
 struct Stay {
     value: Symbol,
@@ -80,7 +80,7 @@ impl Stay {
     }
 }
 
-/// Two values that were there at the same moment.
+/// Finds two values that the register must have held at the same moment.
 fn apart(stays: &[Stay]) -> Option<Shape> {
     let pairs = stays.iter().enumerate().flat_map(|(at, a)| stays[at + 1..].iter().map(move |b| (a, b)));
     pairs.into_iter().find_map(|(a, b)| {
@@ -90,7 +90,7 @@ fn apart(stays: &[Stay]) -> Option<Shape> {
     })
 }
 
-/// Another value while this one was there.
+/// Finds another value that was set or seen while the register must have held this one.
 fn back(ops: &[Touch], stay: &Stay) -> Option<Shape> {
     let between = ops.iter().find(|touch| {
         let other = touch.op.observes().or_else(|| touch.op.sets()).is_some() && !touch.is_of(stay.value);

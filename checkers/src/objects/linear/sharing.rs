@@ -1,37 +1,37 @@
 //! The ways to assign reads to several operations that set the same value.
 //!
-//! Take an order of all operations, and the setters of one value in it. Of the reads that follow the first of them, let
-//! one have begun last. A read that follows a later setter, but had begun before that one, may as well come right after
-//! it: it had begun then, and was not over. So it is enough to try the ways in which the reads, by when they began,
-//! fall into one run for each setter. They are few where few values are set again.
+//! Take a legal order and the setters of one value in it. Among the reads that follow the first setter, let `r` be the
+//! one that began last. A read that follows a later setter but began before `r` can be moved to just after `r`, because
+//! it had begun by then and had not ended. So it is enough to try the assignments in which the reads, sorted by start,
+//! form one contiguous run per setter. There are few such assignments if few values are set more than once.
 
 use std::collections::HashMap;
 
 use crate::intern::FastBuild;
 
-/// Steps of the history times ways to share, up to which trying all of them is cheaper than a search.
+/// Trying all assignments is cheaper than a search as long as their number times the history's steps is at most this.
 const WORK_MAX: usize = 1 << 26;
 
-/// Ways that are tried at most, however short the history.
+/// The maximum number of assignments to try, however short the history.
 const WAYS_MAX: usize = 1 << 12;
 
 /// The reads of a value that several operations set.
 pub(crate) struct Shared {
-    /// The clusters of those that set it.
+    /// The clusters of the value's setters.
     pub(crate) setters: Vec<u32>,
-    /// The entries that read it, by when they began.
+    /// The entries that read the value, sorted by start.
     pub(crate) reads: Vec<u32>,
 }
 
-/// All ways to share reads among setters.
+/// All assignments of reads to setters.
 #[derive(Default)]
 pub(crate) struct Ways {
-    /// For each value its reads, and the clusters of these in each way.
+    /// For each value: its reads, and for each assignment the cluster of each read.
     values: Vec<(Vec<u32>, Vec<Vec<u32>>)>,
 }
 
 impl Ways {
-    /// The ways for these values in a history of so many steps; nothing if there are too many.
+    /// The assignments for these values in a history of `steps` steps; `None` if there are too many.
     pub(crate) fn new(shared: Vec<Shared>, steps: usize) -> Option<Ways> {
         let mut left = WAYS_MAX.min(WORK_MAX / steps.max(1));
         let mut values = Vec::with_capacity(shared.len());
@@ -43,7 +43,7 @@ impl Ways {
         Some(Ways { values })
     }
 
-    /// The cluster of each read whose value several operations set, in one way after the other.
+    /// Iterates over the assignments. Each maps the reads of repeated values to their clusters.
     pub(crate) fn all(&self) -> impl Iterator<Item = HashMap<u32, u32, FastBuild>> + '_ {
         let count: usize = self.values.iter().map(|(_, ways)| ways.len()).product();
         (0..count).map(|mut number| {
@@ -57,7 +57,8 @@ impl Ways {
     }
 }
 
-/// Every sequence of so many setters in which each stands in one run; nothing if there are more than `most`.
+/// All sequences of `len` setters in which each setter's occurrences are contiguous; `None` if there are more than
+/// `most`.
 fn runs(setters: &[u32], len: usize, most: usize) -> Option<Vec<Vec<u32>>> {
     let (mut whole, mut begun) = (Vec::new(), vec![Vec::new()]);
     while let Some(run) = begun.pop() {

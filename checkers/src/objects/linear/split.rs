@@ -1,4 +1,4 @@
-//! From a history to one problem for each independent object.
+//! Splits a history into one problem per independent object.
 
 use serde_json::Value;
 
@@ -25,7 +25,7 @@ pub(crate) struct Part<'m> {
     pub(crate) problem: Problem<'m>,
 }
 
-/// Numbers the objects of a history. One without a key is number 0.
+/// Assigns numbers to the objects of a history. The object without a key is number 0.
 #[derive(Default)]
 pub(crate) struct Objects(Interner);
 
@@ -52,7 +52,7 @@ pub(crate) struct Split<'m, 'b> {
     _lease: Lease<'b>,
 }
 
-/// Splits a history by key; only the objects that are `wanted`.
+/// Splits a history by key, keeping only the `wanted` objects.
 pub(crate) fn split<'m, 'b, M: Model>(
     model: &'m M,
     keys: Keys,
@@ -87,7 +87,7 @@ pub(crate) fn split<'m, 'b, M: Model>(
         if !wanted(object) {
             continue;
         }
-        // A failed operation that still says something did so by the time of its completion.
+        // A failed operation that observed something did so before its completion.
         let complete = completion.filter(|c| c.kind() != Type::Info).map_or(NEVER, |c| c.index() as u32);
         batch.push(Pending { object, call, invoke: event.index() as u32, complete });
         if batch.len() >= splitter.batch_len() {
@@ -101,7 +101,7 @@ pub(crate) fn split<'m, 'b, M: Model>(
     Ok(splitter.finish(objects, lease))
 }
 
-/// The completion of an invocation, which may not have one; nothing for an event that is no invocation.
+/// For an invocation, `Some` of its completion, which may be missing. `None` for any other event.
 fn completion<'h>(
     history: &'h History,
     pairs: &Pairs,
@@ -127,13 +127,13 @@ struct Splitter<'m, M: Model> {
     values: Values,
     drafts: Vec<Option<Draft<M::Op>>>,
     ops: usize,
-    /// What the operations own elsewhere.
+    /// The heap bytes that the operations own.
     heap_bytes: usize,
 }
 
 impl<'m, M: Model> Splitter<'m, M> {
-    /// Operations that are decoded together, object by object. Where they own texts, those of one object then lie side
-    /// by side in memory, which saves most cache misses of a map with many keys.
+    /// The number of operations to decode in one batch, sorted by object. If operations own strings, this places each
+    /// object's strings together in memory, which avoids most cache misses for a map with many keys.
     fn batch_len(&self) -> usize {
         if self.heap_bytes == 0 { 1 } else { (self.drafts.len() * 32).min(self.ops / 4).min(1 << 15) }
     }
@@ -177,7 +177,7 @@ impl<'m, M: Model> Splitter<'m, M> {
         Ok(())
     }
 
-    /// Bytes held, with the room for the next operations and for the problems that they become.
+    /// The bytes in use, plus an allowance for the next operations and for the problems built from them.
     fn memory_bytes(&self) -> usize {
         const AHEAD: usize = 1024;
         let per_object = size_of::<Part<'_>>() + size_of::<Option<Draft<M::Op>>>() + 64;
@@ -196,7 +196,7 @@ impl<'m, M: Model> Splitter<'m, M> {
     }
 }
 
-/// Whether it is a read that did not return: where it has no key, nobody knows on what it was.
+/// Whether the call is a read that did not succeed. If it has no key, its object is unknown.
 fn says_nothing(call: &RawCall<'_>) -> bool {
     Kind::of(call.f) == Some(Kind::Read) && !matches!(call.outcome, Outcome::Ok(_))
 }

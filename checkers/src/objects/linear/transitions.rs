@@ -7,13 +7,13 @@ use super::meter::growing_map;
 use crate::intern::FastBuild;
 use crate::model::Model;
 
-/// An object by its model and its distinct operations.
+/// An object, given by its specification and its distinct operations.
 pub(crate) trait Object: Send + Sync {
-    /// The object with its initial state alone.
+    /// A new state table for the object, holding only the initial state.
     fn states(&self) -> Box<dyn States + '_>;
 }
 
-/// The states that an object was found in, by number; the initial one has number 0.
+/// The numbered states of an object that a search has reached. The initial state is number 0.
 pub(crate) trait States {
     /// The state after an operation of this kind, where the model allows it.
     fn step(&mut self, state: u32, kind: u32) -> Option<u32>;
@@ -21,7 +21,7 @@ pub(crate) trait States {
     /// Whether the state that the operation leaves can grow into what the goal saw.
     fn leads_to(&self, state: u32, kind: u32, goal: u32) -> bool;
 
-    /// Bytes held, with the room for the next ones.
+    /// The bytes in use, plus an allowance for growth.
     fn memory_bytes(&self) -> usize;
 }
 
@@ -39,7 +39,7 @@ struct ModelStates<'a, M: Model> {
     model: &'a M,
     kinds: &'a Interner<M::Op>,
     states: Interner<M::State>,
-    /// Bytes that the states own elsewhere, such as those of strings.
+    /// The heap bytes that the states own, such as those of strings.
     owned_bytes: usize,
 }
 
@@ -68,7 +68,7 @@ impl<M: Model> States for ModelStates<'_, M> {
 /// A transition that the model forbids.
 const ILLEGAL: u32 = u32::MAX;
 
-/// States with remembered transitions: the model computes each step once.
+/// States with memoized transitions, so that the specification computes each step once.
 pub(crate) struct Space<'p> {
     states: Box<dyn States + 'p>,
     steps: HashMap<(u32, u32), u32, FastBuild>,
@@ -98,7 +98,7 @@ impl<'p> Space<'p> {
         self.states.leads_to(state, kind, goal)
     }
 
-    /// Bytes held, with the room for the next ones.
+    /// The bytes in use, plus an allowance for growth.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.states.memory_bytes() + growing_map(self.steps.capacity(), size_of::<((u32, u32), u32)>())
     }

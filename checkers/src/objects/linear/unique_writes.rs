@@ -1,7 +1,7 @@
-//! Registers whose values are set once, straight from the history: one pass over the events into clusters.
+//! The fast path for registers whose values are set once: builds clusters in one pass over the events.
 //!
-//! It only says of which objects the operations have an order. The others, and what is not decided by clusters, are
-//! split off and searched, which also explains what is wrong with them.
+//! It only establishes which objects are linearizable. The others, including those that clusters cannot decide, are
+//! split off and searched, which also explains their violations.
 
 use std::collections::HashMap;
 
@@ -15,36 +15,37 @@ use crate::intern::{FastBuild, Interner};
 use crate::model::{Model, Operation, Outcome, RawCall, RegisterNames, RegisterOp, Symbol, Values};
 use crate::{Budget, History, Lease, Process, Type};
 
-/// What the pass found.
+/// The result of the pass.
 pub(crate) struct Direct {
-    /// For each object whether its operations are known to have an order.
+    /// For each object, whether it is known to be linearizable.
     pub(crate) decided: Vec<bool>,
-    /// Objects that have operations.
+    /// The number of objects that have operations.
     pub(crate) keys: usize,
-    /// Operations of the objects that are decided.
+    /// The number of operations on the decided objects.
     pub(crate) ops: usize,
-    /// Most bytes held.
+    /// The peak memory use in bytes.
     pub(crate) memory_bytes: usize,
 }
 
-/// Events between two looks at the budget.
+/// The number of events between two budget checks.
 const INTERVAL: usize = 4096;
 
-/// The table of processes has this many slots at most, and where there are few events, [`PROCESSES_FEW`]. Processes
-/// with a higher number are left to the search.
+/// The maximum size of the table of processes; for short histories it is [`PROCESSES_FEW`]. Histories with higher
+/// process numbers are left to the search.
 const PROCESSES_MAX: usize = 1 << 22;
 const PROCESSES_FEW: usize = 1 << 12;
 
 const EMPTY: Raw<'static> = Raw::Text(b"\"\"");
 
-/// Whether the model takes a read of the empty string for one of the initial value, as Porcupine's map does.
+/// Whether the specification treats a read of the empty string as a read of the initial value, as Porcupine's map does.
 pub(crate) fn empty_is_initial<M: Model>(model: &M, names: &RegisterNames, initial: &Value) -> bool {
     let read = RawCall { f: names.read, input: Raw::Null, outcome: Outcome::Ok(EMPTY) };
     let op = M::Op::decode(&read, &mut Values::starting_at(initial)).ok().flatten();
     op.and_then(|op| model.as_register(&op)) == Some(RegisterOp::Read(Symbol::NIL))
 }
 
-/// Judges the objects of a history, or gives up on all: where an event stands alone, for the search to say so.
+/// Checks the objects of a history. Returns `None` if the whole history is left to the search, for example to report a
+/// completion that has no invocation.
 pub(crate) fn judge(
     names: &RegisterNames,
     keys: Keys,
@@ -115,33 +116,33 @@ enum Role {
     Other,
 }
 
-/// What an event with a certain label means.
+/// The action to take for an event with a given label.
 #[derive(Clone, Copy, Debug)]
 enum Action {
     Begin(Role),
     End(Type),
-    /// A failed operation that says what it found.
+    /// A cas that failed with an error, which may reveal something about the value.
     Mismatch,
 }
 
-/// What a process has open.
+/// The pending operation of a process.
 #[derive(Clone, Copy, Debug)]
 struct Open {
     role: Role,
     keyed: bool,
     object: u32,
     called: u32,
-    /// What it sets, if it sets something.
+    /// The cluster of the value that the operation sets, if any.
     cluster: u32,
 }
 
-/// The object of a read that names its key at its end.
+/// The placeholder object of a read whose key appears only in its completion.
 const LATE: u32 = u32::MAX;
 
 const NOTHING: Open = Open { role: Role::Other, keyed: false, object: 0, called: NONE, cluster: NONE };
 
 impl Open {
-    /// What its end returned. The key is looked up only where the value may repeat it.
+    /// The value that the completion returned. The invocation's key is looked up only if the value may repeat it.
     #[inline]
     fn told<'h>(&self, end: OpRef<'h>) -> Raw<'h> {
         let value = end.raw();
@@ -163,16 +164,16 @@ struct Pass<'h> {
     independent: bool,
     initial: Raw<'h>,
     empty_is_initial: bool,
-    /// Values that will be set, at most.
+    /// An upper bound on the number of values that will be set.
     setters: usize,
     opens: Vec<Open>,
     clusters: Vec<Cluster>,
-    /// For each object the cluster of its initial value, and whether the clusters do not decide it.
+    /// For each object, the cluster of its initial value, and whether clusters cannot decide the object.
     initials: Vec<u32>,
     undecided: Vec<bool>,
     /// The first cluster of each small integer.
     dense: Vec<u32>,
-    /// The others, by object and number of the value.
+    /// All other clusters, keyed by object, whether the value is a text, and the value's number.
     others: HashMap<(u32, bool, i64), u32, FastBuild>,
     texts: Interner,
     /// The first cluster of each text.
@@ -222,14 +223,14 @@ impl<'h> Pass<'h> {
         self.clusters.reserve_exact(self.setters + INTERVAL);
     }
 
-    /// Takes the memory that the next events may need, and the judgement of the clusters.
+    /// Reserves the memory that the next events and the final check of the clusters may need.
     fn hold(&self, lease: &mut Lease<'_>, objects: &Objects) -> Result<(), Limit> {
         let others = growing_map(self.others.capacity(), size_of::<((u32, bool, i64), u32)>());
         // An event adds at most an object and two values.
         let (set, capacity) = (self.clusters.len(), self.clusters.capacity().max(self.setters + INTERVAL));
         let grows = set + 3 * INTERVAL > capacity && capacity == self.clusters.capacity();
         let clusters = if grows { 3 * capacity + 3 * INTERVAL } else { capacity };
-        // One integer may make the table as long as it may get by then.
+        // A single integer may grow the table to the maximum size allowed at that point.
         let dense = (4 * (set + 3 * INTERVAL) + INTERVAL).next_power_of_two();
         let dense = if dense > self.dense.len() { dense } else { 0 };
         let bytes = clusters * size_of::<Cluster>()
@@ -243,14 +244,14 @@ impl<'h> Pass<'h> {
         Ok(lease.resize(bytes)?)
     }
 
-    /// Makes room for a process, whose number may be far beyond those before it.
+    /// Grows the table of processes to include `process`, whose number may be far beyond all earlier ones.
     #[inline]
     fn widen(&mut self, process: usize, lease: &mut Lease<'_>) -> Result<(), Limit> {
         if process < self.opens.len() {
             return Ok(());
         }
         let (before, after) = (self.opens.capacity(), (process + 1).next_power_of_two());
-        // Both, while one is copied to the other.
+        // Reserve both buffers, which coexist during the copy.
         lease.resize((before + after) * size_of::<Open>())?;
         self.opens.reserve_exact(after - self.opens.len());
         self.opens.resize(after, NOTHING);
@@ -270,7 +271,7 @@ impl<'h> Pass<'h> {
         match role {
             _ if self.undecided[object] => open.role = Role::Other,
             Role::Read => {}
-            // The end may say what it wrote: that is left to the search.
+            // The written value may appear only in the completion. Leave that case to the search.
             Role::Write if value == Raw::Null => (self.undecided[object], open.role) = (true, Role::Other),
             Role::Write => open.cluster = self.set(open.object, value, NONE, called),
             Role::Cas => self.cas(&mut open, value),
@@ -279,7 +280,7 @@ impl<'h> Pass<'h> {
         self.opens[process as usize] = open;
     }
 
-    /// An operation is on this object.
+    /// Records that an operation acts on this object, creating the object's state if needed.
     fn meet(&mut self, object: usize) {
         while object >= self.initials.len() {
             self.initials.push(self.clusters.len() as u32);
@@ -290,7 +291,7 @@ impl<'h> Pass<'h> {
         self.keyless |= object == 0;
     }
 
-    /// A cas begins. One that leaves the value as it was is a read of it.
+    /// Handles the invocation of a cas. A cas that does not change the value is treated as a read.
     fn cas(&mut self, open: &mut Open, value: Raw<'_>) {
         let Some((old, new)) = value.pair() else {
             self.undecided[open.object as usize] = true;
@@ -299,7 +300,7 @@ impl<'h> Pass<'h> {
         };
         let from = self.cluster(open.object, old);
         if old == new {
-            // Until it succeeds it has set nothing: the cluster is kept in its place.
+            // The cas sets nothing. Remember the cluster that it reads if it succeeds.
             open.cluster = from;
             open.role = Role::Read;
         } else {
@@ -307,7 +308,7 @@ impl<'h> Pass<'h> {
         }
     }
 
-    /// A setter begins: its cluster, or none where the value was set before.
+    /// Handles the invocation of a setter. Returns its cluster, or [`NONE`] if the value was set before.
     fn set(&mut self, object: u32, value: Raw<'_>, from: u32, called: u32) -> u32 {
         self.ops[object as usize] += 1;
         let at = self.cluster(object, value);
@@ -320,7 +321,7 @@ impl<'h> Pass<'h> {
         at
     }
 
-    /// An operation ends; whether one was open.
+    /// Handles a completion. Returns `false` for an `ok` that has no pending invocation.
     #[inline]
     fn end(&mut self, process: u32, kind: Type, event: OpRef<'_>, objects: &mut Objects) -> bool {
         let time = event.index() as u32 + 1;
@@ -359,7 +360,7 @@ impl<'h> Pass<'h> {
         true
     }
 
-    /// An operation failed and said something that clusters cannot express.
+    /// Handles a failure that clusters cannot express, by leaving the object to the search.
     fn give_up(&mut self, process: u32, event: OpRef<'_>, objects: &mut Objects) {
         let open = self.opens.get(process as usize).copied().unwrap_or(NOTHING);
         if open.called != NONE {
@@ -395,7 +396,7 @@ impl<'h> Pass<'h> {
             }
             if self.dense[at] == NONE {
                 self.dense[at] = self.clusters.len() as u32;
-                // It may be under its object in the map, from when the table was short.
+                // The value may already be in the map, if it was added while the table was shorter.
                 if let Some(&known) = self.others.get(&(object, false, int)) {
                     self.dense[at] = known;
                     return known;
@@ -407,7 +408,7 @@ impl<'h> Pass<'h> {
     }
 
     fn text(&mut self, object: u32, value: Raw<'_>) -> u32 {
-        // A key of a map that holds the empty string may be one that is missing.
+        // In a map, the empty string may stand for a missing key.
         if value == EMPTY {
             if self.empty_is_initial {
                 return self.initials[object as usize];

@@ -1,4 +1,4 @@
-//! The smallest part of a failing history that fails by itself, as far as the budget goes.
+//! Shrinks a non-linearizable history to a minimal witness, as far as the budget allows.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,29 +10,29 @@ use crate::Budget;
 use crate::model::{RegisterOp, Symbol};
 use crate::shrink::without_pieces;
 
-/// Configurations that one attempt may cost; all attempts together cost at most [`TOTAL_STEPS`].
+/// The limit on configurations per attempt. All attempts together are limited to [`TOTAL_STEPS`].
 const ATTEMPT_STEPS: u64 = 100_000;
 const TOTAL_STEPS: u64 = 4_000_000;
 
-/// Entries to begin with, the latest to return.
+/// The number of entries in the first attempt, which uses the last ones to return.
 const FIRST_WINDOW: usize = 8;
 
-/// Background operations that an attempt replays one by one.
+/// The maximum number of background operations that an attempt replays exactly.
 const EXACT_BACKGROUND_MAX: usize = 32;
 
 /// The core of a failure.
 pub(crate) struct Core {
-    /// Entries, in order. Each returns.
+    /// The entries, in ascending order. None of them is a crashed operation.
     pub(crate) kept: Vec<usize>,
-    /// Whether no entry can be taken from it. Otherwise the budget ran out.
+    /// Whether no entry can be left out. False if the budget ran out.
     pub(crate) minimal: bool,
 }
 
-/// Finds entries that no order satisfies, whatever the others did.
+/// Finds entries that have no legal order, regardless of the other operations.
 ///
-/// To take an operation out of a failing history must not turn a legal rest into an illegal one: without its write
-/// every read fails. So what is taken out stays as background that *may* take effect in its interval, but need not.
-/// A core fails with all of the background, hence also alone.
+/// Removing an operation must not create a new violation: any read would be illegal without its write. So removed
+/// operations remain as *background*, which may take effect within its interval but need not. A core is illegal even
+/// with all of the background, and hence also alone.
 pub(crate) fn core(problem: &Problem<'_>, reached: usize, budget: &Budget) -> Core {
     let Step::Return(blocked) = problem.steps[reached] else {
         unreachable!("a search fails at a return");
@@ -47,7 +47,7 @@ pub(crate) fn core(problem: &Problem<'_>, reached: usize, budget: &Budget) -> Co
 struct Shrinker<'a> {
     problem: &'a Problem<'a>,
     budget: &'a Budget,
-    /// Entries that were called before the failing return.
+    /// The number of entries that were called before the failing return.
     called: usize,
     /// The operations that returned by then, the blocked one last.
     by_return: Vec<usize>,
@@ -76,7 +76,7 @@ impl<'a> Shrinker<'a> {
         self.problem.register(&self.problem.entries[at])
     }
 
-    /// The shortest run of last returns that fails, then without each piece that it can do without.
+    /// Finds a short suffix of `all` that fails, then drops every piece that the failure does not need.
     fn minimize(&mut self, all: &[usize]) -> Vec<usize> {
         let mut kept = all.to_vec();
         let mut window = FIRST_WINDOW;
@@ -110,8 +110,9 @@ impl<'a> Shrinker<'a> {
         let mut prelude: Vec<u32> = Vec::new();
         let mut beside = background;
         if beside.len() > EXACT_BACKGROUND_MAX {
-            // What began before the first kept operation may decide in which state that finds the object; what was
-            // over by then can do no more. Its order is forgotten, which only allows more.
+            // Background that began before the first kept operation may determine the state that this operation finds,
+            // so it becomes the prelude. Background that had ended by then can do nothing else. Forgetting its order
+            // only allows more behaviours.
             let early = beside.iter().filter(|&&at| entry(at).invoke < begin);
             prelude = early.map(|&at| entry(at).kind).collect();
             beside.retain(|&at| entry(at).complete > begin);
@@ -129,8 +130,8 @@ impl<'a> Shrinker<'a> {
         report.found == Found::Illegal
     }
 
-    /// The entries beside `kept` that can matter to them. On a register an operation whose value nobody
-    /// observes before it is overwritten can be left out of any legal order, so it does not matter.
+    /// The entries outside `kept` that can affect it. On a register, an operation whose value is not observed before it
+    /// is overwritten can be left out of any legal order, so it is irrelevant.
     fn background(&self, kept: &[usize]) -> Vec<usize> {
         let own: HashSet<usize> = kept.iter().copied().collect();
         let mut seen: HashSet<usize> = own.clone();
@@ -168,8 +169,8 @@ fn setters(ops: &[(RegisterOp, usize)]) -> HashMap<Symbol, Vec<usize>> {
     setters
 }
 
-/// The writes that gave a core's operations what they observed, and are not in it. With them the core is
-/// complete to read; it still fails, for they were in the background already.
+/// The writes outside a core that produced the values which the core observed. Adding them makes the witness
+/// self-contained. It still fails, because they were already in the background.
 pub(crate) fn sources(problem: &Problem<'_>, kept: &[usize]) -> Vec<usize> {
     let register = |at: usize| problem.register(&problem.entries[at]);
     let set: HashSet<Symbol> =
@@ -184,7 +185,7 @@ pub(crate) fn sources(problem: &Problem<'_>, kept: &[usize]) -> Vec<usize> {
     let mut found: HashMap<Symbol, usize> = HashMap::new();
     for at in 0..problem.entries.len() {
         let Some(value) = register(at).and_then(RegisterOp::sets) else { continue };
-        // The last one before the value was observed, or else the first one after.
+        // Prefer the last write before the value was observed, or else the first one after.
         if missing.get(&value).is_some_and(|&until| problem.entries[at].invoke < until)
             || (missing.contains_key(&value) && !found.contains_key(&value))
         {

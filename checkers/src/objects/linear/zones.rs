@@ -1,5 +1,5 @@
-//! The linearizable prefix of a register whose values are set once, or a few of them more often: see
-//! [`clusters`] and [`sharing`](super::sharing).
+//! Finds the linearizable prefix of a register whose values, with few exceptions, are set once. See [`clusters`] and
+//! [`sharing`](super::sharing).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,35 +11,35 @@ use crate::Budget;
 use crate::intern::FastBuild;
 use crate::model::{RegisterOp, Symbol};
 
-/// Reads, writes and compare-and-sets of a register, of which nearly all set a value of their own.
+/// The reads, writes and compare-and-sets of a register in which nearly every setter sets a unique value.
 pub(crate) struct UniqueWrites {
     ops: Vec<Role>,
     /// How many clusters there are.
     values: usize,
-    /// In which ways the reads of the other values may follow those that set them.
+    /// The possible assignments of reads to the setters of repeated values.
     ways: Ways,
 }
 
-/// So many setters may set a value that was set before.
+/// The maximum number of setters that may repeat an earlier value.
 const AGAIN_MAX: usize = 8;
 
-/// What an entry does to the clusters, by number.
+/// The role of an entry, with the numbers of its clusters.
 #[derive(Clone, Copy, Debug)]
 enum Role {
     Read(u32),
-    /// Its cluster, and the one that it replaces.
+    /// The cluster that the entry sets, and the cluster that it replaces.
     Set(u32, u32),
 }
 
 impl UniqueWrites {
-    /// The problem as reads and unique setters, if it is that.
+    /// Converts the problem; `None` unless it consists of reads and nearly unique setters.
     pub(crate) fn new(problem: &Problem<'_>) -> Option<UniqueWrites> {
         let mut ops = Vec::with_capacity(problem.entries.len());
         // The initial value counts as set.
         let mut set: Vec<bool> = vec![true];
         // The entries that set a value again.
         let mut again: Vec<u32> = Vec::new();
-        // Values are numbered over all objects.
+        // Symbols are numbered across all objects, so renumber them densely for this one.
         let mut own: HashMap<Symbol, u32, FastBuild> = HashMap::from_iter([(Symbol::NIL, 0)]);
         let mut number = |value, set: &mut Vec<bool>| {
             let next = own.len() as u32;
@@ -75,8 +75,8 @@ impl UniqueWrites {
         Some(unique)
     }
 
-    /// Gives each of those that set a value again a cluster of its own. Nothing if a cas replaced such a value: of
-    /// which cluster it is then is not told by when it began.
+    /// Gives each setter of a repeated value a separate cluster. Returns `None` if a cas replaced such a value, because
+    /// its start time does not determine which cluster it replaced.
     fn share(&mut self, again: &[u32], problem: &Problem<'_>) -> Option<Vec<Shared>> {
         let mut shared: BTreeMap<u32, Shared> = BTreeMap::new();
         for &at in again {
@@ -111,9 +111,9 @@ impl UniqueWrites {
             + self.values * (size_of::<Cluster>() + BYTES_PER_CLUSTER + size_of::<(Symbol, u32)>() * 3)
     }
 
-    /// The position of the first return that no order passes: `None` where the whole is linearizable.
+    /// The position of the first return that no order gets past; `None` if the whole problem is linearizable.
     ///
-    /// A prefix of a linearizable history is linearizable, so the return can be found by halving.
+    /// Every prefix of a linearizable history is linearizable, so the return can be found by bisection.
     pub(crate) fn first_illegal(
         &self,
         problem: &Problem<'_>,
@@ -131,7 +131,7 @@ impl UniqueWrites {
         Ok(Some(high - 1))
     }
 
-    /// Whether the first `end` steps are linearizable, with what is then pending as never returning.
+    /// Whether the first `end` steps are linearizable, treating operations that are pending then as crashed.
     fn legal(&self, problem: &Problem<'_>, end: usize, budget: &Budget) -> Result<bool, Limit> {
         for way in self.ways.all() {
             if self.legal_in(&way, problem, end, budget)? {
@@ -141,7 +141,7 @@ impl UniqueWrites {
         Ok(false)
     }
 
-    /// The same, where these reads are of these clusters.
+    /// Like `legal`, for one assignment of reads to clusters.
     fn legal_in(
         &self,
         way: &HashMap<u32, u32, FastBuild>,

@@ -3,25 +3,24 @@
 use crate::History;
 use crate::registers::{NONE, Sessions};
 
-/// What [`keys`] and the measures on them take for each operation.
+/// The bytes per operation needed by [`keys`] and the measurements on its result.
 pub(super) const BYTES: usize = 120;
 
-/// A moment: a time, and where times are equal the order of events. The events of a history are numbered from 1; 0 is
-/// before the first.
+/// A time and an event number, which breaks ties. Events are numbered from 1; 0 is before the first.
 pub(super) type Moment = (u64, u32);
 
-/// What the events' numbers mean in time.
+/// Maps event numbers to times.
 pub(super) struct Times {
     clock: Vec<u64>,
 }
 
 impl Times {
-    /// The order of events alone.
+    /// Uses only the order of events, without times.
     pub(super) fn events() -> Times {
         Times { clock: Vec::new() }
     }
 
-    /// The times of a history; one that goes back counts as standing still.
+    /// The times of a history, made monotonic: a time that goes backwards is raised to the previous one.
     pub(super) fn clock(history: &History) -> Times {
         let mut last = 0;
         let later = |time: u64| {
@@ -36,7 +35,7 @@ impl Times {
         (before.and_then(|at| self.clock.get(at)).copied().unwrap_or(0), event)
     }
 
-    /// `delta` earlier; at the same time as a completion counts as before it.
+    /// The moment `delta` before the event. On a tie, it sorts before any completion at that time.
     fn earlier(&self, event: u32, delta: u64) -> Moment {
         if delta == 0 { self.at(event) } else { (self.at(event).0.saturating_sub(delta), 0) }
     }
@@ -48,11 +47,11 @@ pub(super) struct Write {
     /// `NONE` for the initial value.
     pub(super) op: u32,
     pub(super) start: u32,
-    /// When it had surely taken effect: when it ended, or the first of its reads did.
+    /// When the write had certainly taken effect: the earliest end among the write and its reads.
     pub(super) end: u32,
     /// The operation that ended then.
     pub(super) end_op: u32,
-    /// Of its reads the one that began last, and when; `NONE` and 0 without one.
+    /// The last of its reads to begin, and that read's start; `NONE` and 0 if it has no reads.
     last_read: u32,
     last_start: u32,
 }
@@ -121,7 +120,7 @@ impl Key {
             }
             reads.push(Read { op: id, write: at as u32, start, end });
         }
-        // By end, with the reads told.
+        // Sort the writes by end, and update the reads' references to them.
         let mut order: Vec<u32> = (0..writes.len() as u32).collect();
         order.sort_unstable_by_key(|&write| writes[write as usize].end);
         let mut rank = vec![0; writes.len()];
@@ -137,7 +136,7 @@ impl Key {
 pub(super) struct Conflict(Write, Write);
 
 impl Conflict {
-    /// The operations that make it: of each write it, what ended first and what began last.
+    /// The operations in the conflict: each write, and the first of its cluster to end and the last to begin.
     pub(super) fn ops(&self) -> Vec<u32> {
         let ops = [self.0, self.1].into_iter().flat_map(|write| [write.op, write.end_op, write.last_read]);
         let mut ops: Vec<u32> = ops.filter(|&op| op != NONE).collect();
@@ -178,12 +177,13 @@ pub(super) fn conflict(key: &Key, times: &Times, delta: u64) -> Option<Conflict>
     })
 }
 
-/// The least Δ in nanoseconds, and how often it was tried.
+/// The least Δ in nanoseconds, and the number of values tried.
 pub(super) fn least_delta(key: &Key, times: &Times) -> (u64, u64) {
     if conflict(key, times, 0).is_none() {
         return (0, 1);
     }
-    // Conflicts with `low`, none with `high`: then all reads begin with the first event.
+    // Invariant: Δ = `low` has a conflict and Δ = `high` has none. The initial `high` moves every read's start to the
+    // first event.
     let (mut low, mut high) = (0, times.clock.last().map_or(1, |last| last + 1));
     let mut tried = 1;
     while low + 1 < high {

@@ -1,21 +1,22 @@
-//! The distance of registers from atomic: in versions (k-atomicity) and in time (Δ-atomicity).
+//! Measures how far registers are from atomic: in versions (k-atomicity) and in time (Δ-atomicity).
 //!
 //! A history is *k-atomic* (Aiyer, Alvisi and Bazzi, *On the availability of non-strict quorum systems*, DISC 2005) if
 //! some order of its operations that respects real time lets each read return one of the last k values written. It is
 //! *Δ-atomic* (Golab, Li and Shah, *Analyzing consistency properties for fun and profit*, PODC 2011) if it is
 //! linearizable once each read is taken to have begun Δ earlier. With k = 1 or Δ = 0 it is linearizable. Keys are
-//! judged alone.
+//! checked separately.
 //!
-//! - **k = 1 and Δ**: zones (Gibbons and Korach 1997). The Δ of a key is found by halving, for a greater one only
-//!   widens reads: O(n log n) and O(n) for each of some 40 steps on the keys that are not atomic.
+//! - **k = 1 and Δ**: zones (Gibbons and Korach 1997). A key's Δ is found by bisection, because a greater Δ only widens
+//!   reads: O(n log n), plus O(n) for each of about 40 steps on keys that are not atomic.
 //! - **k = 2**: the search from the end with limited backtracking of Golab, Hurwitz and Li, *On the
 //!   k-atomicity-verification problem*, ICDCS 2013: O(n log n + c n log n), where c is the most writes under way at a
 //!   time.
-//! - **k > 2**: no polynomial algorithm is known. A read proves that k is more than the number of writes that lie
-//!   wholly between the write it saw and itself, and an order made by hand proves that k is no more than what its reads
-//!   need. Where the two meet, k is exact; else the verdict gives both.
+//! - **k > 2**: no polynomial algorithm is known. For a lower bound, k exceeds the number of writes that fall entirely
+//!   between a read and the write that it saw. A heuristically chosen order gives an upper bound. If the bounds meet, k
+//!   is exact; otherwise the verdict reports both.
 //!
-//! Reads and writes only, each value written to a key once. A write of unknown outcome that nobody read is left out.
+//! Only reads and writes are supported, and each value may be written to a key once. A write with an unknown outcome is
+//! ignored if its value was never read.
 
 mod cluster;
 #[cfg(test)]
@@ -34,16 +35,16 @@ use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
-/// How many anomalies a verdict spells out; its numbers count all.
+/// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
 
-/// Operations of a witness that are still tried one by one.
+/// The maximum size of a witness that is minimized operation by operation.
 const TRIED: usize = 500;
 
 /// Steps that the exact search for two versions may take, for each operation of a key.
 const STEPS: u64 = 1_000;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "k-atomicity",
@@ -256,7 +257,7 @@ impl DeltaAtomicity {
     }
 }
 
-/// What a checker measures on registers, where the history has what a measure needs.
+/// Runs `measure` on the history's registers, if the history meets the preconditions.
 fn judge(
     checker: &dyn Checker,
     history: &History,
@@ -288,8 +289,8 @@ fn explain_delta(kv: &Kv, conflict: &Conflict, least: u64) -> Anomaly {
     describer.anomaly("stale-read", ops[0], sentence, &ops)
 }
 
-/// What makes a measure void: reads of what was never written or not yet, which are anomalies, and what the theory does
-/// not take, which is a reason.
+/// Checks the preconditions of a measurement. Reads of values that were never written, or not yet, yield an invalid
+/// verdict. Operations that the theory does not cover yield an error.
 fn unreadable(name: &str, kv: &Kv) -> Result<Option<Verdict>, Stop> {
     let describer = Describer { kv, within: None };
     let mut anomalies = Vec::new();

@@ -6,27 +6,27 @@ use super::STEPS;
 use super::cluster::{Key, Times, conflict};
 use crate::{Budget, Spent};
 
-/// What is known of the least k of a key.
+/// Bounds on the least k of a key.
 #[derive(Debug)]
 pub(super) struct Bounds {
     pub(super) least: u64,
     pub(super) most: u64,
-    /// What says that k is no less, if a read does.
+    /// The read that proves the lower bound, if there is one.
     pub(super) proof: Option<Proof>,
     pub(super) steps: u64,
 }
 
-/// A read, and the writes that lie between the one that it saw and itself.
+/// A read, and the writes that fall between it and the write that it saw.
 #[derive(Debug)]
 pub(super) struct Proof {
     pub(super) read: u32,
-    /// Each with the operation that shows when it had taken effect: itself, or a read of it.
+    /// Each write, with the operation that shows when it had taken effect: the write itself, or a read of it.
     pub(super) between: Vec<(u32, u32)>,
-    /// That operation of the write that the read saw, or `NONE` for the initial value.
+    /// The operation that shows this for the write that the read saw, or `NONE` for the initial value.
     pub(super) saw: u32,
 }
 
-/// Bounds on the k of a key, which meet if it is 1 or 2 and often else.
+/// Bounds on the k of a key. They meet if k is 1 or 2, and often otherwise.
 ///
 /// # Errors
 /// The limit that was reached.
@@ -55,7 +55,7 @@ pub(super) fn bounds(key: &Key, budget: &Budget) -> Result<Bounds, Spent> {
 fn most_between(key: &Key) -> (u64, usize) {
     let mut starts: Vec<u32> = key.writes.iter().map(|write| write.start).collect();
     starts.sort_unstable();
-    // Of the writes that have ended, how many began at each place: a Fenwick tree.
+    // A Fenwick tree that counts the writes that have ended, by the rank of their start.
     let mut tree = vec![0u32; starts.len() + 1];
     let mut ended = 0;
     let mut best = (0, 0);
@@ -89,9 +89,10 @@ fn proof(key: &Key, read: usize) -> Proof {
     Proof { read: read.op, between: between.map(|write| (write.op, write.end_op)).collect(), saw: saw.end_op }
 }
 
-/// The k of orders made by hand: the writes by end or by start, and each read as early as it can be. Both extend real
-/// time, and so does the place of a read: a write after it in time has a greater place than the write that it saw,
-/// which had taken effect when the read ended, and than all that ended before it began.
+/// An upper bound on k from two heuristic orders: the writes sorted by end or by start, with each read as early as
+/// possible. Both orders respect real time, and so do the reads' positions. A write that follows a read in real time is
+/// placed after the write that the read saw, which had taken effect when the read ended, and after everything that
+/// ended before the read began.
 fn by_hand(key: &Key) -> u64 {
     let ends: Vec<u32> = (0..key.writes.len() as u32).collect();
     let mut starts = ends.clone();
@@ -101,7 +102,7 @@ fn by_hand(key: &Key) -> u64 {
     worst(key, &ends).min(worst(key, &place))
 }
 
-/// The k of an order of the writes, given as the place of each.
+/// The k that an order of the writes achieves. `place` gives each write's position.
 fn worst(key: &Key, place: &[u32]) -> u64 {
     let mut by_end: Vec<usize> = (0..key.reads.len()).collect();
     by_end.sort_unstable_by_key(|&read| key.reads[read].end);
@@ -123,19 +124,20 @@ fn worst(key: &Key, place: &[u32]) -> u64 {
     u64::from(worst) + 1
 }
 
-/// The search for an order in which each read returns one of the last two values, from its end.
+/// A backwards search for an order in which each read returns one of the last two values.
 ///
-/// The last write is one that does not precede another. What begins after it has ended comes after it, so that
-/// these reads return it or all the same other value, whose write is then the one before it, and so on: an *epoch*. If
-/// none is demanded, the epoch ends, and what is left can be ordered exactly if all could: what succeeded is never
-/// undone. Epochs are tried side by side with growing limits, so that a long failure does not hold up a short success.
+/// The last write must be one that precedes no other. Reads that begin after it has ended must return either its value
+/// or one other value, whose write is then the second to last, and so on. Such a forced chain is an *epoch*, and it
+/// ends when no further write is forced. The remaining operations can then be ordered if and only if the whole could,
+/// so a successful epoch is never undone. Candidate epochs are tried in turns with growing limits, so that a long
+/// failure does not delay a short success.
 struct Search<'a> {
     key: &'a Key,
     by_start: BTreeSet<(u32, u32)>,
     by_end: BTreeSet<(u32, u32)>,
     /// Reads by start.
     reads: BTreeSet<(u32, u32)>,
-    /// By write: its reads.
+    /// The reads of each write.
     reads_of: Vec<Vec<u32>>,
     steps: u64,
 }
@@ -148,7 +150,7 @@ enum Epoch {
     Long,
 }
 
-/// What an epoch took out.
+/// The operations that an epoch removed.
 #[derive(Default)]
 struct Taken {
     writes: Vec<u32>,
@@ -171,7 +173,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether there is such an order; nothing after `cap` steps.
+    /// Whether there is such an order; `None` if the search exceeds `cap` steps.
     fn two(&mut self, cap: u64, budget: &Budget) -> Result<Option<bool>, Spent> {
         while let Some(&(start, _)) = self.by_start.last() {
             let last: Vec<u32> =
@@ -204,7 +206,7 @@ impl<'a> Search<'a> {
         Ok(Some(true))
     }
 
-    /// Takes out an epoch that ends with this write, or nothing.
+    /// Tries the epoch that ends with write `last`, and removes its operations if it fits.
     fn epoch(&mut self, last: u32, limit: u64) -> Epoch {
         let mut taken = Taken::default();
         let result = self.run(last, self.steps + limit, &mut taken);

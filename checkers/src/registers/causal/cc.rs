@@ -11,7 +11,7 @@ pub(crate) enum Pattern {
     CyclicCo(Circle),
     /// A read of the initial value although a write comes causally before it.
     WriteCoInitRead { write: u32, read: u32 },
-    /// A read of a value that nobody wrote.
+    /// A read of a value that was never written.
     ThinAirRead { read: u32 },
     /// A read of a value that only a failed operation wrote.
     AbortedRead { event: u32, read: u32 },
@@ -35,7 +35,7 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// The same step between operations of other names; the read that shows a conflict keeps its own.
+    /// Renumbers the step's endpoints. The read that proves a conflict is not renumbered.
     pub(crate) fn map(self, name: impl Fn(u32) -> u32) -> Step {
         match self {
             Step::Causal { from, to } => Step::Causal { from: name(from), to: name(to) },
@@ -52,7 +52,7 @@ pub(crate) struct Conflict {
     pub(crate) read: u32,
 }
 
-/// What a pass over the causal order leaves for the other models.
+/// The data that a pass over the causal order keeps for checking other models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keep {
     /// The patterns alone.
@@ -63,14 +63,14 @@ pub(crate) enum Keep {
     Clocks,
 }
 
-/// What one pass over the causal order yields.
+/// The result of one pass over the causal order.
 pub(crate) struct Causality<'a> {
     pub(crate) clocks: Clocks<'a>,
-    /// One for each read that shows one, in an order that extends the causal one, and one for each causal cycle.
+    /// One pattern for each offending read, in an order that extends the causal order, and one for each causal cycle.
     pub(crate) patterns: Vec<Pattern>,
-    /// The conflict order, but for what the causal order implies.
+    /// The conflict order, without the edges that the causal order implies.
     pub(crate) conflicts: Vec<Conflict>,
-    /// Writes looked at.
+    /// The number of writes examined.
     pub(crate) work: u64,
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn causality<'a>(kv: &Sessions, keep: Keep, budget: &'a Budget) -> Re
                 work += clocks.heads(op.key).len() as u64;
                 let older = clocks.row(old);
                 for head in clocks.heads(op.key) {
-                    // Most chains hold nothing that the reader knows and the writer of `old` did not.
+                    // Most chains have no write that is in the reader's causal past but not in that of `old`.
                     let (chain, least) = (head.chain as usize, older[head.chain as usize]);
                     if head.rank < least || clock[chain] <= least {
                         continue;

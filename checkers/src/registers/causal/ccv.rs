@@ -8,9 +8,9 @@ use crate::{Budget, Spent};
 pub(super) const CAUSAL: u8 = 1;
 pub(super) const CONFLICT: u8 = 2;
 
-/// The cycles of the causal and the conflict order together, one for each strongly connected component, with as few
-/// conflict steps as were found within `cap` edges of search. A history that is CC has none exactly if it is CCv
-/// (POPL 2017, lemma 7). The number is the work done.
+/// Finds cycles in the union of the causal and conflict orders: one per strongly connected component, with the fewest
+/// conflict steps found within `cap` edges of search. A CC history is CCv if and only if it has no such cycle (POPL
+/// 2017, lemma 7). Also returns the amount of work done.
 ///
 /// # Errors
 /// The limit that was reached.
@@ -45,7 +45,7 @@ pub(crate) fn cycles(
 /// search always runs to its end. No cycle has fewer than `least`.
 ///
 /// # Errors
-/// What is spent, unless a cycle was found before.
+/// The limit that was reached, unless a cycle had already been found.
 pub(super) fn shortest(
     graph: &Graph,
     component: &[u32],
@@ -81,7 +81,7 @@ pub(super) fn shortest(
     Ok(steps(&cycle))
 }
 
-/// Runs of causal edges become one step.
+/// Converts a cycle to steps, merging consecutive causal edges into one.
 fn steps(cycle: &[Arc]) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for arc in cycle {

@@ -1,13 +1,13 @@
 //! The causal order: session order and reads-from, closed under transitivity, as vector clocks.
 //!
-//! **Columns are chains.** A clock has a column for each chain of writes that come causally one after the other: those
-//! of a session, and then those of another one that begins to write when it knows all of the first, which is over. So a
-//! run in which crashed clients go on under ever new process ids needs about as many columns as it has clients. The end
-//! of a chain that is over and that nobody can come to know of any more, because nobody will read it, is cut off.
+//! **Columns are chains.** A clock has one column per *chain* of causally ordered writes. A chain holds the writes of
+//! one session. After that session has ended, another session can continue the chain if, at its first write, the whole
+//! chain is in its causal past. So a run in which crashed clients continue under new process ids needs only about as
+//! many columns as it has clients. The tail of an ended chain is cut off once no future read can observe it.
 //!
-//! **Clocks are freed when passed.** Operations are visited in the order of their events, as far as reads allow, so
-//! that sessions come forward together. The clock of a write is kept while a read of it is to come, and until everybody
-//! who knows anything of its chain knows the next write to its key there: then nobody asks for it again.
+//! **Clocks are freed when no longer needed.** Operations are visited in event order, as far as reads allow, so that
+//! sessions advance together. A write's clock is kept while a read of it is still to come, and until every clock that
+//! includes any of its chain also includes the chain's next write to the same key. After that it is never looked up.
 
 use std::collections::HashMap;
 
@@ -16,37 +16,37 @@ use crate::registers::{NONE, Sessions};
 use crate::rows::Rows;
 use crate::{Budget, Spent};
 
-/// Operations between two looks at the budget.
+/// The number of operations between two budget checks.
 const STRIDE: usize = 1 << 10;
 
-/// The sessions that wait for each other in a circle, as `(read, write)`: each read waits for the write it read from,
-/// which is at or after the next read of the list in its session.
+/// A cycle of sessions that wait for each other, as `(read, write)` pairs. Each read waits for the write that it read
+/// from, and that write is at or after the next pair's read in the same session.
 pub(crate) type Circle = Vec<(u32, u32)>;
 
 /// Vector clocks. The clock of an operation counts, for each chain, the writes that come causally before it, the
 /// operation itself left out.
 pub(crate) struct Clocks<'a> {
-    /// Whether the clocks of all writes stay.
+    /// Whether to keep the clocks of all writes.
     keep: bool,
     writes: Vec<Write>,
     /// The writes of each chain.
     chains: Vec<Vec<u32>>,
-    /// The chains of sessions that are over.
+    /// The chains whose sessions have ended.
     idle: Vec<u32>,
-    /// By session: its chain, and its clock while it is under way.
+    /// For each session: its chain, and its clock while the session is active.
     chain: Vec<u32>,
     clock: Vec<u32>,
     /// By key, for each chain that writes it: the chain, the last write and its rank.
     heads: Vec<Vec<Head>>,
     rows: Rows<'a>,
-    /// Writes whose clock is held.
+    /// The writes whose clocks have not been freed.
     live: Vec<u32>,
-    /// How many may be live until what is passed is freed, and how many writes there were since.
+    /// The number of live writes that triggers the next collection, and the number of writes since the last one.
     collect_at: usize,
     since: usize,
 }
 
-/// What is known of a write that was visited.
+/// The bookkeeping for one write.
 #[derive(Clone, Copy)]
 struct Write {
     /// Its chain, or `NONE` until it is visited.
@@ -54,13 +54,14 @@ struct Write {
     /// The number of writes before it in the chain.
     rank: u32,
     row: u32,
-    /// Reads of it that are to come.
+    /// The number of its reads that are still to be visited.
     readers: u32,
     /// Whether another session reads it.
     echo: bool,
     /// The rank of the next write to the key in the chain.
     next: u32,
-    /// The write to the key before it in the chain, one farther back (Myers 1983, skew-binary), and how many there are.
+    /// The chain's previous write to the same key, a skew-binary jump pointer further back (Myers 1983), and the number
+    /// of earlier such writes.
     before: u32,
     jump: u32,
     depth: u32,
@@ -87,9 +88,9 @@ const NOT_YET: Write = Write {
 };
 
 impl<'a> Clocks<'a> {
-    /// Computes the clocks and shows each operation with its own to `visit`, in an order that extends the causal one.
-    /// Where the order is cyclic, the operations on or behind a cycle are left out, and the circles come back.
-    /// O(operations × chains). With `keep` the clocks of all writes stay.
+    /// Computes the clocks and calls `visit` with each operation and its clock, in an order that extends the causal
+    /// order. If that order is cyclic, operations on or after a cycle are skipped and the cycles are returned.
+    /// O(operations × chains). With `keep`, the clocks of all writes are retained.
     pub(crate) fn walk(
         kv: &Sessions,
         keep: bool,
@@ -109,7 +110,7 @@ impl<'a> Clocks<'a> {
             }
             let session = kv.ops[event as usize].session;
             due[session as usize] += 1;
-            // What is due is behind a read that waits.
+            // If more operations are due, the session is blocked on an earlier read.
             if due[session as usize] == next[session as usize] + 1 {
                 ready.push(session);
             }
@@ -142,7 +143,7 @@ impl<'a> Clocks<'a> {
         let writing =
             (0..sessions).filter(|&s| kv.session(s).any(|op| kv.ops[op as usize].is_write())).count();
         let fixed = n * size_of::<Write>() + sessions * 8 + kv.keys * size_of::<Vec<Head>>();
-        // Of very many sessions, most share their chains.
+        // When there are very many sessions, most of them share chains.
         let chains = if writing <= 256 { writing } else { 64 };
         let mut writes = vec![NOT_YET; n];
         for op in 0..n as u32 {
@@ -202,7 +203,7 @@ impl<'a> Clocks<'a> {
 
     fn write(&mut self, kv: &Sessions, op: u32, session: usize) -> Result<(), Spent> {
         let clock = self.clock[session];
-        // What nobody can know of any more may be what keeps a new session from a chain that is idle.
+        // An idle chain may be unavailable to a new session only because of a tail that can no longer be observed.
         if self.chain[session] == NONE && self.idle.len() >= 16 && self.since > 64 + self.live.len() / 4 {
             self.collect(kv);
         }
@@ -252,7 +253,8 @@ impl<'a> Clocks<'a> {
         }
     }
 
-    /// The chain that the session writes on: its own, one that is idle and of which it knows all, or a new one.
+    /// The chain that the session writes to: its current one, an idle one that is entirely in its causal past, or a new
+    /// one.
     fn chain_of(&mut self, session: usize) -> Result<u32, Spent> {
         if self.chain[session] == NONE {
             let clock = self.rows.of(self.clock[session]);
@@ -269,13 +271,13 @@ impl<'a> Clocks<'a> {
         Ok(self.chain[session])
     }
 
-    /// Lets another session have the chain of one that is over.
+    /// Makes the chain of an ended session available to other sessions.
     fn end(&mut self, kv: &Sessions, session: usize) {
         let chain = self.chain[session];
         if chain == NONE {
             return;
         }
-        // What it wrote last and nobody else reads, nobody else will ever know of.
+        // Trailing writes that no other session reads will never enter another session's past.
         let own = kv.session(session);
         let heard = |op: &&u32| **op < own.start || self.writes[**op as usize].echo;
         let writes = &self.chains[chain as usize];
@@ -284,7 +286,7 @@ impl<'a> Clocks<'a> {
         self.idle.push(chain);
     }
 
-    /// Cuts off the end of a chain, of which nobody knows.
+    /// Truncates a chain to `len` writes. The removed writes must not be in any other session's past.
     fn shorten(&mut self, kv: &Sessions, chain: u32, len: usize) {
         while !self.keep && self.chains[chain as usize].len() > len {
             let Some(op) = self.chains[chain as usize].pop() else { break };
@@ -306,10 +308,10 @@ impl<'a> Clocks<'a> {
         }
     }
 
-    /// Frees the clocks that nobody will ask for.
+    /// Frees the clocks that will not be looked up again.
     fn collect(&mut self, kv: &Sessions) {
-        // What anybody will ever know is joined from the clocks of sessions and of writes that will be read. Of a chain
-        // each of these knows nothing, or from so much to so much.
+        // Every future clock is a join of the clocks of active sessions and of writes that will still be read. For each
+        // chain, find the least and greatest non-zero count among those clocks.
         let mut known = vec![(NONE, 0); self.chains.len()];
         let mut note = |chain: usize, count: u32| {
             if count > 0 {
@@ -358,7 +360,7 @@ impl<'a> Clocks<'a> {
         self.chains.len()
     }
 
-    /// Most bytes held.
+    /// The peak memory use in bytes.
     pub(crate) fn rows_most(&self) -> usize {
         self.rows.most()
     }
@@ -380,8 +382,8 @@ impl<'a> Clocks<'a> {
         &self.heads[key as usize]
     }
 
-    /// Of the writes to a key in a chain the last that is among the first `known` of the chain, and its rank. The
-    /// earlier ones come before that one, so whatever they would show, it shows.
+    /// The chain's last write to a key among its first `known` writes, with its rank. Earlier writes precede that one
+    /// causally, so any violation that they would show, it shows too.
     #[inline]
     pub(crate) fn last_known(&self, head: &Head, known: u32) -> Option<(u32, u32)> {
         if head.rank < known {
@@ -397,7 +399,8 @@ impl<'a> Clocks<'a> {
     }
 }
 
-/// Each blocked session waits for a write in a blocked session: following that ends in a circle.
+/// Finds the cycles. Each blocked session waits for a write in a blocked session, so following the waits leads to a
+/// cycle.
 fn circles(kv: &Sessions, next: &[u32]) -> Vec<Circle> {
     let blocked = |s: usize| next[s] < kv.starts[s + 1];
     let mut seen = vec![NONE; next.len()];

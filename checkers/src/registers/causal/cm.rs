@@ -1,5 +1,5 @@
-//! Causal memory (CM): each session could have seen all writes of its causal past in one order. And PRAM, where the
-//! past is what the sessions did, whatever they had read.
+//! Causal memory (CM): each session could have seen all writes of its causal past in one order. Also PRAM, which is the
+//! same except that the past ignores what other sessions had read.
 //!
 //! For a session with operations `o_0 … o_m` the order `hb` of POPL 2017 is the smallest transitive relation that
 //! holds the causal order of the past of `o_m` and, for each read `o_i` of `w2` and each other write `w1` of that
@@ -11,13 +11,12 @@
 //! cycle lies within one level, and it needs a derived pair that the causal order does not imply: only operations on
 //! such levels are searched. A history in which no read hides a concurrent write costs O(operations) for each session.
 //!
-//! Sessions are independent of each other and are judged on all cores.
+//! Sessions are independent of each other and are checked in parallel.
 //!
-//! **PRAM** (Lipton and Sandberg, *PRAM: a scalable shared memory*, 1988) is the same with the session order in the
-//! place of the causal one, and the reads of the session alone: the order of the writes that a session sees need not
-//! respect what the writers had read. The proof of POPL 2017, lemma 6, uses of the causal order only that it is a
-//! partial order, that it holds the session order, and that the reads of the session are each after the write that they
-//! saw.
+//! **PRAM** (Lipton and Sandberg, *PRAM: a scalable shared memory*, 1988) replaces the causal order with the session
+//! order plus the session's own reads: the order in which a session sees writes need not respect what the writers had
+//! read. The proof of POPL 2017, lemma 6, still applies. It only requires a partial order that contains the session
+//! order and puts each of the session's reads after the write that it saw.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -39,11 +38,11 @@ pub(crate) struct Memory {
     /// Number of sessions that were decided before a cap was reached.
     pub(crate) decided: usize,
     pub(crate) work: u64,
-    /// What is spent, if it was not the cap on steps.
+    /// The budget limit that was reached, if any. The cap on steps is not reported here.
     pub(crate) spent: Option<Spent>,
 }
 
-/// Which order a session's past is.
+/// The order that defines a session's past.
 #[derive(Clone, Copy)]
 pub(crate) enum Past<'a> {
     /// The causal order.
@@ -55,8 +54,8 @@ pub(crate) enum Past<'a> {
 /// Finds the bad patterns of each session. For CM, a history that is CC has none exactly if it is CM (POPL 2017, lemma
 /// 6).
 ///
-/// Sessions are decided in order, as long as their total work is at most `cap` steps; violations in later sessions
-/// do not count. So the result does not depend on how many threads there are, nor on which of them is the faster.
+/// Sessions are decided in order, as long as their total work is at most `cap` steps; violations in later sessions do
+/// not count. So the result depends neither on the number of threads nor on their scheduling.
 pub(crate) fn memory(kv: &Sessions, past: Past, cap: u64, budget: &Budget) -> Memory {
     let threads = crate::parallel::threads(kv.sessions().max(1));
     let threads = if kv.ops.len() < 1_000 { 1 } else { threads };
@@ -64,7 +63,7 @@ pub(crate) fn memory(kv: &Sessions, past: Past, cap: u64, budget: &Budget) -> Me
 }
 
 fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budget) -> Memory {
-    // Levels, the past, a stack, nodes.
+    // Memory for `level`, `past`, `stack` and `node`.
     let bytes = kv.ops.len() * 24;
     let shared = Shared {
         kv,
@@ -102,29 +101,29 @@ fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budge
     Memory { patterns: found.into_iter().map(|(_, pattern)| pattern).collect(), decided, work, spent }
 }
 
-/// What the threads share.
+/// The state shared by the threads.
 struct Shared<'a> {
     kv: &'a Sessions,
     past: Past<'a>,
     cap: u64,
     budget: &'a Budget,
-    /// Sessions are taken in order.
+    /// The next session to check. Sessions are taken in order.
     next: AtomicUsize,
-    /// From here on sessions need not be judged.
+    /// Sessions from this index on need not be checked.
     limit: AtomicUsize,
     /// The work of the sessions that are decided.
     before: AtomicU64,
     progress: Mutex<Progress>,
 }
 
-/// How far the sessions are judged.
+/// The progress of checking the sessions.
 #[derive(Default)]
 struct Progress {
-    /// The first so many sessions are decided.
+    /// The number of leading sessions that are decided.
     decided: usize,
-    /// The work of these.
+    /// The total work of the decided sessions.
     work: u64,
-    /// The work of later ones that were judged.
+    /// The work of each later session that has already been checked.
     ahead: BTreeMap<usize, u64>,
     /// The patterns with their sessions.
     found: Vec<(usize, Pattern)>,
@@ -136,7 +135,7 @@ impl Shared<'_> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A session is judged: takes it and those after it into what is decided, as far as the cap reaches.
+    /// Records a session's result, and extends the decided prefix as far as the cap allows.
     fn finish(&self, session: usize, work: u64, pattern: Option<Pattern>) {
         let mut progress = self.progress();
         progress.found.extend(pattern.map(|pattern| (session, pattern)));
@@ -157,7 +156,7 @@ impl Shared<'_> {
 
 /// Why a session was not decided.
 enum Early {
-    /// With the sessions before, it is beyond the cap.
+    /// Its work plus that of the earlier sessions exceeds the cap.
     Cap,
     Spent(Spent),
 }
@@ -180,10 +179,10 @@ struct Saturation<'a> {
     shared: &'a Shared<'a>,
     kv: &'a Sessions,
     writers: &'a Writers,
-    /// The work on the session, and how much there was when the budget was last asked.
+    /// The work spent on the current session, and its value at the last budget check.
     work: u64,
     asked: u64,
-    /// The session that is judged.
+    /// The session being checked.
     session: u32,
     /// By operation; `NONE` outside the past of the session.
     level: Vec<u32>,
@@ -233,7 +232,7 @@ impl<'a> Saturation<'a> {
         }
     }
 
-    /// Whether there is more to spend, every few steps.
+    /// Checks the cap and the budget at regular intervals of work.
     #[inline]
     fn ask(&mut self) -> Result<(), Early> {
         const ASK_EVERY: u64 = 10_000;
@@ -275,7 +274,8 @@ impl<'a> Saturation<'a> {
         Ok(pattern)
     }
 
-    /// What CC would have found in the reads of this session: values from nowhere, and from its own future.
+    /// Finds the CC violations that also apply to PRAM: reads of unwritten values, and reads from the session's own
+    /// future.
     fn misread(&self, reads: &[u32]) -> Option<Pattern> {
         reads.iter().find_map(|&read| match self.kv.ops[read as usize].source {
             Source::ThinAir => Some(Pattern::ThinAirRead { read }),
@@ -287,7 +287,7 @@ impl<'a> Saturation<'a> {
         })
     }
 
-    /// The operations just before `op`.
+    /// The immediate predecessors of `op`.
     fn before(&self, op: u32) -> impl Iterator<Item = u32> + use<> {
         let own = self.kv.ops[op as usize].session == self.session;
         let source = match self.shared.past {
@@ -297,7 +297,7 @@ impl<'a> Saturation<'a> {
         [self.kv.previous(op), source].into_iter().flatten()
     }
 
-    /// Whether the order that the session begins with holds this pair of writes.
+    /// Whether the base order, before any derived pairs, puts write `from` before write `to`.
     fn ordered(&self, from: u32, to: u32) -> bool {
         match self.shared.past {
             Past::Causal(clocks) => clocks.before(from, to),
@@ -345,7 +345,7 @@ impl<'a> Saturation<'a> {
         }
     }
 
-    /// Of each session the last write of the key of `read` in the past of `read`, but for the read itself.
+    /// For each session, its last write to the key of `read` that is in the past of `read`, excluding `read` itself.
     fn past_writes(&mut self, first: u32, read: u32) -> Vec<u32> {
         let level = read - first;
         let mut found = Vec::new();
@@ -404,7 +404,7 @@ impl<'a> Saturation<'a> {
         Ok(Some(Pattern::CyclicHb(steps.collect())))
     }
 
-    /// The order that the session begins with and the derived pairs among `ops`; nodes are positions in `ops`.
+    /// The graph of the base order and the derived pairs among `ops`. Nodes are positions in `ops`.
     fn graph(&mut self, ops: &[u32], pairs: &[Derived]) -> Result<Graph<'a>, Spent> {
         let _lease = self.shared.budget.lease((2 * ops.len() + pairs.len()) * size_of::<Arc>())?;
         for (node, &op) in ops.iter().enumerate() {

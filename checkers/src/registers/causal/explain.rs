@@ -7,7 +7,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::sentence::Part;
 use crate::registers::{Describer, Kv};
 
-/// The anomaly that a bad pattern is.
+/// Converts a bad pattern to an anomaly.
 pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
     let describer = &Describer { kv, within: None };
     match *pattern {
@@ -73,7 +73,7 @@ fn overwritten(describer: &Describer, old: u32, new: u32, read: u32) -> Anomaly 
     anomaly
 }
 
-/// How the session of `read` knew of `write`.
+/// A phrase that says how the session of `read` learned of `write`.
 fn knowing(describer: &Describer, write: u32, read: u32) -> String {
     let session = describer.kv.ops[read as usize].session;
     if describer.kv.ops[write as usize].session == session {
@@ -137,7 +137,7 @@ fn conflict(describer: &Describer, anomaly: &mut Anomaly, from: u32, to: u32, re
     describer.reads_from(anomaly, to, read);
 }
 
-/// The operations of a pattern and those by which they come causally one before the other.
+/// The operations of a pattern, plus those on the causal paths between them.
 pub(crate) fn ops(kv: &Kv, pattern: &Pattern) -> Vec<u32> {
     let describer = Describer { kv, within: None };
     let mut ops = Vec::new();

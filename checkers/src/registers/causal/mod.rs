@@ -1,19 +1,21 @@
-//! Causal consistency of key-value histories, CC, CCv and CM, and PRAM below them.
+//! Causal consistency of key-value histories (CC, CCv and CM), and the weaker PRAM.
 //!
 //! Operations are `read`, `write` and `cas` (or `get`, `put` and `delete`), on independent keys (`[key, value]`) or on
 //! one register. All keys start as null. A successful cas is a read of its old value and a write of its new one, at one
 //! point.
 //!
-//! **Sessions.** Each process id is a session: a client thread. An operation of unknown outcome ends its session; the
-//! thread goes on under a new process id, which is a new session, for whatever it does next need not come after
-//! that operation took effect. (Where a history uses the id again, a new session starts all the same.)
+//! **Sessions.** Each process id is a session, which is a client thread. An operation with an unknown outcome ends its
+//! session, because the thread's later operations need not take effect after it. The thread continues under a new
+//! process id, as a new session. (If a history reuses the id, a new session starts anyway.)
 //!
-//! **Outcomes.** A write or cas of unknown outcome counts if its value was read, and else as if it never was. Reads of
-//! unknown outcome and failed operations drop out. A read of what only a failed operation wrote is an anomaly.
+//! **Outcomes.** A write or cas with an unknown outcome counts if its value was read, and is ignored otherwise. Reads
+//! with unknown outcomes and failed operations are dropped. A read of a value that only a failed operation wrote is an
+//! anomaly.
 //!
-//! **Unique values.** The theory needs to know which write a read saw. Where two writes of a value to a key could be
-//! the one, the read is left aside; the verdict is then invalid if the rest already is, and else unknown. With deletes
-//! it is valid if the history is linearizable: a null may be the initial value or that of any delete.
+//! **Unique values.** The theory needs to know which write each read saw. If several writes of the same value to the
+//! key are candidates, the read is ignored; the verdict is then invalid if the rest of the history is, and unknown
+//! otherwise. Deletes cause this too, since a null may be the initial value or come from any delete. Such a history is
+//! still valid if it is linearizable.
 //!
 //! The three models, and the bad patterns that decide them, are those of Bouajjani, Enea, Guerraoui and Hamza, *On
 //! verifying causal consistency*, POPL 2017. The causal order is the transitive closure of session order and
@@ -43,13 +45,13 @@ use crate::registers::{self, Kv, Sessions, Stop};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
-/// How many anomalies a verdict spells out; its numbers count all.
+/// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
 
-/// Operations of a witness that are still tried one by one.
+/// The maximum size of a witness that is minimized operation by operation.
 const TRIED: usize = 500;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "causal",
@@ -86,7 +88,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
 pub enum CausalModel {
     /// Causal consistency.
     Cc,
-    /// Causal convergence: with one order of conflicting writes for all.
+    /// Causal convergence: all sessions agree on one order of conflicting writes.
     Ccv,
     /// Causal memory: with one order for each session.
     Cm,
@@ -97,9 +99,9 @@ pub enum CausalModel {
 /// Checks a key-value history against a causal model or PRAM. See the [module](self) for what is expected of the
 /// history.
 ///
-/// For n operations in k sessions, CC takes O(n k) time and, of the vector clocks, holds those that are still needed;
-/// CCv adds the conflicts that reads show. CM takes O(n k) time and 4 n k bytes, and more time only where reads hide
-/// concurrent writes; PRAM takes O(n k) time.
+/// For n operations in k sessions, CC takes O(n k) time and keeps only the vector clocks that are still needed. CCv
+/// also stores the conflicts that reads reveal. CM takes O(n k) time and 4 n k bytes, and more time only if reads hide
+/// concurrent writes. PRAM takes O(n k) time.
 ///
 /// ```
 /// use squall_checkers::{Causal, CausalModel, Checker, History, Op, Process, Type, Valid};
@@ -132,8 +134,8 @@ impl Causal {
         Causal { model, work_cap: 2_000_000_000 }
     }
 
-    /// The same checker, which stops the search for CM, PRAM or the shortest cycle after this many steps. Of CM and
-    /// PRAM the sessions are then decided, from the first on, that take no more in all.
+    /// Limits the search for CM, PRAM or the shortest cycle to this many steps. For CM and PRAM, sessions are decided
+    /// in order until their total work would exceed the limit.
     pub fn work_cap(mut self, steps: u64) -> Causal {
         self.work_cap = steps;
         self
@@ -226,7 +228,7 @@ impl Causal {
         let explained = worst.into_iter().take(SHOWN).map(|pattern| {
             let mut anomaly = explain::explain(kv, pattern);
             let ops = match *pattern {
-                // An operation of unknown outcome counts only with whoever shows that it took effect.
+                // An operation with an unknown outcome counts only together with a read that proves it took effect.
                 Pattern::ThinAirRead { read } | Pattern::AbortedRead { read, .. } => vec![read],
                 _ => {
                     anomaly.witness.clear();
@@ -247,14 +249,14 @@ impl Causal {
         explained.collect()
     }
 
-    /// Whether the witness of an anomaly fails as a history of its own.
+    /// Whether the witness of an anomaly is invalid when checked as a history by itself.
     fn stands_alone(&self, kv: &Kv, anomaly: &Anomaly, budget: &Budget) -> bool {
         let alone = kv.history.witness(&anomaly.witness);
         let found = registers::resolve(&alone, true, budget).and_then(|kv| Ok(self.examine(&kv, budget)?));
         found.is_ok_and(|found| !found.patterns.is_empty())
     }
 
-    /// Operations that fail by themselves and hold the write of each read, starting from those of a pattern.
+    /// Builds a witness from a pattern: operations that are invalid by themselves and include the write of each read.
     fn witness(&self, kv: &Kv, pattern: &Pattern, budget: &Budget) -> Vec<u32> {
         let fails = |ops: &[u32]| {
             let cut = kv.cut(&kv.with_sources(ops));

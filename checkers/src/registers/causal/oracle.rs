@@ -91,7 +91,7 @@ pub(crate) fn holds(model: CausalModel, ops: &[Tiny], orders: &[Rows]) -> bool {
         .any(|co| holds_with(model, ops, co))
 }
 
-/// Whether there is an order of `set` that extends `co` and in which what the operations in `seen` read is right.
+/// Whether some order of `set` extends `co` and explains the values that the operations in `seen` read.
 fn order(ops: &[Tiny], co: &Rows, done: u8, set: u8, seen: u8, store: &mut [u8; 4]) -> bool {
     if done == set {
         return true;
@@ -113,7 +113,8 @@ fn order(ops: &[Tiny], co: &Rows, done: u8, set: u8, seen: u8, store: &mut [u8; 
     })
 }
 
-/// Whether there is an order of all that extends `co`, in whose restriction to its causal past each operation is right.
+/// Whether some order of all operations extends `co` and, restricted to each operation's causal past, explains its
+/// result.
 fn arbitrate(ops: &[Tiny], co: &Rows, done: u8, all: u8, order: &mut Vec<usize>) -> bool {
     if done == all {
         return true;

@@ -1,7 +1,7 @@
 //! Just-in-time search (Lowe 2017): all configurations, return by return.
 //!
-//! Nothing takes effect before some return forces it, and a return that was passed leaves only the configurations
-//! behind it: memory depends on how many operations are pending at once, not on the length of the history.
+//! No operation takes effect until a return forces it to, and only the configurations after the latest return are kept.
+//! So memory depends on how many operations are pending at once, not on the length of the history.
 
 use super::cache::{Cache, Config};
 use super::engine::{Board, Found, Report, metered};
@@ -40,7 +40,7 @@ fn sweep<const N: usize>(
     Ok(Found::Linearizable)
 }
 
-/// The configurations that may pass the return at the frontier, with as few moves as it takes.
+/// The configurations that can get past the return at the frontier, reached with no more moves than necessary.
 fn close<const N: usize>(
     board: &mut Board<'_, N>,
     from: Vec<Config<N>>,
@@ -56,7 +56,7 @@ fn close<const N: usize>(
         before + seen.memory_bytes() + board.memory_bytes() + growing(open) + growing(through)
     };
     for config in from {
-        // What may be left out lets every configuration pass as it is.
+        // If the returning operation is optional, every configuration can pass unchanged.
         if optional {
             through.push(config);
         }
@@ -86,9 +86,9 @@ fn close<const N: usize>(
 
 /// All configurations one move away.
 fn expand<const N: usize>(board: &mut Board<'_, N>, config: &Config<N>, children: &mut Vec<Config<N>>) {
-    // Crashed ones first: what is pushed last goes on first, and it should be what dominates.
+    // Push crashed operations first: the last child pushed is explored first, and that should be a dominating one.
     board.crashed_moves(config, children);
-    // An operation that only reads and was not legal when the state came about is not legal now.
+    // Skip read-only operations: one that was illegal when this state was reached is still illegal.
     for slot in board.cursor.pending().minus(board.cursor.observers()).minus(&config.window).iter() {
         children.extend(board.take(config, slot));
     }

@@ -7,8 +7,8 @@ use super::window::Window;
 use crate::intern::FastBuild;
 use crate::objects::linear::meter::growing;
 
-/// How far a linearization has come: everything before the frontier, what the window holds beyond it, and some crashed
-/// operations have taken effect, and left the object in a state.
+/// The progress of a linearization, and the resulting state. The operations that have taken effect are those that
+/// returned before the frontier, the pending ones in `window`, and the crashed ones in `used`.
 ///
 /// Its size depends on how many operations are pending at once, never on the length of the history.
 #[derive(Clone, Copy, Debug)]
@@ -16,7 +16,7 @@ pub(crate) struct Config<const N: usize> {
     /// Position of the frontier's return in the schedule.
     pub(crate) position: u32,
     pub(crate) state: u32,
-    /// Crashed operations used: a number of [`Bags`].
+    /// The crashed operations used, as the number of a bag in [`Bags`].
     pub(crate) used: u32,
     pub(crate) window: Window<N>,
 }
@@ -29,13 +29,13 @@ struct Slot<const N: usize> {
     next: u32,
 }
 
-/// A set of configurations under *dominance*: one that has used fewer crashed operations, and is equal otherwise, can
-/// do whatever the other can, for a crashed operation never has to take effect.
+/// A set of configurations, pruned by *dominance*. Of two otherwise equal configurations, the one that has used fewer
+/// crashed operations can do everything that the other can, because a crashed operation never has to take effect.
 ///
-/// So an engine may drop a configuration that a reached one dominates. Suppose that dropping lost the only way to
-/// the end, and take among all reached configurations the one with the shortest way to the end. The next
-/// configuration on that way was either reached, which contradicts that it is the shortest, or dropped for a reached
-/// one that dominates it and has a way no longer than that, which contradicts it too.
+/// So an engine may drop a configuration that is dominated by one it has reached. Proof: suppose that dropping lost
+/// every path to the end, and take the reached configuration with the shortest path to the end. The next configuration
+/// on that path was either reached, or dropped in favour of a reached one that dominates it and whose path is no
+/// longer. Either way, a reached configuration has a shorter path, which is a contradiction.
 pub(crate) struct Cache<const N: usize> {
     slots: Vec<Slot<N>>,
     table: Vec<u32>,
@@ -47,7 +47,7 @@ impl<const N: usize> Cache<N> {
         Cache { slots: Vec::new(), table: vec![EMPTY; 64], heads: 0 }
     }
 
-    /// Adds a configuration, unless it or one that dominates it is there.
+    /// Adds a configuration. Returns `false` if it, or one that dominates it, is already present.
     pub(crate) fn insert(&mut self, config: Config<N>, bags: &Bags) -> bool {
         let at = self.find(&config);
         let head = self.table[at];
@@ -77,17 +77,17 @@ impl<const N: usize> Cache<N> {
     pub(crate) fn clear(&mut self) {
         self.slots.clear();
         self.heads = 0;
-        // A table that one hard moment grew would make every later clearing slow.
+        // Shrink the table: if one hard return made it grow, every later clear would be slow.
         self.table.truncate(64);
         self.table.fill(EMPTY);
     }
 
-    /// Bytes held, with the room for the next ones.
+    /// The bytes in use, plus an allowance for growth.
     pub(crate) fn memory_bytes(&self) -> usize {
         growing(&self.slots) + 3 * self.table.capacity() * 4
     }
 
-    /// Where the head of the configurations that differ in `used` only is, or belongs.
+    /// The table slot for the list of configurations that differ from `config` only in `used`.
     fn find(&self, config: &Config<N>) -> usize {
         let mask = self.table.len() - 1;
         let mut at = hash(config) & mask;

@@ -45,7 +45,7 @@ impl Bags {
         more
     }
 
-    /// Whether everything in `small` is in `large`, as often.
+    /// Whether `small` is a sub-multiset of `large`.
     pub(crate) fn included(&self, small: u32, large: u32) -> bool {
         if small == large || small == 0 {
             return true;
@@ -54,7 +54,7 @@ impl Bags {
         self.bags.at(small).iter().all(|&(class, count)| rest.any(|&(c, n)| c == class && n >= count))
     }
 
-    /// Bytes held, with the room for the next ones.
+    /// The bytes in use, plus an allowance for growth.
     pub(crate) fn memory_bytes(&self) -> usize {
         let with = growing_map(self.with.capacity(), size_of::<((u32, u32), u32)>());
         self.bags.memory_bytes() + self.bytes + with

@@ -1,13 +1,13 @@
-//! The operations pending at a return, moved along the schedule in both directions.
+//! A cursor that tracks the pending operations as it moves forwards and backwards through the schedule.
 
 use super::window::Window;
 use crate::objects::linear::problem::{Entry, Problem, Step};
 
-/// Stands before a return, the *frontier*: everything that returned earlier has taken effect, and everything called
-/// earlier may take effect.
+/// A position just before a return, called the *frontier*. Every operation that returned earlier has taken effect, and
+/// every operation called earlier may take effect.
 pub(crate) struct Cursor<'p, const N: usize> {
     problem: &'p Problem<'p>,
-    /// Position in the schedule of the frontier's return; its length at the end.
+    /// The position of the frontier's return in the schedule, or the schedule's length at the end.
     position: usize,
     /// The entry that holds each slot. Stale where the slot is free.
     holder: Vec<u32>,
@@ -18,7 +18,7 @@ pub(crate) struct Cursor<'p, const N: usize> {
 }
 
 impl<'p, const N: usize> Cursor<'p, N> {
-    /// Before the first return.
+    /// Creates a cursor before the first return.
     pub(crate) fn new(problem: &'p Problem<'p>) -> Cursor<'p, N> {
         assert!(problem.width <= Window::<N>::CAPACITY, "the window is too narrow");
         let mut cursor = Cursor {
@@ -42,7 +42,7 @@ impl<'p, const N: usize> Cursor<'p, N> {
         self.position == self.problem.steps.len()
     }
 
-    /// The operation that returns at the frontier. Not at the end.
+    /// The operation that returns at the frontier. Must not be called at the end.
     pub(crate) fn frontier(&self) -> Entry {
         match self.problem.steps[self.position] {
             Step::Return(at) => self.problem.entries[at as usize],
@@ -55,7 +55,7 @@ impl<'p, const N: usize> Cursor<'p, N> {
         &self.pending
     }
 
-    /// Those that only read.
+    /// The pending operations that are read-only.
     pub(crate) fn observers(&self) -> &Window<N> {
         &self.observers
     }
@@ -88,7 +88,7 @@ impl<'p, const N: usize> Cursor<'p, N> {
         self.take_calls();
     }
 
-    /// Goes to the return at `position`, which a cursor stood before.
+    /// Moves to the return at `position`, which must be a valid cursor position.
     pub(crate) fn seek(&mut self, position: usize) {
         while self.position < position {
             self.forward();

@@ -1,8 +1,8 @@
-//! The crashed operations of a register that are worth a move.
+//! Selects the crashed register operations that are worth trying.
 //!
-//! A crashed write or cas never has to take effect. In a shortest order the next operation depends on it: that
-//! operation expects its value, or is a mismatch that was illegal before. So it is tried only when such an operation is
-//! open, and the time-outs of a long run do not multiply the configurations.
+//! A crashed write or cas never has to take effect. If it appears in a shortest order, the next operation depends on
+//! it: that operation expects its value, or is a mismatch that was illegal before. So a crashed operation is tried only
+//! while such an operation is pending, and the time-outs of a long run do not multiply the configurations.
 
 use crate::model::{RegisterOp, Symbol};
 use crate::objects::linear::problem::Problem;

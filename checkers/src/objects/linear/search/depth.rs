@@ -1,4 +1,4 @@
-//! Depth-first search for an order (Wing & Gong 1993, with Lowe's memory of configurations, 2017).
+//! Depth-first search for an order (Wing & Gong 1993, with the memoization of configurations from Lowe 2017).
 //!
 //! Porcupine and its ports remember for each configuration a bitset over the whole history. Here a configuration is
 //! the frontier, a window of pending operations and the state, so that memory is linear in the history.
@@ -9,10 +9,10 @@ use super::window::Window;
 use crate::objects::linear::meter::{Limit, Limits, Meter, growing};
 use crate::objects::linear::problem::Problem;
 
-/// A configuration on the way from the start, and the next move to try from it.
+/// A configuration on the current search path, and the next move to try from it.
 struct Frame<const N: usize> {
     config: Config<N>,
-    /// 0: the operation that returns at the frontier; then one for each slot.
+    /// 0 means the operation that returns at the frontier; `n + 1` means slot `n`.
     next: u32,
 }
 
@@ -48,15 +48,16 @@ fn walk<const N: usize>(
             Some(child) => children.push(child),
             None => {
                 stack.pop();
-                // All at once, so that each is known before any goes on: a chain of crashed operations that ends where
-                // its last link alone would is dominated by that, and k of them do not make 2^k bags.
+                // Generate all crashed moves at once, so that each is cached before any is explored. A chain of crashed
+                // operations that ends in the same state as its last link alone is then dominated by that link, and k
+                // crashed operations do not produce 2^k bags.
                 board.crashed_moves(&config, &mut children);
             }
         }
     }
 }
 
-/// Passes every return that `config` may pass; whether it came to the end.
+/// Advances `config` past every return that it can pass. Returns whether it reached the end.
 fn advance<const N: usize>(
     board: &mut Board<'_, N>,
     config: &mut Config<N>,
@@ -72,12 +73,12 @@ fn advance<const N: usize>(
     Ok(board.cursor.at_end())
 }
 
-/// The configuration after the frame's next legal move of an operation that returns.
+/// The configuration after the frame's next legal move, not counting moves of crashed operations.
 fn try_next<const N: usize>(board: &mut Board<'_, N>, frame: &mut Frame<N>) -> Option<Config<N>> {
     let config = frame.config;
     let slots = board.problem.width;
     let first = board.cursor.frontier().slot as usize;
-    // An operation that only reads and was not legal when the state came about is not legal now.
+    // Skip read-only operations: one that was illegal when this state was reached is still illegal.
     let open: Window<N> = board.cursor.pending().minus(board.cursor.observers()).minus(&config.window);
     if frame.next == 0 {
         frame.next = 1;

@@ -1,4 +1,4 @@
-//! The moves between configurations, and the answers, that the engines share.
+//! Code that the engines share: the moves between configurations, and the result types.
 
 use super::cache::Config;
 use super::crashed_ops::Bags;
@@ -10,18 +10,18 @@ use crate::objects::linear::meter::{Limit, Limits, Meter};
 use crate::objects::linear::problem::{Entry, NEVER, Problem};
 use crate::objects::linear::transitions::Space;
 
-/// What an engine found.
+/// The outcome of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
     /// An order exists.
     Linearizable,
-    /// None exists.
+    /// No order exists.
     Illegal,
-    /// It ran into this limit.
+    /// The search reached this limit.
     Exhausted(Limit),
 }
 
-/// States that a prelude may lead to.
+/// The maximum number of states that a prelude may lead to.
 const PRELUDE_STATES_MAX: usize = 256;
 
 /// An engine's answer.
@@ -30,17 +30,17 @@ pub(crate) struct Report {
     pub(crate) found: Found,
     /// Configurations explored.
     pub(crate) steps: u64,
-    /// The farthest position in the schedule that an order reached: the history up to the return there is
-    /// linearizable, and, when nothing is, not with it.
+    /// The farthest position in the schedule that any order reached. The history is linearizable up to the return at
+    /// this position. If the history is illegal, this is the return at which it becomes so.
     pub(crate) reached: usize,
-    /// Up to here in the schedule the history is linearizable; less than `reached` only where steps did not suffice to
-    /// find out more.
+    /// The position up to which the history is known to be linearizable. Less than `reached` only if the step limit
+    /// prevented narrowing it down.
     pub(crate) legal: usize,
-    /// Most bytes held.
+    /// The peak memory use in bytes.
     pub(crate) memory_bytes: usize,
 }
 
-/// Lets an engine of this width search within its limits, and adds up what that took.
+/// Runs an engine with windows of `width` words within its limits, and reports the resources that it used.
 pub(crate) fn metered(
     limits: &Limits<'_>,
     width: usize,
@@ -58,7 +58,7 @@ pub(crate) fn metered(
     report
 }
 
-/// What an engine works with.
+/// The working state of an engine.
 pub(crate) struct Board<'p, const N: usize> {
     pub(crate) problem: &'p Problem<'p>,
     pub(crate) cursor: Cursor<'p, N>,
@@ -80,7 +80,7 @@ impl<'p, const N: usize> Board<'p, N> {
         }
     }
 
-    /// Nothing has taken effect yet.
+    /// The initial configuration.
     pub(crate) fn start(&mut self) -> Config<N> {
         let mut config =
             Config { position: self.cursor.position() as u32, state: 0, used: 0, window: Window::EMPTY };
@@ -88,7 +88,7 @@ impl<'p, const N: usize> Board<'p, N> {
         config
     }
 
-    /// Every state in which the prelude may have left the object, or `None` where there are too many.
+    /// A configuration for each state that the prelude may lead to, or `None` if there are too many.
     pub(crate) fn starts(&mut self) -> Option<Vec<Config<N>>> {
         let mut states = vec![0];
         let mut done = 0;
@@ -114,10 +114,11 @@ impl<'p, const N: usize> Board<'p, N> {
         Some(starts.collect())
     }
 
-    /// Lets every pending operation that only reads take effect where it is legal now.
+    /// Linearizes every pending read-only operation that is legal in the current state.
     ///
-    /// This loses nothing: in any order that continues from here, move such an operation to the front. It leaves the
-    /// state as it is, so the others stay legal; it was called already and only returns later, so real time is kept.
+    /// This is safe: in any order that continues from here, such an operation can be moved to the front. It does not
+    /// change the state, so the others stay legal. It has been called and has not yet returned, so real time is
+    /// respected.
     pub(crate) fn observe(&mut self, config: &mut Config<N>) {
         for slot in self.cursor.observers().minus(&config.window).iter() {
             if self.space.step(config.state, self.cursor.kind(slot)).is_some() {
@@ -172,16 +173,16 @@ impl<'p, const N: usize> Board<'p, N> {
         Some(next)
     }
 
-    /// Whether a pending operation of the same kind, which returns earlier, stands for this one, so that it need not be
-    /// tried: of equal operations the first to return goes first. So `k` of them pending make `k + 1` choices, not
-    /// `2^k`.
+    /// Whether this operation has a *twin*, a pending operation of the same kind that returns earlier, and so need not
+    /// be tried. Among equal operations, the first to return is linearized first, so `k` pending ones give `k + 1`
+    /// choices instead of `2^k`.
     ///
-    /// This loses nothing. Take an order that goes on with `x`, where `y` of the same kind is pending and returns
-    /// earlier. If it has `y` later on, let the two change places: the states stay the same, `y` comes before its
-    /// return since it comes earlier than it did, and `x` before its own, which is later than that of `y`. If it has no
-    /// `y`, then `y` may be left out; if `x` may be left out too, let `y` take its place. The new order is as long as
-    /// the old one, and goes on with what returns earlier: after finitely many exchanges it goes on with an operation
-    /// that has no twin. What crashed returns last of all and may be left out.
+    /// This is safe. Take an order that continues with `x` while `y`, of the same kind, is pending and returns earlier.
+    /// If `y` occurs later in the order, swap the two. The states stay the same; `y` precedes its return because it
+    /// moved earlier, and `x` precedes its own, which is later than that of `y`. If `y` does not occur, then `y` is
+    /// optional; if `x` is optional too, replace it with `y`. The new order has the same length and continues with an
+    /// operation that returns earlier, so after finitely many exchanges it continues with one that has no twin. A
+    /// crashed operation counts as optional and as returning last.
     fn has_twin(&self, config: &Config<N>, kind: u32, complete: u32, optional: bool) -> bool {
         self.problem.repeated[kind as usize]
             && self.cursor.pending().minus(self.cursor.observers()).minus(&config.window).iter().any(
@@ -192,7 +193,7 @@ impl<'p, const N: usize> Board<'p, N> {
             )
     }
 
-    /// Whether a later observation could not be made after this operation: see [`lookahead`](super::lookahead).
+    /// Whether this operation would make a later observation impossible. See [`lookahead`](super::lookahead).
     fn hopeless(&self, config: &Config<N>, kind: u32, slot: usize) -> bool {
         let Some(goal) = self.lookahead.goal(self.cursor.position()) else { return false };
         let leads = |kind| self.space.leads_to(config.state, kind, goal);
@@ -203,12 +204,12 @@ impl<'p, const N: usize> Board<'p, N> {
         !leads(kind) && !self.cursor.pending().minus(&config.window).iter().any(other_reset)
     }
 
-    /// Whether the operation that returns at the frontier has taken effect. Not at the end.
+    /// Whether the operation that returns at the frontier has taken effect. Must not be called at the end.
     pub(crate) fn passes(&self, config: &Config<N>) -> bool {
         config.window.contains(self.cursor.frontier().slot as usize)
     }
 
-    /// Passes the return at the frontier, for a configuration that may.
+    /// Moves `config` past the return at the frontier. The returning operation must have taken effect.
     pub(crate) fn pass(&mut self, config: &mut Config<N>) {
         let Entry { slot, .. } = self.cursor.frontier();
         config.window.remove(slot as usize);
@@ -217,21 +218,21 @@ impl<'p, const N: usize> Board<'p, N> {
         self.observe(config);
     }
 
-    /// Bytes that a new one takes.
+    /// The size of a new board in bytes.
     pub(crate) fn bytes(problem: &Problem<'_>) -> usize {
         (problem.width + problem.classes.len()) * size_of::<u32>()
             + problem.classes.len() * Demand::BYTES
             + Lookahead::bytes(problem)
     }
 
-    /// Bytes held, with the room for the next moves.
+    /// The bytes in use, plus an allowance for the next moves.
     pub(crate) fn memory_bytes(&self) -> usize {
         Self::bytes(self.problem) + self.space.memory_bytes() + self.bags.memory_bytes()
     }
 }
 
 impl Report {
-    /// That nothing was found yet.
+    /// A report with this outcome and no progress.
     pub(crate) fn new(found: Found) -> Report {
         Report { found, steps: 0, reached: 0, legal: 0, memory_bytes: 0 }
     }

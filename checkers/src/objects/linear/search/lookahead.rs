@@ -1,24 +1,24 @@
 //! Lookahead: a later observation prunes the states on the way to it.
 //!
-//! An object whose state only grows, such as a string to which pieces are appended, shows in each read the order of all
-//! that was done before. Stand before a return, and let `goal` be an observation that is called later. Between now and
-//! the goal only operations take effect that are pending and not taken, that are called before the goal returns, or
-//! that crashed. If no *reset* among them can lead to the goal, then the last reset before the goal, if there is one,
-//! leaves a state that does not grow into what the goal saw: so there is none, and the state that an operation leaves
-//! now must grow into it. Where it cannot, the operation is not taken.
+//! If an object's state only grows, like a string to which pieces are appended, each read reveals the order of all
+//! earlier operations. Consider the position before a return, and let `goal` be an observation that is called later.
+//! The only operations that can take effect before the goal are those that are pending and not yet taken, those called
+//! before the goal returns, and crashed ones. Suppose that no *reset* among them leaves a state that can grow into the
+//! value that the goal saw. Then no reset takes effect before the goal, so the state that an operation leaves now must
+//! grow into that value. If it cannot, the operation is not taken.
 
 use crate::model::Growth;
 use crate::objects::linear::problem::{Problem, Step};
 
 const NONE: u32 = u32::MAX;
 
-/// Observations that are tried for each moment.
+/// The number of observations tried as the goal of each position.
 const TRIED: usize = 3;
 
-/// Resets that are looked at for each of them; where there are more, one may lead to it.
+/// The number of resets examined per observation. If there are more, one of them is assumed to lead to the observation.
 const RESETS_MAX: usize = 64;
 
-/// The goal of each moment.
+/// The goal for each position in the schedule.
 pub(crate) struct Lookahead {
     resets: Vec<bool>,
     /// For each step the kind of the goal after it; empty where nothing grows.
@@ -42,17 +42,17 @@ impl Lookahead {
         Lookahead { resets, goals: goals(problem) }
     }
 
-    /// Whether there may be goals: then a search may fail before the return that no order passes.
+    /// Whether lookahead can be used. If so, a search may fail before it reaches the return that no order gets past.
     pub(crate) fn applies(problem: &Problem<'_>) -> bool {
         problem.growth().contains(&Growth::Extends) && !problem.growth().contains(&Growth::Other)
     }
 
-    /// Bytes that a new one takes.
+    /// The bytes needed to build the lookahead.
     pub(crate) fn bytes(problem: &Problem<'_>) -> usize {
         problem.steps.len() * (size_of::<u32>() + size_of::<usize>() + 2 * size_of::<Later>())
     }
 
-    /// The kind of the goal of those who stand before a step.
+    /// The kind of the goal for configurations at `position`.
     #[inline]
     pub(crate) fn goal(&self, position: usize) -> Option<u32> {
         self.goals.get(position).copied().filter(|&goal| goal != NONE)
@@ -67,13 +67,13 @@ fn goals(problem: &Problem<'_>) -> Vec<u32> {
     let growth = problem.growth();
     let object = problem.states();
     let leads = |reset: u32, goal: u32| object.leads_to(0, reset, goal);
-    // Where there are too many to look at, one may lead to it.
+    // If there are too many resets to examine, assume that one leads to the goal.
     let none_leads = |resets: &mut dyn Iterator<Item = u32>, goal: u32| {
         resets.zip(0..).all(|(reset, looked)| looked < RESETS_MAX && !leads(reset, goal))
     };
     let (ends, crashed) = ends(problem, growth);
     let mut goals = vec![NONE; problem.steps.len()];
-    // Those called later, the nearest last.
+    // The resets and observations called after the current position, nearest last.
     let mut resets: Vec<Later> = Vec::new();
     let mut observers: Vec<Later> = Vec::new();
     for position in (0..problem.steps.len()).rev() {
@@ -99,13 +99,13 @@ fn goals(problem: &Problem<'_>) -> Vec<u32> {
     goals
 }
 
-/// Where each entry returns, and where resets crashed.
+/// The position of each entry's return, and the position and kind of each crashed reset.
 fn ends(problem: &Problem<'_>, growth: &[Growth]) -> (Vec<usize>, Vec<(usize, u32)>) {
     let mut ends = vec![0; problem.entries.len()];
     let mut crashed = Vec::new();
     for (position, step) in problem.steps.iter().enumerate() {
         match *step {
-            // Where the schedule is cut, it need not take effect.
+            // If the schedule is cut off before its return, the operation need not take effect.
             Step::Call(at) => ends[at as usize] = usize::MAX,
             Step::Return(at) => ends[at as usize] = position,
             Step::Crash(at) => {
