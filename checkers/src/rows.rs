@@ -1,29 +1,28 @@
-//! Vector clocks in one piece of memory, which are taken and given back: the causal order of registers and that of
-//! transactions are counted in them.
+//! A pool of vector clocks in one allocation, used for the causal order of both registers and transactions.
 
 use crate::{Budget, Lease, Spent};
 
-/// Vectors of `u32` that lie one after the other. One that is taken is all zero.
+/// Contiguous rows of `u32`. A newly allocated row is all zeros.
 pub(crate) struct Rows<'a> {
-    /// Numbers in a row; those in use are as many as were asked for.
+    /// The capacity of a row. Only the first `width` columns are in use.
     stride: usize,
     width: usize,
     all: Vec<u32>,
     free: Vec<u32>,
     lease: Lease<'a>,
-    /// Bytes that the lease holds besides.
+    /// Additional bytes that the lease reserves for the caller.
     fixed: usize,
     most: usize,
 }
 
 impl<'a> Rows<'a> {
-    /// None so far, with room for `stride` columns in each. The lease holds `fixed` more bytes, for others.
+    /// An empty pool with space for `stride` columns per row. The lease also reserves `fixed` bytes for the caller.
     pub(crate) fn new(stride: usize, fixed: usize, budget: &'a Budget) -> Result<Rows<'a>, Spent> {
         let lease = budget.lease(fixed)?;
         Ok(Rows { stride, width: 0, all: Vec::new(), free: Vec::new(), lease, fixed, most: 0 })
     }
 
-    /// A row of zeros.
+    /// Allocates a row of zeros.
     pub(crate) fn take(&mut self) -> Result<u32, Spent> {
         if let Some(row) = self.free.pop() {
             self.of_whole(row).fill(0);
@@ -39,7 +38,7 @@ impl<'a> Rows<'a> {
     }
 
     fn grow(&mut self, len: usize) -> Result<(), Spent> {
-        // Old and new are held while they are moved.
+        // The old and new buffers coexist during the move.
         let bytes = (self.all.capacity() + len) * size_of::<u32>();
         self.lease.resize(self.fixed + bytes)?;
         self.all.reserve_exact(len - self.all.len());
@@ -51,7 +50,7 @@ impl<'a> Rows<'a> {
         self.all.len() / self.stride.max(1)
     }
 
-    /// Gives a row back.
+    /// Returns a row to the pool.
     pub(crate) fn give(&mut self, row: u32) {
         self.free.push(row);
     }
@@ -96,7 +95,7 @@ impl<'a> Rows<'a> {
         &mut self.all[at..at + self.stride.max(1)]
     }
 
-    /// Raises each number of `into` to that of `from`.
+    /// Sets `into` to the element-wise maximum of `into` and `from`.
     #[inline]
     pub(crate) fn join(&mut self, into: u32, from: u32) {
         let (into, from) = self.two(into, from);
@@ -111,7 +110,7 @@ impl<'a> Rows<'a> {
         into.copy_from_slice(from);
     }
 
-    /// Two different rows, the first to be changed.
+    /// Borrows two distinct rows, the first mutably.
     fn two(&mut self, into: u32, from: u32) -> (&mut [u32], &[u32]) {
         let (a, b, width) = (self.at(into), self.at(from), self.width);
         if a < b {
@@ -123,7 +122,7 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// The most bytes held at once.
+    /// The peak memory use in bytes.
     pub(crate) fn most(&self) -> usize {
         self.most
     }

@@ -1,16 +1,16 @@
-//! Small witnesses: how to find what a failure needs.
+//! Shrinks a failing set of items to a small witness.
 
-/// Of `items` a subset that fails and of which no item can be taken, where whatever holds a failing subset fails too,
-/// and all of them together fail. In O(m log n) trials for m items left of n: the shortest prefix that fails ends with
-/// an item that is needed; with that one kept, the rest of the prefix is cut in the same way (Bradley and Manna,
-/// *Checking safety by inductive generalization of counterexamples to induction*, FMCAD 2007). Every subset that comes
-/// back fails; where `fails` gives up now and then, by `false`, it may be larger than it need be.
+/// Finds a minimal failing subset of `items`. `items` as a whole must fail, and so must every superset of a failing
+/// set. Takes O(m log n) trials to keep m of n items: the shortest failing prefix ends with a necessary item, which is
+/// kept, and the rest of the prefix is reduced in the same way (Bradley and Manna, *Checking safety by inductive
+/// generalization of counterexamples to induction*, FMCAD 2007). The result always fails. If `fails` sometimes gives up
+/// by returning `false`, the result may not be minimal.
 pub(crate) fn minimal(items: &[u32], mut fails: impl FnMut(&[u32]) -> bool) -> Vec<u32> {
     let mut needed: Vec<u32> = Vec::new();
     let mut rest = items.to_vec();
     while !fails(&needed) {
         let (mut low, mut high) = (0, rest.len());
-        // `needed` with `low` items does not fail, with `high` it does.
+        // Invariant: `needed` plus the first `low` items passes, and `needed` plus the first `high` items fails.
         while low + 1 < high {
             let middle = low + (high - low) / 2;
             let trial: Vec<u32> = needed.iter().chain(&rest[..middle]).copied().collect();
@@ -28,7 +28,7 @@ pub(crate) fn minimal(items: &[u32], mut fails: impl FnMut(&[u32]) -> bool) -> V
 
 /// Shrinks the failing `items` by removing each piece that the failure does not need: first halves, then ever smaller
 /// pieces, down to single items (after Zeller and Hildebrandt, *Simplifying and isolating failure-inducing input*, TSE
-/// 2002). For failures that more items may mend. `fails` ends it with `None`.
+/// 2002). Use this if adding items can make a failure disappear. `fails` can stop the shrinking by returning `None`.
 pub(crate) fn without_pieces<T: Copy>(
     mut items: Vec<T>,
     mut fails: impl FnMut(&[T]) -> Option<bool>,

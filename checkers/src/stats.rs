@@ -9,15 +9,15 @@ use crate::{Budget, Checker, History, Type, Valid, Verdict};
 
 /// Counts how many operations of each function ended as ok, fail or info.
 ///
-/// As in Jepsen, a function of which no operation was ok makes the verdict unknown: nothing was learnt of it. But many
-/// stores have no `cas` and no `delete`: where all of them failed and writes were ok, that says nothing of the rest.
+/// As in Jepsen, the verdict is unknown if some function never succeeded, because it went untested. `cas` and `delete`
+/// are exempt if they failed while writes succeeded, because many stores do not support them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 
-/// Functions that a store need not have.
+/// Functions that a store need not support.
 const OPTIONAL: [&str; 2] = ["cas", "delete"];
 
-/// The function by which Kafka's workload ends a client. It is never ok.
+/// The function with which the Kafka workload crashes a client. It never succeeds.
 const CRASH: &str = "crash";
 
 #[derive(Clone, Copy, Default)]
@@ -57,7 +57,8 @@ impl Checker for Stats {
             slot(&mut all);
         }
         let writes = ["write", "put"].iter().any(|f| by_f.get(f).is_some_and(|counts| counts.ok > 0));
-        // A few are unknown even there: the node was killed before it could refuse.
+        // Even an unsupported function has a few unknown outcomes, when a node is killed before it can reject the
+        // request.
         let is_lacking =
             |f: &str, counts: &Counts| writes && counts.info < counts.fail && OPTIONAL.contains(&f);
         let (lacking, never): (Vec<_>, Vec<_>) = by_f

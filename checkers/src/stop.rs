@@ -5,7 +5,7 @@ use crate::Spent;
 /// The reason why a checker gives up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// The history is not of the kind that the checker judges, or does not say enough.
+    /// The checker does not apply to this history, or the history lacks information.
     Unfit(String),
     /// The budget is spent.
     Spent(Spent),

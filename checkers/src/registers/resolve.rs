@@ -1,5 +1,5 @@
-//! A key-value history, resolved: which operations took effect, in which session, and
-//! which write each read saw.
+//! Resolves a key-value history: determines which operations took effect, in which session, and which write each read
+//! saw.
 
 use std::collections::HashMap;
 use std::ops::Deref;
@@ -9,20 +9,20 @@ use super::{NONE, Stop};
 use crate::intern::FastBuild;
 use crate::{Budget, History, Type};
 
-/// What an operation read.
+/// The source of the value that an operation read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// It is no read.
+    /// The operation is not a read.
     Nothing,
-    /// Nobody can say which of several writes it saw.
+    /// One of several writes of the same value; which one is unknown.
     Several,
     /// The initial value.
     Initial,
-    /// What this operation wrote.
+    /// The operation with this id.
     Write(u32),
-    /// What only a failed operation wrote; the index of its event.
+    /// Only a failed operation wrote the value. Holds the index of its event.
     Aborted(u32),
-    /// What nobody wrote.
+    /// The value was never written.
     ThinAir,
 }
 
@@ -38,7 +38,8 @@ pub(crate) struct KvOp {
     pub(crate) wrote: u32,
     /// Index of its invocation.
     pub(crate) invoke: u32,
-    /// Index of its completion, or `NONE` if its outcome was not told: it may have taken effect at any later time.
+    /// The index of its completion, or `NONE` if its outcome is unknown, so that it may have taken effect at any later
+    /// time.
     pub(crate) complete: u32,
 }
 
@@ -47,7 +48,7 @@ impl KvOp {
         self.wrote != NONE
     }
 
-    /// Whether it read, and it is known what.
+    /// Whether the operation is a read whose source is unambiguous.
     pub(crate) fn tells(&self) -> bool {
         !matches!(self.source, Source::Nothing | Source::Several)
     }
@@ -144,7 +145,7 @@ impl Sessions {
         all
     }
 
-    /// These operations alone, which must be ascending and hold with each read the write that it saw.
+    /// A copy with only these operations, which must be ascending and include the write that each read saw.
     pub(crate) fn cut(&self, ops: &[u32]) -> Sessions {
         let new_id = |old: u32| ops.binary_search(&old).expect("closed under reads-from") as u32;
         let mut cut = Sessions { ops: Vec::with_capacity(ops.len()), starts: vec![0], keys: self.keys };
@@ -175,11 +176,11 @@ pub(crate) struct Kv<'a> {
     pub(crate) history: &'a History,
     pub(crate) registers: Registers<'a>,
     sessions: Sessions,
-    /// Writes of unknown outcome whose value nobody is known to have read. They may have taken effect all the same.
+    /// Writes with unknown outcomes whose values are not known to have been read. They may still have taken effect.
     pub(crate) ghosts: Vec<KvOp>,
     /// A write, and a cas of the same session that should have found its value.
     pub(super) own_mismatch: Option<[RawOp; 2]>,
-    /// Why some reads say nothing, if some do: two writes of the same value.
+    /// If some reads are ignored because their value was written twice, a message that explains it.
     pub(crate) ambiguous: Option<String>,
 }
 
@@ -194,7 +195,7 @@ impl Deref for Kv<'_> {
 /// Resolves a history. With `trust_failures` false, an operation recorded as failed counts as one of unknown outcome.
 ///
 /// # Errors
-/// The reason why nothing can be said.
+/// If the history cannot be parsed as register operations, or the budget is exhausted.
 pub(crate) fn resolve<'a>(
     history: &'a History,
     trust_failures: bool,
@@ -208,7 +209,7 @@ pub(crate) fn resolve<'a>(
             op.outcome = Outcome::Unknown;
         }
     }
-    // While it is resolved: sources and new places; afterwards the operations alone.
+    // Sources and new ids are needed only while resolving; afterwards only the operations remain.
     let tables = registers.values.len() * 16;
     let (before, after) = (size_of::<RawOp>() + size_of::<Source>() + 9, size_of::<KvOp>());
     registers.lease.resize(tables + raw.capacity() * before + raw.len() * after)?;
@@ -228,10 +229,10 @@ pub(crate) fn resolve<'a>(
     Ok(Kv { history, registers, sessions, ghosts, ambiguous, own_mismatch })
 }
 
-/// Who wrote each version. A version is a key and a value.
+/// The writers of each version. A version is a key and a value.
 struct Versions {
     initial: u32,
-    /// Whether the order of events says that what began later cannot have been seen.
+    /// Whether events are in real-time order, so that a read cannot have seen a write that began after it ended.
     real_time: bool,
     /// By value: the first writer that did not fail, of whatever key.
     first: Vec<u32>,
@@ -285,7 +286,7 @@ impl Versions {
         if raw[first as usize].key == key { Some(first) } else { self.others.get(&(key, value)).copied() }
     }
 
-    /// What the read `id` saw; calls `ambiguity` where that cannot be told.
+    /// The source of the read `id`. Calls `ambiguity` if it cannot be determined.
     fn source(&self, raw: &[RawOp], id: u32, ambiguity: &mut dyn FnMut(u32, &[u32])) -> Source {
         let op = &raw[id as usize];
         let initial = op.reads == self.initial;
@@ -304,7 +305,7 @@ impl Versions {
             &[one] if !initial => return Source::Write(one),
             _ => {}
         }
-        // Of several, those that began only after the read had ended are out.
+        // Among several writers, exclude those that began after the read had ended.
         let ended =
             |end: u32| self.real_time && op.outcome == Outcome::Ok && raw[end as usize].invoke > op.complete;
         let possible: Vec<u32> = writers.into_iter().filter(|&w| !ended(w)).collect();
@@ -362,7 +363,7 @@ fn resolved(op: &RawOp, source: Source) -> KvOp {
     }
 }
 
-/// The operations that took effect, session by session; sessions without any have no number.
+/// Groups the operations that took effect by session. Sessions without any are not numbered.
 fn group(registers: &Registers, raw: &[RawOp], sources: &[Source], performed: &[bool]) -> Sessions {
     let mut counts = vec![0u32; registers.sessions as usize];
     let kept = |id: &usize| performed[*id];
@@ -427,8 +428,8 @@ fn describe_ambiguity(
     }
 }
 
-/// The first cas that did not find the last write of its own session, although no other session writes to its key: that
-/// write and the cas.
+/// Finds the first cas that did not find its own session's last write, although no other session writes to the key.
+/// Returns that write and the cas.
 fn own_mismatch(history: &History, ops: &[RawOp]) -> Option<[RawOp; 2]> {
     history.labels().find(|label| label.f == "cas" && label.kind == Type::Fail)?;
     let writes = |op: &&RawOp| op.writes != NONE && op.outcome != Outcome::Failed;

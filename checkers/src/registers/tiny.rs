@@ -1,4 +1,4 @@
-//! Tiny histories, for oracles that try everything.
+//! Tiny histories for brute-force test oracles.
 
 use crate::testing::{Random, interval_orders};
 use crate::{History, Op, Process, Type};
@@ -44,7 +44,7 @@ pub(crate) fn cut(history: &History, events: &[usize]) -> History {
     history.iter().filter(|op| kept(op.index())).map(|op| op.to_op()).collect()
 }
 
-/// The sessions of up to four operations, in every way that matters.
+/// The distinct ways to assign up to four operations to sessions.
 pub(crate) const SHAPES: [&[usize]; 12] = [
     &[0],
     &[0, 0],
@@ -60,10 +60,10 @@ pub(crate) const SHAPES: [&[usize]; 12] = [
     &[0, 1, 2, 3],
 ];
 
-/// The sessions of `n` operations, up to their order.
+/// All ways to divide `n` operations into sessions, ignoring the order of the sessions.
 pub(crate) fn partitions(n: usize) -> Vec<Vec<usize>> {
     let mut all = Vec::new();
-    // Sizes that do not grow, and what is left.
+    // Each entry holds non-increasing session sizes and the number of operations left.
     let mut stack = vec![(Vec::new(), n)];
     while let Some((sizes, left)) = stack.pop() {
         if left == 0 {
@@ -90,7 +90,8 @@ pub(crate) fn every_timed(n: usize, crashes: bool, visit: &mut impl FnMut(&[Time
     }
 }
 
-/// At one position all begin before any ends. Each operation has a process of its own; an event takes a millisecond.
+/// Records the operations with these intervals. At equal positions, invocations precede completions. Each operation has
+/// a separate process, and events are a millisecond apart.
 fn recorded(ops: &[Tiny], intervals: &[(u32, u32)], crashed: Option<usize>) -> (Vec<Timed>, History) {
     let value = |v: u8| if v == 0 { serde_json::Value::Null } else { v.into() };
     let begins = intervals.iter().enumerate().map(|(op, &(begin, _))| (begin, false, op));
@@ -110,8 +111,8 @@ fn recorded(ops: &[Tiny], intervals: &[(u32, u32)], crashed: Option<usize>) -> (
     (timed, history)
 }
 
-/// Fills `ops` in every way: session shape by session shape, each op any write, read or cas; written values are the
-/// position plus one, read values are the initial one or any written to that key.
+/// Visits every history with these sessions, in which each operation is any write, read or cas. An operation writes its
+/// position plus one, and reads the initial value or any value written to that key.
 pub(crate) fn every(sessions: &[usize], keys: usize, cas: bool, visit: &mut impl FnMut(&[Tiny])) {
     let n = sessions.len();
     let kinds = if cas { 3 } else { 2 };
@@ -145,7 +146,7 @@ fn values(ops: &mut Vec<Tiny>, at: usize, visit: &mut impl FnMut(&[Tiny])) {
     }
 }
 
-/// A random history of `n` operations, often of a single copy.
+/// A random history of `n` operations, often consistent with a single copy of the data.
 pub(crate) fn random(rng: &mut Random, n: usize) -> Vec<Tiny> {
     let (sessions, keys) = (1 + rng.below(4), 1 + rng.below(2));
     let mut ops: Vec<Tiny> = (0..n)
@@ -165,7 +166,7 @@ pub(crate) fn random(rng: &mut Random, n: usize) -> Vec<Tiny> {
                 .filter_map(|w| ops[w].write)
                 .chain([0])
                 .collect();
-            // Mostly what a single copy would say, so that the verdicts are mixed.
+            // Usually return what a single copy would, so that both verdicts occur.
             ops[at].read = Some(if rng.below(3) > 0 { store[key] } else { others[rng.below(others.len())] });
         }
         store[ops[at].key] = ops[at].write.unwrap_or(store[ops[at].key]);

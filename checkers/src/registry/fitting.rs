@@ -1,11 +1,11 @@
-//! The checker that a history gets where nobody names one.
+//! Chooses the default checkers for a history.
 
 use super::{CheckerEntry, Facts, named};
 use crate::history::{PEEKS, Raw};
 use crate::{Checker, History, Type};
 
-/// The checkers of a history for which nobody has named any: the [`fitting`] one, unless the history says more than
-/// its facts. Reads that are marked as final show a replicated object, whose earlier reads may be stale.
+/// The default checkers for a history: the [`fitting`] one, unless the history has hints beyond its [`Facts`]. For
+/// example, reads marked as final indicate a replicated object, whose earlier reads may be stale.
 ///
 /// # Errors
 /// As [`fitting`].
@@ -24,10 +24,10 @@ pub fn chosen(history: &History, facts: &Facts) -> Result<Vec<Box<dyn Checker>>,
     Ok(names.iter().filter_map(|name| named(name)).map(|entry| (entry.build)(facts)).collect())
 }
 
-/// The checker that fits the operations of a history, or what its file says that they are on.
+/// The checker that fits the history's operations, or the object that its file declares.
 ///
 /// # Errors
-/// If none does: says which operations it has and how to name a checker.
+/// If no checker fits. The message lists the operations and explains how to choose a checker.
 pub fn fitting(facts: &Facts) -> Result<&'static CheckerEntry, String> {
     name_of_fitting(facts).and_then(named).ok_or_else(|| {
         let fs: Vec<&str> = facts.fs.iter().map(String::as_str).collect();
@@ -58,7 +58,7 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
     } else if has("transfer") || (facts.reads_maps && facts.fs.len() == 1) {
         "bank"
     } else if facts.registers && !facts.lists {
-        // The strongest that can be told without times is serializability.
+        // Without real-time order, the strongest model that can be checked is serializability.
         if facts.real_time { "rw-register" } else { "txn-serializable" }
     } else if facts.transactions() {
         if facts.real_time { "append" } else { "append-strong-session-serializable" }
@@ -77,7 +77,7 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
     } else if has("insert") && !has("remove") {
         "linearizable-priority-queue"
     } else if !facts.fs.is_empty() && facts.fs.iter().all(|f| PEEKS.contains(&f.as_str())) {
-        // Where nothing is inserted and nothing removed, all that can be peeked at are alike.
+        // With only peeks, queues, stacks and priority queues behave identically.
         "linearizable-queue"
     } else if any(&["get", "put"]) && !any(&["cas", "read", "write"]) {
         "linearizable-kv"

@@ -1,14 +1,14 @@
-//! An initial value other than null.
+//! Sets an initial value other than null.
 
 use serde_json::Value;
 
 use super::{Facts, Object, named};
 use crate::{Checker, History, models};
 
-/// Says that the objects of a history held `initial` before their first operation: see [`History::set_initial`].
+/// Declares that the history's objects held `initial` before their first operation. See [`History::set_initial`].
 ///
 /// # Errors
-/// If the operations are those of an object that has no value.
+/// If the object has no value, or `initial` has the wrong type for it.
 pub fn begin_with(
     history: &mut History,
     facts: &Facts,

@@ -1,4 +1,4 @@
-//! The ready-made checkers by name, and which of them fit a history that comes without a workload.
+//! The built-in checkers by name, and the choice of checkers for a history that names no workload.
 
 mod fitting;
 mod initial;
@@ -25,7 +25,7 @@ use crate::registers::{atomicity, causal, eventual, regular, sequential, session
 use crate::transactions::{elle, isolation, polygraph};
 use crate::{Stats, UnhandledErrors, Valid, Verdict, domain};
 
-/// Every ready-made checker. Each family keeps its own list.
+/// Every built-in checker. Each family keeps its own list.
 pub fn all() -> impl Iterator<Item = &'static CheckerEntry> {
     let families = [
         linear::CHECKERS,
@@ -46,7 +46,7 @@ pub fn all() -> impl Iterator<Item = &'static CheckerEntry> {
     families.into_iter().flatten()
 }
 
-/// The ready-made checker of this name.
+/// The built-in checker with this name.
 pub(crate) fn named(name: &str) -> Option<&'static CheckerEntry> {
     all().find(|entry| entry.name == name)
 }
@@ -68,8 +68,8 @@ const OTHERS: &[CheckerEntry] = &[
     },
 ];
 
-/// A verdict as it is, unless it is valid without having judged anything: then unknown, with the reason. Where every
-/// operation failed there is nothing to judge, and it stays valid.
+/// Turns a valid verdict that checked no operations into an unknown one, with the reason. Other verdicts are unchanged.
+/// If every operation failed there is nothing to check, so the verdict stays valid.
 pub fn unless_empty(verdict: Verdict, facts: &Facts) -> Verdict {
     if verdict.valid != Valid::True || !judged_nothing(&verdict) {
         return verdict;

@@ -4,8 +4,8 @@ use super::{CheckerEntry, Facts, MODELS, fitting, named};
 use crate::Unknown;
 use crate::models::{self, Row, Source};
 
-/// A name that leads to a checker once the operations are known: that of a model, of a checker, of an isolation level
-/// or of a workload of Maelstrom, or `linearizable`.
+/// A name that resolves to a checker once the operations are known. It can name a model, a checker, an isolation level
+/// or a Maelstrom workload, or be `linearizable`.
 #[derive(Clone, Debug)]
 pub struct ModelName(Meaning);
 
@@ -16,7 +16,7 @@ enum Meaning {
 }
 
 impl ModelName {
-    /// Looks up a name. A model goes before a checker of the same name.
+    /// Looks up a name. A model takes precedence over a checker of the same name.
     ///
     /// # Errors
     /// As [`find_model`](super::find_model).
@@ -31,10 +31,10 @@ impl ModelName {
             .ok_or_else(|| Unknown::new("model", name, MODELS.iter().map(|model| model.name)))
     }
 
-    /// The checker that decides it for a history of these operations.
+    /// The checker that decides this model for a history with these facts.
     ///
     /// # Errors
-    /// If none does.
+    /// If no checker applies to the operations.
     pub fn checker(&self, facts: &Facts) -> Result<&'static CheckerEntry, String> {
         let (entry, what) = match self.0 {
             Meaning::Checker(entry) => return Ok(entry),
@@ -50,7 +50,7 @@ impl ModelName {
         })
     }
 
-    /// The name of the model or checker, where an alias was given.
+    /// The canonical name of the model or checker, even if an alias was given.
     pub(crate) fn name(&self) -> &'static str {
         match self.0 {
             Meaning::Model(row) => row.entry.name,
@@ -66,7 +66,7 @@ impl ModelName {
         }
     }
 
-    /// The checkers that may decide it.
+    /// The checkers that may decide this model.
     pub(crate) fn candidates(&self) -> Vec<&'static CheckerEntry> {
         match self.0 {
             Meaning::Model(row) => row.entry.checkers.iter().filter_map(|name| named(name)).collect(),

@@ -3,10 +3,10 @@
 use super::{CheckerEntry, Facts, ModelEntry, named};
 
 impl ModelEntry {
-    /// The checker that decides it for a history of these operations.
+    /// The checker that decides this model for a history with these facts.
     ///
     /// # Errors
-    /// If none does: says of which operations the model is.
+    /// If no checker applies to the operations. The message describes the model.
     pub fn checker(&self, facts: &Facts) -> Result<&'static CheckerEntry, String> {
         let mut entries = self.checkers.iter().filter_map(|name| named(name));
         entries.find(|entry| facts.are_of(entry.on)).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! Models of transactions by all their names, against their definitions.
+//! Tests the transactional models, under all their names, against their definitions.
 
 use serde_json::{Value, json};
 
@@ -19,7 +19,7 @@ fn history(txns: &[(u32, Value)]) -> History {
     txns.iter().flat_map(op).collect()
 }
 
-/// Transactions of a process each, which all ran at once.
+/// Concurrent transactions, each on a separate process.
 fn at_once(txns: &[Value]) -> History {
     let op =
         |(process, txn): (u32, &Value)| Op::new("txn").process(Process::Client(process)).value(txn.clone());
@@ -33,9 +33,9 @@ fn verdict(model: &str, history: &History) -> Verdict {
     (entry.build)(&facts).check(history)
 }
 
-/// Registers tell only a part of the order of versions, and checkers that look at no more were chosen for these models,
-/// so that this history was valid. The third transaction read the initial a, so the second came after it and, with its
-/// a, not between it and the fourth; after that it cannot have read 1 of b.
+/// Registers reveal only part of the version order, and a checker that uses only that part would accept this history.
+/// The third transaction read the initial a, so the second, which writes a, comes after it and cannot fall between it
+/// and the fourth. But after the fourth, it cannot have read 1 from b.
 #[test]
 fn what_no_order_of_versions_explains_is_not_valid() {
     let txns = at_once(&[
@@ -57,13 +57,13 @@ fn what_no_order_of_versions_explains_is_not_valid() {
     assert_eq!((chosen.build)(&Facts::of(&txns)).check(&txns).valid, Valid::False);
 }
 
-/// The same names meant the models of strong sessions for registers and not for lists.
+/// A model's name must imply the same session guarantees for registers as for lists.
 #[test]
 fn sessions_count_alike_for_lists_and_registers() {
     let registers = history(&[(0, json!([["w", "x", 1]])), (0, json!([["r", "x", null]]))]);
     let lists = history(&[(0, json!([["append", "x", 1]])), (0, json!([["r", "x", []]]))]);
     for model in MODELS.iter().filter(|model| model.checkers.iter().any(|name| name.starts_with("append"))) {
-        // Its line in the list of models says that it does so for registers alone.
+        // Its description says that it covers sessions only for registers.
         if model.name == "read-atomic" {
             continue;
         }
@@ -79,7 +79,8 @@ fn sessions_count_alike_for_lists_and_registers() {
     }
 }
 
-/// A witness of nothing but reads was taken for one of lists, so that it was no witness.
+/// A witness that has only reads of scalars must be recognized as registers. Checked as lists, it would show no
+/// anomaly.
 #[test]
 fn reads_of_values_are_of_registers() {
     let cases = [
@@ -94,7 +95,7 @@ fn reads_of_values_are_of_registers() {
     }
 }
 
-/// For these models there was said to be no checker of single operations, although their checkers take them.
+/// These models must accept histories of single operations, which their checkers support.
 #[test]
 fn models_of_transactions_take_single_operations_on_registers() {
     let op = |process, f: &'static str, value: Value| {
@@ -122,7 +123,7 @@ fn models_of_transactions_take_single_operations_on_registers() {
     }
 }
 
-/// Operations without keys were on key null of the transactions beside them.
+/// Operations without keys must not be confused with key null of the transactions in the same history.
 #[test]
 fn the_register_without_a_key_is_not_key_null() {
     let both = |op: Op| [op.clone(), op.kind(Type::Ok)];
@@ -145,7 +146,7 @@ fn the_register_without_a_key_is_not_key_null() {
     }
 }
 
-/// Registers without keys were called key null.
+/// Messages must not call a register without a key "key null".
 #[test]
 fn no_key_is_named_where_operations_have_none() {
     let rounds: usize = cases(2_000);
@@ -173,7 +174,7 @@ fn no_key_is_named_where_operations_have_none() {
     assert!(told > rounds);
 }
 
-/// Single operations beside transactions over lists were dropped without a word, and what is left was valid.
+/// Single operations among list transactions must not be dropped silently, leaving a valid verdict on the rest.
 #[test]
 fn what_is_no_transaction_is_told_unless_it_says_nothing() {
     let append = ("txn", json!([["append", "x", 1]]));
@@ -183,7 +184,7 @@ fn what_is_no_transaction_is_told_unless_it_says_nothing() {
         ("strict", vec![append.clone(), ("read", json!(["x", []]))], Some("event 2 (read [\"x\",[]])")),
         ("serializable", vec![("read", json!(["x", []])), append.clone()], Some("event 0 (read")),
         ("append", vec![append.clone(), read.clone()], None),
-        // What carries no value says nothing.
+        // An operation without a value is ignored.
         ("append", vec![append.clone(), ("sleep", json!(null)), read.clone()], None),
         (
             "append",
@@ -208,7 +209,7 @@ fn what_is_no_transaction_is_told_unless_it_says_nothing() {
             }
         }
     }
-    // A read that failed or did not return says nothing, and what is wrong is wrong.
+    // A read that failed or did not return is ignored, and a violation is reported even if operations were left out.
     let mut crashed: Vec<Op> =
         vec![Op::new("txn").value(append.1.clone()), Op::new("txn").value(append.1).kind(Type::Ok)];
     crashed.push(Op::new("read").value(json!(["x", null])));
@@ -222,13 +223,13 @@ fn what_is_no_transaction_is_told_unless_it_says_nothing() {
     assert_eq!(verdict("append", &crashed.into_iter().collect()).valid, Valid::False);
 }
 
-/// The same transactions, each of a process of its own.
+/// The same transactions, each on a separate process.
 fn without_sessions(txns: &[TinyTxn]) -> Vec<TinyTxn> {
     let of = |(process, txn): (u32, &TinyTxn)| TinyTxn { process, ..txn.clone() };
     (0..).zip(txns).map(of).collect()
 }
 
-/// What a model means for registers; nothing for those that are not of transactions.
+/// Whether register transactions satisfy a model by its definition; `None` if it is not a transactional model.
 fn holds(model: &str, txns: &[TinyTxn]) -> Option<bool> {
     use PolygraphModel as P;
     let whole = |model: P| Some(oracle::holds(model, txns));
@@ -249,7 +250,7 @@ fn holds(model: &str, txns: &[TinyTxn]) -> Option<bool> {
     }
 }
 
-/// A value that nobody writes.
+/// A value that is never written.
 const NOWHERE: u8 = 255;
 
 fn reads(txns: &[TinyTxn]) -> impl Iterator<Item = u8> {
@@ -273,8 +274,8 @@ fn weaker(txns: &[TinyTxn]) -> Vec<weak::TinyTxn> {
     txns.iter().map(of).collect()
 }
 
-/// Random transactions, where a process ends with an outcome that nobody knows, and now and then a value comes from
-/// nowhere.
+/// Random transactions in which an unknown outcome ends its process, and a read occasionally returns a value that was
+/// never written.
 fn generate(rng: &mut Random) -> Vec<TinyTxn> {
     let most = [3, 3, 4, 4, 5][rng.below(5)];
     let mut txns = random(rng, most);

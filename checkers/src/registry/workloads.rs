@@ -42,7 +42,7 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
         "staleness" => vec![Box::new(Staleness::new().independent().bound(STALENESS_BOUND)) as _],
         "register" | "lin-kv" => {
             let mut checkers = ready(&["causal", "causal-convergence", "causal-memory", "session"]);
-            // Stored verdicts know this checker by a name that the registry does not have.
+            // Stored verdicts use this name for the checker, although the registry has no such entry.
             checkers.insert(0, Box::new(Linearizable::new("linearizable", Register).independent()));
             checkers
         }

@@ -1,4 +1,5 @@
-//! The frame of every checker of transactions over registers: parse, judge, and search where reads are ambiguous.
+//! The steps shared by all checkers of register transactions: parse, check, and fall back to a search if reads are
+//! ambiguous.
 
 use super::txn::{Shape, Txns};
 use crate::implied::linearizability;

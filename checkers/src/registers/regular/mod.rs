@@ -1,18 +1,18 @@
 //! Regular and safe registers (Lamport, *On interprocess communication*, 1986, part II), for any number of writers.
 //!
-//! Lamport has one writer: a *regular* register answers a read with the last value written before it, or with one that
-//! is being written meanwhile; a *safe* one does so only where nothing is being written, and answers anything
-//! otherwise. For many writers a register is regular here if it is *MWRegWeak* of Shao, Welch, Pierce and Lee,
-//! *Multiwriter consistency conditions for shared memory registers*, SIAM J. Comput. 40(1), 2011: for each read alone,
-//! some order of it and all writes respects real time, and the read returns the value of the write just before it. That
-//! is so exactly if the write it saw had begun before the read ended, and no other write lies wholly between the two.
-//! Two reads may see two writes in different orders. With one writer both are Lamport's. A linearizable register is
-//! regular, and a regular one is safe.
+//! Lamport assumes one writer. A read of a *regular* register returns the last value written before it, or one that is
+//! being written concurrently. A *safe* register guarantees this only if no write is concurrent, and may return
+//! anything otherwise. With many writers, "regular" here means *MWRegWeak* of Shao, Welch, Pierce and Lee, *Multiwriter
+//! consistency conditions for shared memory registers*, SIAM J. Comput. 40(1), 2011: for each read separately, some
+//! order of that read and all writes respects real time, and the read returns the value of the write just before it.
+//! That holds if and only if the write it saw began before the read ended, and no other write falls entirely between
+//! the two. Two reads may see two writes in different orders. With one writer, both definitions match Lamport's. A
+//! linearizable register is regular, and a regular one is safe.
 //!
-//! A write of unknown outcome goes on for ever. A successful cas is a read and a write. Where a value was written to a
-//! key several times, any of the writes will do. Each key is one register.
+//! A write with an unknown outcome never ends. A successful cas is a read and a write. If a value was written to a key
+//! several times, a read may have seen any of those writes. Each key is one register.
 //!
-//! One pass over the events: O(operations), but for values that were written several times.
+//! The check is one pass over the events: O(operations), except for values that were written several times.
 
 #[cfg(test)]
 mod tests;
@@ -26,10 +26,10 @@ use crate::intern::FastBuild;
 use crate::registers::{self, Describer, Kv, KvOp, NONE, Source};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
-/// How many anomalies a verdict spells out; its numbers count all.
+/// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "regular-register",
@@ -115,22 +115,22 @@ struct Misread {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Why {
-    /// Nobody wrote it.
+    /// The value was never written.
     ThinAir,
-    /// Only an operation that failed, at this event, wrote it.
+    /// Only a failed operation, at this event, wrote the value.
     Aborted(u32),
     /// The write began after the read had ended.
     Future(u32),
-    /// `newer` lies wholly between the write, if it is not the initial value, and the read.
+    /// `newer` falls entirely between `write` (`None` for the initial value) and the read.
     Stale { newer: u32, write: Option<u32> },
 }
 
-/// What is known of a key so far.
+/// The state of a key during the sweep.
 #[derive(Clone, Copy)]
 struct Key {
     /// Of the writes that have ended, the one that began last.
     last: u32,
-    /// Writes under way, and when the last one began.
+    /// The number of writes in progress, and when the latest write began.
     open: u32,
     begun: u32,
 }
@@ -164,7 +164,8 @@ impl<'a> Sweep<'a> {
 
     fn misreads(mut self, model: LamportRegister, budget: &Budget) -> Result<Vec<Misread>, Spent> {
         let kv = self.kv;
-        // For each event the operation, twice its number, and 1 more where it is the completion; ghosts follow.
+        // For each event, twice the number of its operation, plus 1 for a completion. Ghosts are numbered after
+        // `kv.ops`.
         let _lease = budget.lease(kv.history.len() * 8 + self.before.len() * 8)?;
         let mut at = vec![u64::MAX; kv.history.len()];
         for (id, op) in kv.ops.iter().chain(&kv.ghosts).enumerate() {
@@ -192,7 +193,8 @@ impl<'a> Sweep<'a> {
                 found.extend(self.end(id, op, model));
             }
         }
-        // A cas of unknown outcome that took effect reads for ever; only what had ended before it began counts.
+        // A cas with an unknown outcome that took effect is a read that never ends. Only writes that ended before it
+        // began count.
         for (id, op) in kv.ops.iter().enumerate().filter(|(_, op)| op.complete == NONE && op.read != NONE) {
             found.extend(self.judge(id, op, model, true));
         }
@@ -225,7 +227,7 @@ impl<'a> Sweep<'a> {
         misread
     }
 
-    /// Judges a read that overlaps writes which began after it, or does not.
+    /// Checks a read. `overlapped` is whether a write began while the read was pending.
     fn judge(&self, id: usize, op: &KvOp, model: LamportRegister, overlapped: bool) -> Option<Misread> {
         let (last, open) = self.before[id];
         if model == LamportRegister::Safe && (overlapped || open) {
@@ -288,7 +290,7 @@ impl Misread {
                 ("stale-read", sentence, [Some(newer), write, Some(read)].into_iter().flatten().collect())
             }
         };
-        // With each read the write that it saw, and of a value that was written several times all of the writes.
+        // Include the write that each read saw. For a value that was written several times, include all of its writes.
         let mut ops = kv.with_sources(&ops);
         let saw = kv.ops[read as usize];
         if saw.source == Source::Several {

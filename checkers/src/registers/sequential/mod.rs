@@ -1,13 +1,13 @@
 //! Sequential consistency (Lamport, *How to make a multiprocessor computer that correctly executes multiprocess
 //! programs*, IEEE ToC C-28, 1979): all operations fit one order that respects the order of each process.
 //!
-//! Unlike linearizability it does not respect real time, and keys cannot be judged alone. But what is linearizable is
-//! sequentially consistent, and linearizability is local (Herlihy and Wing 1990): where each key is, by its zones, in
-//! near-linear time, so is the whole, and nothing more is to be done. Otherwise deciding it is NP-complete even where
-//! it is known which write each read saw (Gibbons and Korach 1997). First, what must hold in every order is saturated,
-//! in polynomial time: a cycle there decides against. Then a search goes over the window of the next operations of all
-//! processes, guided by that order and by real time; what is found once not to lead on is not tried again. It is
-//! capped by steps and the budget, and an `unknown` verdict says how many operations were placed.
+//! Unlike linearizability, it ignores real time, and keys cannot be checked separately. However, a linearizable history
+//! is sequentially consistent, and linearizability is local (Herlihy and Wing 1990). So if the near-linear zone check
+//! finds each key linearizable, the history is valid. Otherwise the problem is NP-complete, even if the write that each
+//! read saw is known (Gibbons and Korach 1997). The checker first saturates, in polynomial time, the constraints that
+//! every order must satisfy; a cycle among them is a violation. It then searches over the next operation of each
+//! process, guided by those constraints and by real time, and memoizes dead ends. The search is limited by a step count
+//! and by the budget, and an `unknown` verdict says how many operations were placed.
 //!
 //! Sessions, outcomes and values that were written twice are treated as in [`causal`](crate::registers::causal), whose
 //! models this one implies.
@@ -28,16 +28,16 @@ use crate::registers::{self, Describer, Kv, KvOp, Sessions, Source};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
-/// Steps that a search may cost, where nothing else is said.
+/// The default limit on search steps.
 const STEPS_MAX: u64 = 50_000_000;
 
-/// Operations times sessions from which a witness is still cut.
+/// A witness is minimized only if operations × sessions is at most this.
 const CUT_MAX: usize = 2_000_000;
 
-/// The lengths of the stretches of operations that are judged before the whole history.
+/// The lengths of the stretches of consecutive operations that are checked before the whole history.
 const STRETCHES: [usize; 2] = [512, 8192];
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[CheckerEntry {
     name: "sequential",
     about: "registers fit one order of all operations that respects that of each process",
@@ -74,7 +74,7 @@ impl Default for Sequential {
     }
 }
 
-/// What came out.
+/// The result of a check.
 struct Outcome {
     found: Found,
     placed: usize,
@@ -82,7 +82,7 @@ struct Outcome {
 }
 
 impl Sequential {
-    /// The same checker, which gives up after so many steps of the search.
+    /// Limits the search to `steps_max` steps.
     pub fn steps_max(self, steps_max: u64) -> Sequential {
         Sequential { steps_max }
     }
@@ -105,8 +105,8 @@ impl Sequential {
         Ok(Outcome { found, placed: search.most, steps: order.steps + search.steps })
     }
 
-    /// A stretch of the history whose constraints are cyclic by themselves, in the order of events. Most violations are
-    /// that local, and the stretches around the others are linearizable, which is quick to see.
+    /// Finds a stretch of the history, in event order, whose constraints are cyclic by themselves. Most violations are
+    /// this local, and the other stretches are usually linearizable, which is quick to check.
     fn refuted_stretch(kv: &Kv, budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
         let mut lengths = STRETCHES.into_iter().filter(|length| 4 * length <= kv.ops.len()).peekable();
         if lengths.peek().is_none() || kv.ops.iter().any(is_unreadable) || linearizable(kv, budget)? {
@@ -124,7 +124,8 @@ impl Sequential {
                 if Order::new(&cut, budget)?.is_none() {
                     return Ok(Some(stretch.to_vec()));
                 }
-                // Stale reads are the rule in this history, so the stretches would cost as much as the whole.
+                // Stale reads are common in this history, so checking stretches would cost as much as checking the
+                // whole.
                 unordered += cut.ops.len();
                 if unordered > by_event.len() / 2 {
                     return Ok(None);
@@ -134,7 +135,8 @@ impl Sequential {
         Ok(None)
     }
 
-    /// The anomaly, with a small witness among `ops`, which have no order and stand in the order of events.
+    /// Builds the anomaly, with a small witness drawn from `ops`. These must be in event order and have no sequential
+    /// order.
     fn explain(self, kv: &Kv, mut ops: Vec<u32>, budget: &Budget) -> Anomaly {
         let describer = Describer { kv, within: None };
         if let Some(anomaly) = describer.unwritten_read() {
@@ -176,12 +178,11 @@ fn is_unreadable(op: &KvOp) -> bool {
     matches!(op.source, Source::ThinAir | Source::Aborted(_))
 }
 
-/// Whether the operations on each key have an order that respects that of their events, which that of each session is
-/// part of.
+/// Whether each key is linearizable with respect to the order of events, which includes the session order.
 fn linearizable(kv: &Sessions, budget: &Budget) -> Result<bool, Spent> {
     let count = kv.keys + kv.ops.len();
     let _lease = budget.lease(count * (size_of::<Cluster>() + BYTES_PER_CLUSTER))?;
-    // The initial value of each key, then what each operation wrote.
+    // One cluster for the initial value of each key, then one per operation.
     let initial = (0..kv.keys as u32).map(Cluster::initial);
     let mut clusters: Vec<Cluster> = initial.chain(kv.ops.iter().map(|op| Cluster::new(op.key))).collect();
     for (id, op) in kv.ops.iter().enumerate() {
@@ -223,7 +224,7 @@ impl Checker for Sequential {
                 None => self.decide(kv, budget)?,
             };
             let n = kv.ops.len();
-            // Reads of several writes lose their doubt only where the history is linearizable.
+            // Ambiguous reads without `kv.ambiguous` mean that the caller has found the history linearizable.
             let implied = kv.ambiguous.is_none() && kv.ops.iter().any(|op| op.source == Source::Several);
             let verdict = match (if implied { Found::Order } else { outcome.found }, &kv.ambiguous) {
                 (Found::None, _) => {

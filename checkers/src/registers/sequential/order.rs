@@ -9,7 +9,7 @@ pub(super) struct Order<'a> {
     /// By operation and session: the number of operations of the session that come before.
     clocks: Vec<u32>,
     width: usize,
-    /// Pairs that were looked at.
+    /// The number of pairs examined.
     pub(super) steps: u64,
     _lease: Lease<'a>,
 }
@@ -108,7 +108,7 @@ impl<'a> Order<'a> {
         mine[session] = mine[session].max(count);
     }
 
-    /// Adds the pairs that the rules give for a read and the order does not hold.
+    /// Adds the pairs that the two rules derive from a read and that are not yet in the order.
     fn derive(&mut self, kv: &Sessions, writers: &Writers, read: u32, pairs: &mut Vec<(u32, u32)>) {
         let op = &kv.ops[read as usize];
         if !op.tells() {

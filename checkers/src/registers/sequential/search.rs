@@ -11,15 +11,15 @@ use crate::{Budget, Spent};
 pub(super) enum Found {
     Order,
     None,
-    /// The steps are spent.
+    /// The step limit was reached.
     Capped,
 }
 
-/// A depth-first search over the window of the next operation of each session.
+/// A depth-first search that chooses among the next operations of the sessions.
 ///
-/// A read that can be next is taken at once: it changes nothing, so whatever could follow still can. A write cannot
-/// be next while a read of the value that it would replace is to come, for each value is written once. And nothing
-/// comes before what the order that all share puts before it.
+/// A read that is legal next is taken at once: it changes nothing, so it rules out no continuation. A write cannot be
+/// next while a read of the value that it would replace is still unplaced, because each value is written once. No
+/// operation is placed before its predecessors in the saturated order.
 pub(super) struct Search<'a> {
     kv: &'a Sessions,
     order: &'a Order<'a>,
@@ -27,12 +27,12 @@ pub(super) struct Search<'a> {
     placed: Vec<u32>,
     /// By key: the last write placed, or `NONE`.
     store: Vec<u32>,
-    /// Reads that are to come, of each write, and of the initial value of each key.
+    /// The number of unplaced reads of each write, and of each key's initial value.
     reads: Vec<u32>,
     initial: Vec<u32>,
     /// The operations placed, and what their key held before.
     log: Vec<(u32, u32)>,
-    /// From which there is no way on.
+    /// The states that are known to be dead ends.
     dead: HashSet<Box<[u32]>>,
     /// The most operations placed at once.
     pub(super) most: usize,
@@ -42,7 +42,7 @@ pub(super) struct Search<'a> {
 struct Frame {
     choices: Vec<u32>,
     next: usize,
-    /// Length of the log before.
+    /// The length of the log before this frame.
     mark: usize,
 }
 
@@ -70,7 +70,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether there is an order, within so many steps.
+    /// Searches for an order, for at most `cap` steps.
     ///
     /// # Errors
     /// The limit that was reached.
@@ -138,7 +138,7 @@ impl<'a> Search<'a> {
         if choices.len() != 1 && self.dead.contains(&self.state()) {
             choices.clear();
         }
-        // Real time is mostly right.
+        // Try writes in real-time order first, which is usually right.
         choices.sort_unstable_by_key(|&op| self.kv.ops[op as usize].event());
         Frame { choices, next: 0, mark }
     }

@@ -6,32 +6,32 @@ use crate::registers::causal::cc::{self, Keep, Pattern};
 use crate::registers::{NONE, Sessions};
 use crate::{Budget, Spent};
 
-/// Violations of each guarantee that are kept and counted. The search goes on, for the other guarantees.
+/// The maximum number of violations kept and counted per guarantee. The search continues for the other guarantees.
 const MOST: usize = 1000;
 
-/// A guarantee that does not hold.
+/// A violation of a guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Violation {
     pub(super) guarantee: Guarantee,
-    /// The read of something old.
+    /// The read that returned an old version.
     pub(super) read: u32,
     pub(super) how: How,
 }
 
-/// What was newer.
+/// The evidence that the read should have seen a newer version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum How {
-    /// What the same session had written or read by `newer`.
+    /// The same session had written or read a newer version in operation `newer`.
     Own { newer: u32 },
-    /// What another session had written or read by `newer` before its `write`, which `reader` saw.
+    /// Another session had written or read a newer version in `newer` before its `write`, which `reader` saw.
     Other { newer: u32, write: u32, reader: u32 },
-    /// The versions themselves go in a circle: each read saw a write before which its session did the next read.
+    /// The version order is cyclic: each read saw a write that follows the next read in that write's session.
     Circle(Vec<(u32, u32)>),
 }
 
 pub(super) struct Finder {
     pub(super) violations: Vec<Violation>,
-    /// How many of each guarantee.
+    /// The number of violations kept for each guarantee.
     kept: [usize; Guarantee::ALL.len()],
     /// Lookups made.
     pub(super) work: u64,
@@ -40,8 +40,9 @@ pub(super) struct Finder {
 impl Finder {
     /// Finds violations of all guarantees.
     ///
-    /// A read that violates one has a bad pattern of causal consistency: what is newer comes causally after what it
-    /// saw, and causally before it. So the version orders are made only for the keys of reads that have one.
+    /// A read that violates a guarantee also shows a bad pattern of causal consistency: the newer version is causally
+    /// after the version that it saw, and causally before the read. So version orders are built only for the keys of
+    /// such reads.
     ///
     /// # Errors
     /// The limit that was reached.
@@ -73,7 +74,8 @@ impl Finder {
         Ok(finder)
     }
 
-    /// A cycle of versions goes through a read and a later write of that session: the write does not follow the read.
+    /// Reports cycles of versions as violations of writes-follow-reads, since each passes through a read and a later
+    /// write of the same session.
     fn cycles(&mut self, orders: &[Option<KeyOrder>]) {
         for order in orders.iter().flatten() {
             let global = |&(read, write): &(u32, u32)| (order.global(read), order.global(write));
@@ -133,11 +135,11 @@ impl Finder {
     }
 }
 
-/// Of each other session the last write that the present one has read, and by which operation.
+/// For each other session, the last of its writes that the current session has read, as `(session, write, reader)`.
 #[derive(Default)]
 struct Seen {
     list: Vec<(u32, u32, u32)>,
-    /// Session to place in the list.
+    /// Maps a session to its index in the list.
     place: std::collections::HashMap<u32, usize>,
 }
 
@@ -177,7 +179,7 @@ struct Suspects {
 
 impl Suspects {
     fn new(kv: &Sessions, patterns: &[Pattern]) -> Suspects {
-        // Behind a cycle of the causal order nothing is known.
+        // Operations after a causal cycle were not visited, so all of them are suspects.
         if patterns.iter().any(|pattern| matches!(pattern, Pattern::CyclicCo(_))) {
             return Suspects { reads: (0..kv.ops.len() as u32).collect(), keys: vec![true; kv.keys] };
         }
@@ -192,7 +194,7 @@ impl Suspects {
         suspects
     }
 
-    /// Those in a range of operations.
+    /// The suspect reads within a range of operations.
     fn of(&self, ops: std::ops::Range<u32>) -> &[u32] {
         let at = |op| self.reads.partition_point(|&read| read < op);
         &self.reads[at(ops.start)..at(ops.end)]

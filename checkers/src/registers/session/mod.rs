@@ -2,12 +2,12 @@
 //! consistent replicated data*, PDIS 1994, for key-value histories as [`causal`](crate::registers::causal) takes them:
 //! sessions, outcomes and values that were written twice are treated in the same way.
 //!
-//! **What is newer.** Nobody records the order in which a store applied its writes, so only what follows from the
-//! sessions counts. For versions `u` and `v` of one key, `u ≺ v` (`v` is *newer*) if `u` is the initial one, or a
-//! session wrote `u` and later `v`, or a session read `u` and later wrote `v` (a cas does both), and so on
-//! transitively.
+//! **Version order.** A history does not record the order in which the store applied its writes, so only the order that
+//! follows from the sessions is used. For versions `u` and `v` of one key, `u ≺ v` (`v` is *newer*) if `u` is the
+//! initial one, or a session wrote `u` and later `v`, or a session read `u` and later wrote `v` (a cas does both), and
+//! so on transitively.
 //!
-//! **What is checked**, for a session B that reads version `u` of key x:
+//! **The checks**, for a session B that reads version `u` of key x:
 //! - *read your writes*: B had not written a newer version of x.
 //! - *monotonic reads*: B had not read a newer version of x.
 //! - *monotonic writes*: no other session A had written a newer version of x and then a version, of any key, that B had
@@ -17,23 +17,26 @@
 //!
 //! Each also requires that a value which is read was written.
 //!
-//! **No false alarm.** If all four guarantees hold, none of these is reported. For then what B reads reflects all that
-//! B wrote or read before, and with each write all that its session had written or read before it, each in an order
-//! that all servers share and that contains `≺`; so the version of x that B reads is none that is older than one of
-//! these. By the same argument a causally consistent history (CC, and so CCv and CM) has none. Which guarantee a
-//! violation counts under is decided by the operations that show it: two reads of one session say that reads were not
-//! monotonic, though the cause may have been two writes that were applied in the wrong order.
+//! **No false alarms.** If all four guarantees hold, nothing is reported. In that case B's reads reflect everything
+//! that B wrote or read before, and with each write everything that the writer's session had written or read before it,
+//! in an order that all servers share and that contains `≺`. So the version of x that B reads is not older than any of
+//! these. By the same argument, a causally consistent history (CC, and so CCv and CM) has no violation. A violation is
+//! attributed to a guarantee by the operations that show it: two reads of one session count against monotonic reads,
+//! even if the cause was two writes applied in the wrong order.
 
-//! **Each alone.** A checker of one guarantee reports the reads that count under it, judged with the same `≺`,
-//! which rests on all four: it tells which promise of a system that makes all four is broken, not whether a system
-//! that makes only one keeps it. By the definitions alone little can be told from outside: where only monotonic
-//! writes is promised, two reads of a session may go to two servers, of which one lacks what the other had, so
-//! that no history of single reads breaks it; where only read your writes is, a server may have applied two writes
-//! of the session in the wrong order, and the read of the first is no proof; writes follow reads shows as a cycle
-//! only. (So also by the axioms of Viotti and Vukolić, *Consistency in non-transactional distributed storage
-//! systems*, ACM Computing Surveys 49(1), 2016: monotonic reads and read your writes bind what is visible, the
-//! other two only the order of writes.) For such a system, a read of the initial value after a write or a read of
-//! another one is the finding that stands by itself.
+//! **Checking one guarantee.** A checker of a single guarantee reports the reads attributed to it, using the same `≺`,
+//! which assumes all four. So it shows which guarantee is broken in a system that promises all four, not whether a
+//! system that promises only one keeps it. A single guarantee is hard to refute from outside:
+//! - With only monotonic writes, two reads of a session may go to two servers, one of which lacks a write that the
+//!   other had. No history of single reads breaks it.
+//! - With only read your writes, a server may apply two writes of the session in the wrong order, so a read of the
+//!   first proves nothing.
+//! - Writes follow reads alone shows up only as a cycle.
+//!
+//! The axioms of Viotti and Vukolić (*Consistency in non-transactional distributed storage systems*, ACM Computing
+//! Surveys 49(1), 2016) agree: monotonic reads and read your writes constrain visibility, the other two only the order
+//! of writes. For such a system, the conclusive finding is a read of the initial value after a write or a read of
+//! another value.
 
 mod find;
 mod order;
@@ -50,13 +53,13 @@ use crate::registers::{self, Describer, Kv};
 use crate::shrink::minimal;
 use crate::{Anomaly, Budget, Checker, History, Verdict};
 
-/// How many anomalies of a guarantee a verdict spells out.
+/// The maximum number of anomalies that a verdict describes per guarantee.
 const SHOWN: usize = 5;
 
-/// Operations of a witness that are still tried one by one.
+/// The maximum size of a witness that is minimized operation by operation.
 const TRIED: usize = 500;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "session",
@@ -102,9 +105,9 @@ pub enum Guarantee {
     ReadYourWrites,
     /// A session reads nothing older than what it read.
     MonotonicReads,
-    /// Who sees a write sees the earlier writes of its session.
+    /// A session that sees a write also sees the writer's earlier writes.
     MonotonicWrites,
-    /// Who sees a write sees what its session had read before it.
+    /// A session that sees a write also sees everything that the writer had read before it.
     WritesFollowReads,
 }
 

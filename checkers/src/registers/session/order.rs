@@ -4,18 +4,18 @@ use crate::registers::causal::clocks::{Circle, Clocks};
 use crate::registers::{KvOp, NONE, Sessions, Source};
 use crate::{Budget, Lease, Spent};
 
-/// The order of the versions of one key: the causal order of the operations on that key alone. Operations are told by
-/// their ids in the whole history.
+/// The order of the versions of one key: the causal order of the operations on that key alone. Operations are
+/// identified by their ids in the whole history.
 pub(super) struct KeyOrder<'a> {
     /// The operations on the key.
     local: Sessions,
     clocks: Clocks<'a>,
-    /// Local id to id.
+    /// Maps local ids to ids in the whole history.
     global: Vec<u32>,
     /// Ascending: the sessions that use the key.
     sessions: Vec<u32>,
-    /// For each local operation, joined up to and with it over its session: the clocks of the versions that were read
-    /// or written. They count what is older than one of these.
+    /// For each local operation, the join of the clocks of all versions that its session has read or written, up to and
+    /// including that operation. It covers the versions that are older than any of those.
     known: Vec<u32>,
     width: usize,
     /// For each local session its first operation that wrote or read a version other than the initial one.
@@ -115,7 +115,7 @@ impl<'a> KeyOrder<'a> {
         }
     }
 
-    /// What `read` saw, in the terms of this order; `None` if it says nothing.
+    /// The version that the local operation saw; `None` if it is not a read of a known version.
     pub(super) fn seen(&self, local: u32) -> Option<Seen> {
         match self.local.ops[local as usize].source {
             Source::Initial => Some(Seen::Initial),
@@ -144,7 +144,7 @@ impl<'a> KeyOrder<'a> {
     }
 }
 
-/// What a read saw: the local id of a write, or the initial version.
+/// The version that a read saw: the local id of a write, or the initial version.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Seen {
     Initial,

@@ -1,12 +1,12 @@
-//! Fallback when the known version order shows no anomaly: some of the order is left open, and so an engine decides
-//! that holds for all orders ([`polygraph`](crate::transactions::polygraph),
+//! The fallback for when the known part of the version order shows no anomaly. The rest of the order is unknown, so the
+//! history goes to an engine that considers all orders ([`polygraph`](crate::transactions::polygraph),
 //! [`isolation`](crate::transactions::isolation)).
 
 use super::consistency::{Consistency, weakest};
 use crate::transactions::txn::Txns;
 use crate::{Budget, Isolation, IsolationLevel, Polygraph, PolygraphModel, Valid, Verdict};
 
-/// The verdict on a model, or on a weaker one, whatever the order of versions.
+/// Checks a model, or a weaker one, over all possible version orders. `None` if no engine applies.
 fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
     use {Consistency as C, IsolationLevel as L, PolygraphModel as P};
     let in_sessions = |model| Polygraph::new(model).judge(txns, budget);
@@ -15,7 +15,7 @@ fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
     Some(match model {
         C::StrictSerializable => in_sessions(P::StrictSerializable),
         C::StrongSessionSerializable => in_sessions(P::Serializable),
-        // Registers have no predicates, so that the two are one.
+        // Registers have no predicate reads, so the two models coincide.
         C::Serializable | C::RepeatableRead => free(P::Serializable),
         C::StrongSnapshotIsolation => Polygraph::new(P::SnapshotIsolation).in_real_time().judge(txns, budget),
         C::StrongSessionSnapshotIsolation => in_sessions(P::SnapshotIsolation),
@@ -31,7 +31,7 @@ fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
     })
 }
 
-/// The verdict of the search in place of one that found nothing wrong. What that found beside is kept.
+/// Refines a verdict that found no violation by running the search. The first verdict's stats are kept.
 pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: &Budget) -> Verdict {
     let searched = (verdict.valid != Valid::False).then(|| search(model, txns, budget));
     let Some(decided) = searched.flatten() else { return verdict };
@@ -50,7 +50,7 @@ pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: 
     Verdict { summary, ..decided }.stat("not", names(not)).stat("also_not", names(also_not))
 }
 
-/// Whether a verdict says that a model is broken.
+/// Whether a verdict lists the model as violated.
 fn is_named(verdict: &Verdict, model: Consistency) -> bool {
     let named = |list: &str| {
         let names = verdict.stats.get(list).and_then(|names| names.as_array());

@@ -1,4 +1,4 @@
-//! One strongly connected component of the dependency graph, numbered afresh, and searches for cycles in it.
+//! One strongly connected component of the dependency graph, renumbered, and the searches for cycles in it.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -7,28 +7,29 @@ use crate::graph::{Arc, Graph, Mask};
 use crate::intern::FastBuild;
 use crate::{Budget, Spent};
 
-/// From a reader to the prefixes of its lists. A part with chains has no ww edges, so their bit is free there.
+/// The label of edges from a reader to the prefixes of its lists. A part with chains has no ww edges, so their bit is
+/// reused.
 const BACK: Mask = WW;
 
 /// A component, or a graph made from it: node `2 * n + s` is then node `n` in state `s`.
 #[derive(Debug)]
 pub(super) struct Part<'a> {
     pub(super) graph: Graph<'a>,
-    /// Below which nodes may be transactions; all others are auxiliary.
+    /// Only nodes below this number can be transactions; all others are auxiliary.
     whole: u32,
     /// Auxiliary nodes of the component.
     auxiliary: Vec<bool>,
-    /// States of each node.
+    /// The number of states per node.
     states: u32,
-    /// Whether node `whole + n` is node `n` again.
+    /// Whether node `whole + n` is a copy (*twin*) of node `n`.
     twins: bool,
 }
 
-/// What a search spends: edges looked at, until when it may, and the budget of the check.
+/// The work done by the searches, and their limits.
 #[derive(Debug)]
 pub(super) struct Effort<'a> {
     pub(super) work: u64,
-    /// Edges that one search may look at.
+    /// The number of edges that one search may examine.
     pub(super) cap: u64,
     pub(super) budget: &'a Budget,
 }
@@ -47,7 +48,7 @@ impl Effort<'_> {
 pub(super) enum Single {
     Found(Vec<Arc>),
     Absent,
-    /// The search was given up.
+    /// The search gave up.
     Open,
 }
 
@@ -62,7 +63,8 @@ impl<'a> Part<'a> {
         (0..self.graph.nodes() as u32).flat_map(|node| self.graph.out(node))
     }
 
-    /// The same nodes in two states, where `step` gives the state after an edge. Links keep the state.
+    /// The product of this graph with a two-state automaton. `step` gives the state after an edge; links keep the
+    /// state.
     fn doubled(
         &self,
         step: impl Fn(u32, Mask) -> Option<u32>,
@@ -83,7 +85,7 @@ impl<'a> Part<'a> {
         Ok(Part { graph, auxiliary: self.auxiliary.clone(), states: 2, ..*self })
     }
 
-    /// Cycles of this are the cycles without two adjacent rw edges.
+    /// A graph whose cycles are the original cycles without two adjacent rw edges.
     pub(super) fn nonadjacent(&self, budget: &'a Budget) -> Result<Part<'a>, Spent> {
         let step = |state, label| match label {
             RW | RWI => (state == 0).then_some(1),
@@ -92,7 +94,8 @@ impl<'a> Part<'a> {
         self.doubled(step, budget)
     }
 
-    /// Cycles of this are those where a wr edge, or one of a process or of real time, comes right before each rw edge.
+    /// A graph whose cycles are the original cycles in which each rw edge directly follows a wr, process or real-time
+    /// edge.
     pub(super) fn unprefixed(&self, budget: &'a Budget) -> Result<Part<'a>, Spent> {
         let step = |state, label| match label {
             RW | RWI => (state == 0).then_some(1),
@@ -102,13 +105,13 @@ impl<'a> Part<'a> {
         self.doubled(step, budget)
     }
 
-    /// The rw edges lead to a chain of all later versions of their key, and these to their writers: so one rw edge
-    /// stands for one rw edge and all ww edges of its key after it. Besides these there are only wr edges and those of
-    /// processes. A writer that is reached in this way is a twin of the transaction, which only they leave: a
-    /// transaction may well overwrite what it had read. The reader of a list sees all its appenders: see
+    /// A graph in which each rw edge leads into a chain of all later versions of its key, and each version to its
+    /// writer. One rw edge thus stands for an rw edge followed by any number of ww edges on that key. The only other
+    /// edges are wr and process edges. A chain leads to the writer's twin, which has only these other edges going out,
+    /// because a transaction may legally overwrite what it read. The reader of a list sees all of its appenders: see
     /// [`Part::see_prefixes`].
     pub(super) fn with_chains(&self, of_lists: bool, budget: &'a Budget) -> Result<Part<'a>, Spent> {
-        // An edge becomes two at most, and a chain has a node and an edge more; prefixes take as much again.
+        // Each edge becomes at most two, and a chain adds a node and an edge. Prefixes double that.
         let _lease = budget.lease(8 * self.graph.edges() * size_of::<Arc>())?;
         let twin = |node: u32| if self.auxiliary[node as usize] { node } else { node + self.whole };
         let mut chain: HashMap<(u32, u32), u32, FastBuild> = HashMap::default();
@@ -204,7 +207,7 @@ impl<'a> Part<'a> {
         Ok(best)
     }
 
-    /// A cycle of one edge in `first` and otherwise edges in `path`, which is exact unless it is given up.
+    /// Finds a cycle with one edge in `first` and all others in `path`. The answer is exact unless the search gives up.
     pub(super) fn single(
         &self,
         (first, path): (Mask, Mask),
@@ -240,8 +243,8 @@ impl<'a> Part<'a> {
         Ok(best.map_or(Single::Absent, Single::Found))
     }
 
-    /// One of these edges whose end leads to its start: 64 of them at a time in one pass over the other edges in
-    /// topological order. `None` if those have a cycle or it would be too much work.
+    /// Finds an edge in `starts` whose target reaches its source. Tests 64 edges per pass over the other edges in
+    /// topological order. Returns `None` if the other edges have a cycle or the work limit is reached.
     fn closing(
         &self,
         starts: &[Arc],
@@ -288,7 +291,7 @@ impl<'a> Part<'a> {
         Ok(Some(None))
     }
 
-    /// A transaction with a rw edge to one that it reads from, in a part [with chains](Part::with_chains).
+    /// Finds a transaction with an rw edge to one that it reads from, in a part [with chains](Part::with_chains).
     pub(super) fn fractured(&self, effort: &mut Effort) -> Result<Single, Spent> {
         let mut seen = vec![u32::MAX; self.graph.nodes()];
         let mut reader = seen.clone();
@@ -324,7 +327,7 @@ impl<'a> Part<'a> {
         Ok(Single::Absent)
     }
 
-    /// Takes the cycle that `start` closes if it is better than the best.
+    /// Replaces `best` with the shortest cycle through `start`, if that is shorter.
     fn shorten(
         &self,
         best: &mut Option<Vec<Arc>>,
@@ -344,7 +347,7 @@ impl<'a> Part<'a> {
         Ok(())
     }
 
-    /// An edge into an auxiliary node and the links after it are one edge.
+    /// Merges each edge into an auxiliary node with the links that follow it.
     fn whole_edges(&self, start: Arc, rest: Vec<Arc>) -> Vec<Arc> {
         let node = |node: u32| match node / self.states {
             twin if self.twins && (self.whole..2 * self.whole).contains(&twin) => twin - self.whole,
@@ -363,9 +366,9 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Shortest paths, with memory that is used again.
+/// A shortest-path search that reuses its buffers.
 struct Search {
-    /// When each node was last seen, how far it was then, and by which edge.
+    /// For each node: the search that last visited it, its distance in that search, and the edge that led to it.
     seen: Vec<(u32, u32, Option<Arc>)>,
     now: u32,
     queue: VecDeque<(u32, u32)>,
@@ -376,8 +379,8 @@ impl Search {
         Search { seen: vec![(0, 0, None); nodes], now: 0, queue: VecDeque::new() }
     }
 
-    /// A path of at most `limit` edges from `from` to `to` that `follow` admits, and of the fewest, where links do not
-    /// count.
+    /// A shortest path from `from` to `to` with at most `limit` edges, all admitted by `follow`. Links do not count
+    /// towards the length.
     fn path(
         &mut self,
         graph: &Graph,

@@ -47,14 +47,14 @@ macro_rules! lattice {
 
 crate::models::levels!(lattice);
 
-/// Something that a model may rule out.
+/// A kind of anomaly that a model may rule out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(super) enum Phenomenon {
     DuplicateElements,
     CyclicVersions,
     ThinAirRead,
-    /// A read of what no recorded transaction wrote to a register: somebody else may have.
+    /// A read of a register value that no recorded transaction wrote, although an unrecorded writer may have.
     UnwrittenRead,
     ReorderedWrites,
     IncompatibleOrder,
@@ -75,7 +75,7 @@ pub(super) enum Phenomenon {
     Fractured,
     /// A cycle of wr edges and one rw edge.
     Acausal,
-    /// The same with edges of processes.
+    /// Like `Acausal`, but process edges are allowed too.
     AcausalProcess,
     /// A cycle where a wr edge comes right before each rw edge.
     Unprefixed,
@@ -111,7 +111,7 @@ impl Phenomena {
         Phenomena(self.0 & !(1 << phenomenon as u8))
     }
 
-    /// With all that these imply.
+    /// Adds all phenomena that these imply.
     pub(super) fn closed(mut self) -> Phenomena {
         loop {
             let before = self.0;
@@ -133,7 +133,7 @@ impl Phenomena {
     }
 }
 
-/// A history with the first has the others, too.
+/// Each phenomenon, with the phenomena that it implies.
 const IMPLIED: &[(Phenomenon, &[Phenomenon])] = &[
     (P::ThinAirRead, &[P::G1a]),
     (P::ReorderedWrites, &[P::G0]),
@@ -164,7 +164,7 @@ const IMPLIED: &[(Phenomenon, &[Phenomenon])] = &[
 /// A row of the table of levels.
 struct Row {
     model: Consistency,
-    /// The first is the one that is shown.
+    /// The first name is the one displayed.
     names: &'static [&'static str],
     about: &'static str,
     implies: &'static [Consistency],
@@ -177,7 +177,7 @@ impl Consistency {
         ROWS.iter().map(|row| row.model)
     }
 
-    /// The model of this name; Adya's names and a few others are known, too.
+    /// The model with this name. Also accepts Adya's names and a few other aliases.
     pub fn from_name(name: &str) -> Option<Consistency> {
         ROWS.iter()
             .find(|row| row.names.iter().any(|known| known.eq_ignore_ascii_case(name)))
@@ -194,7 +194,7 @@ impl Consistency {
         self.row().about
     }
 
-    /// Whether every history of this model is one of the other model.
+    /// Whether every history that satisfies this model also satisfies `other`.
     pub const fn implies(self, other: Consistency) -> bool {
         let mut weaker = self.row().implies;
         while let [next, rest @ ..] = weaker {
@@ -206,7 +206,7 @@ impl Consistency {
         self as u8 == other as u8
     }
 
-    /// Whether it asks what had completed before what began.
+    /// Whether the model depends on real-time order.
     pub(super) const fn needs_real_time(self) -> bool {
         self.implies(StrongReadUncommitted)
     }
@@ -215,13 +215,13 @@ impl Consistency {
         &ROWS[self as usize]
     }
 
-    /// All that it rules out.
+    /// All phenomena that the model rules out.
     pub(super) fn rules_out(self) -> Phenomena {
         let all = ROWS.iter().filter(|row| self.implies(row.model));
         Phenomena(all.fold(0, |set, row| set | Phenomena::of(row.rules_out).0))
     }
 
-    /// Whether a history in which these were found is not of this model.
+    /// Whether these phenomena violate the model.
     pub(super) fn forbids(self, found: Phenomena) -> bool {
         self.rules_out().0 & found.closed().0 != 0
     }
@@ -233,12 +233,12 @@ impl fmt::Display for Consistency {
     }
 }
 
-/// The weakest models that a history with these phenomena is not of, and all stronger ones.
+/// The weakest models that these phenomena violate, and all stronger ones.
 pub(super) fn boundary(found: Phenomena) -> (Vec<Consistency>, Vec<Consistency>) {
     weakest(|model| model.forbids(found))
 }
 
-/// Of the models that are broken the weakest, and all others.
+/// Splits the violated models into the weakest ones and the rest.
 pub(super) fn weakest(is_broken: impl Fn(Consistency) -> bool) -> (Vec<Consistency>, Vec<Consistency>) {
     let broken: Vec<Consistency> = Consistency::all().filter(|&model| is_broken(model)).collect();
     let weakest =

@@ -1,8 +1,8 @@
 //! Cycles of the dependency graph, by class.
 //!
-//! Every cycle lies in a strongly connected component of all edges, so a graph without one is done in linear time. In
-//! each component every class is searched for in turn: a class is a set of labels, or (G-nonadjacent, prefix) a graph
-//! in which each transaction stands twice, or (G-single) a cycle with one edge of a kind.
+//! Every cycle is inside a strongly connected component of the full graph, so an acyclic graph is checked in linear
+//! time. Each component is searched for each class of cycle in turn. A class is defined by a set of labels, by a graph
+//! with two copies of each transaction (G-nonadjacent, prefix), or by having exactly one edge of a kind (G-single).
 
 use super::component::{Effort, Part, Single};
 use super::consistency::{Phenomena, Phenomenon as P};
@@ -24,21 +24,22 @@ pub(super) struct Cycle {
     pub(super) arcs: Vec<Arc>,
 }
 
-/// What was found.
+/// The result of the search for cycles.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     /// The first few of each name, worst first in each component.
     pub(super) cycles: Vec<Cycle>,
     pub(super) phenomena: Phenomena,
-    /// At least so many cycles there are.
+    /// A lower bound on the number of cycles.
     pub(super) count: usize,
     pub(super) components: usize,
-    /// A search for G-single was given up.
+    /// Whether a search for G-single gave up.
     pub(super) open: bool,
     pub(super) work: u64,
 }
 
-/// How else transactions may be ordered: what may be on the way, and what makes the difference.
+/// The plain, `-process` and `-realtime` variants of each class: the extra labels that a cycle may use, and the label
+/// that distinguishes the variant.
 const VARIANTS: [(Mask, Mask); 3] = [(0, 0), (PROCESS, PROCESS), (PROCESS | REALTIME, REALTIME)];
 
 const G0: [P; 3] = [P::G0, P::G0Process, P::G0Realtime];
@@ -48,7 +49,7 @@ const NONADJACENT: [P; 3] = [P::Nonadjacent, P::NonadjacentProcess, P::Nonadjace
 const G2: [P; 3] = [P::G2, P::G2Process, P::G2Realtime];
 
 /// Searches all components. A search ends after `cap` edges, but never before it has found a cycle if there is one.
-/// Transactions in `told` are left out of real-time cycles with rw edges, because that was said of them already.
+/// Transactions in `told` are left out of real-time cycles with rw edges, because they have already been reported.
 pub(super) fn search(
     deps: &Dependencies,
     txns: &Txns,
@@ -91,7 +92,7 @@ pub(super) fn search(
     Ok(found)
 }
 
-/// A component with numbers of its own, and with the edges of processes. `local` is for use again.
+/// Extracts and renumbers a component, adding process edges. `local` is reusable scratch space.
 fn part<'a>(
     deps: &Dependencies,
     txns: &Txns,
@@ -142,7 +143,7 @@ impl<'a> Hunt<'a> {
             if at == 0 {
                 self.hunt_causal(effort)?;
             }
-            // What real time tells of versions counts only where it is respected.
+            // Version orders inferred from real time count only in the real-time variant.
             let inferred = if at == 2 { (WWI, RWI) } else { (0, 0) };
             let (behind, ahead) = (WW | WR | order | inferred.0, RW | inferred.1);
             if self.wants(SINGLE[at]) {
@@ -182,7 +183,7 @@ impl<'a> Hunt<'a> {
         Ok(())
     }
 
-    /// Whether this does not follow from what was found.
+    /// Whether the phenomenon is not already implied by those found.
     fn wants(&self, phenomenon: P) -> bool {
         !self.phenomena.closed().contains(phenomenon)
     }

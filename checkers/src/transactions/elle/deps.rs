@@ -1,4 +1,5 @@
-//! The direct serialization graph (Adya 1999; Kingsbury and Alvaro, *Elle*, VLDB 2020): who must come before whom.
+//! The direct serialization graph (Adya 1999; Kingsbury and Alvaro, *Elle*, VLDB 2020): the dependencies between
+//! transactions.
 
 use std::collections::HashMap;
 
@@ -8,25 +9,25 @@ use crate::intern::FastBuild;
 use crate::transactions::txn::{NONE, Outcome, Txns};
 use crate::{Budget, Lease, Spent};
 
-/// Wrote the version just before, in the version order of a key.
+/// The source wrote the version just before the target's, in the version order of a key.
 pub(super) const WW: Mask = 1;
-/// Wrote what the other read.
+/// The source wrote a version that the target read.
 pub(super) const WR: Mask = 2;
-/// Read a version, and the other wrote the next.
+/// The source read a version, and the target wrote the next.
 pub(super) const RW: Mask = 4;
-/// Earlier in the same process.
+/// The source precedes the target in the same process.
 pub(super) const PROCESS: Mask = 8;
-/// Completed before the other began.
+/// The source completed before the target began.
 pub(super) const REALTIME: Mask = 16;
-/// Goes on from an auxiliary node; the edge before tells why.
+/// Continues a path from an auxiliary node. The preceding edge gives the reason.
 pub(super) const LINK: Mask = 32;
 /// As ww, where the version order follows from real time.
 pub(super) const WWI: Mask = 64;
 /// As rw, where the version order follows from real time.
 pub(super) const RWI: Mask = 128;
 
-/// The graph. Nodes are transactions, then auxiliary ones. Edges in the order of processes are not among them: real
-/// time implies these; where there is none they are.
+/// The dependency graph. Nodes are the transactions, followed by auxiliary nodes. Process edges are included only if
+/// the history has no real-time order, which otherwise implies them.
 #[derive(Debug)]
 pub(super) struct Dependencies<'a> {
     pub(super) graph: Graph<'a>,
@@ -60,14 +61,15 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Pays for the edges that there are.
+    /// Charges the edges added so far to the budget.
     pub(super) fn pay(&mut self) -> Result<(), Spent> {
         self.lease.resize(self.arcs.capacity() * size_of::<Arc>())?;
         self.budget.ask()
     }
 
-    /// From each source to each target but itself, in linear size: two chains of auxiliary nodes, where node `i` of the
-    /// one leads to the targets up to `i`, of the other to those from `i` on. Targets ascend.
+    /// Connects each source to every target except itself, with a linear number of edges. Uses two chains of auxiliary
+    /// nodes: node `i` of one leads to the targets up to `i`, and node `i` of the other to the targets from `i` on.
+    /// `targets` must be ascending.
     pub(super) fn fan(&mut self, sources: impl Iterator<Item = (u32, Mask)>, targets: &[u32], via: u32) {
         let count = targets.len() as u32;
         let (up_to, onward) = (self.nodes, self.nodes + count);
@@ -96,7 +98,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The same, without auxiliary nodes where there are few edges.
+    /// Like `fan`, but adds direct edges if there are few.
     pub(super) fn connect(
         &mut self,
         sources: impl Iterator<Item = (u32, Mask)> + Clone,
@@ -112,7 +114,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A new node.
+    /// Adds an auxiliary node.
     pub(super) fn auxiliary(&mut self) -> u32 {
         self.nodes += 1;
         self.nodes - 1
@@ -184,7 +186,7 @@ pub(super) fn of_lists<'a>(orders: &'a Orders, budget: &'a Budget) -> Result<Dep
         if at > 0 {
             builder.edge(orders.writer(elements[at - 1]), read.txn, WR, read.key);
         }
-        // What failed transactions appended has no writer.
+        // Elements that failed transactions appended have no writer.
         match elements[at..].iter().map(|&next| orders.writer(next)).find(|&next| next != NONE) {
             Some(next) => builder.edge(read.txn, next, RW, read.key),
             None if orders.unread.is_empty() => {}

@@ -2,21 +2,21 @@
 
 use super::consistency::{Phenomena, Phenomenon};
 
-/// Something wrong with what transactions read or wrote, with the transactions that show it. Keys, elements and
-/// transactions are numbers.
+/// An anomaly in the reads or writes of transactions, with the transactions that show it. Keys, elements and
+/// transactions are given by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// A read disagrees with what the transaction itself had read or written before.
     Internal { txn: u32, key: u32, expected: Vec<u32>, got: Vec<u32> },
     /// A transaction read its own write before it made it.
     FutureRead { txn: u32, element: u32 },
-    /// An element that nobody wrote.
+    /// A read of an element that was never written.
     ThinAir { txn: u32, element: u32 },
-    /// The same of a register, where somebody whom nobody recorded may have written it.
+    /// Like `ThinAir`, for a register that an unrecorded client may have written.
     Unwritten { txn: u32, element: u32 },
     /// An element that only a failed transaction wrote (G1a).
     Aborted { txn: u32, element: u32 },
-    /// A read of what another transaction then wrote over or appended to (G1b).
+    /// A read of a version that its writer later overwrote or appended to (G1b).
     Intermediate { txn: u32, element: u32 },
     /// An element of a failed transaction that a committed one built upon, and a transaction that read both.
     DirtyUpdate { aborted: u32, committed: u32, reader: u32 },
@@ -24,20 +24,21 @@ pub(super) enum Fault {
     Duplicate { txn: u32, element: u32 },
     /// Two reads, neither of which is a prefix of the other.
     Incompatible { txn: u32, other: u32, key: u32 },
-    /// Elements of one transaction in another order than it appended them, or one without the one before.
+    /// A read has one transaction's elements in a different order than they were appended, or has one without its
+    /// predecessor.
     Reordered { reader: u32, earlier: u32, later: u32 },
-    /// Two transactions that read a key in one version, or the one in a version before the other's write, and both
-    /// wrote it.
+    /// Two transactions both wrote a key, after reading the same version of it, or after one read a version before the
+    /// other's write.
     LostUpdate { txn: u32, other: u32, key: u32 },
-    /// An acknowledged element that no read has, although one began after the acknowledgement.
+    /// An acknowledged element that no read contains, although a read began after the acknowledgement.
     Lost { element: u32, reader: u32 },
-    /// Versions of a register that must come before themselves: each is followed by the next because of the transaction
-    /// with it.
+    /// A cycle in the version order of a register. Each step is a version and the transaction that forces it to precede
+    /// the next.
     CyclicVersions { key: u32, steps: Vec<(u32, u32)> },
 }
 
 impl Fault {
-    /// What kind of thing it is.
+    /// The phenomenon that this anomaly is an instance of.
     pub(super) fn phenomenon(&self) -> Phenomenon {
         match self {
             Fault::Internal { .. } => Phenomenon::Internal,
@@ -57,10 +58,10 @@ impl Fault {
     }
 }
 
-/// How many anomalies of a kind a verdict spells out; its numbers count all.
+/// The maximum number of anomalies of one kind that a verdict describes. Its counts include all of them.
 pub(super) const SHOWN: usize = 5;
 
-/// Faults: the first few of each kind, and how many there are.
+/// The direct anomalies found: the first few of each kind, and their counts.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     pub(super) shown: Vec<Fault>,
@@ -79,7 +80,7 @@ impl Faults {
         self.found.insert(phenomenon);
     }
 
-    /// How many there are of all kinds.
+    /// The total count over all kinds.
     pub(super) fn count(&self) -> usize {
         self.counts.iter().sum()
     }

@@ -1,11 +1,11 @@
-//! The ready-made checkers of this family: one for each model over lists, and one over registers.
+//! The built-in checkers of this family: for each model, one over lists and one over registers.
 
 use super::consistency::Consistency;
 use super::{Append, RwRegister};
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::models::{checker_name, levels};
 
-/// The name of a checker: that of strict serializability is the plain one.
+/// The name of a checker. The checker of strict serializability has just the family's name.
 pub(crate) fn name(family: &str, model: Consistency) -> String {
     if model == Consistency::StrictSerializable { family.to_owned() } else { format!("{family}-{model}") }
 }
@@ -16,7 +16,7 @@ const fn order(model: Consistency) -> Order {
 
 macro_rules! entries {
     ($($model:ident [$name:literal $($alias:literal)*] $about:literal implies $weaker:tt forbids $bad:tt;)*) => {
-        /// The ready-made checkers of this family.
+        /// The built-in checkers of this family.
         pub(crate) const CHECKERS: &[CheckerEntry] = &[
             CheckerEntry {
                 name: "append-causal",

@@ -1,4 +1,4 @@
-//! Faults and cycles as anomalies: a sentence, the transactions, and the proof.
+//! Converts direct anomalies and cycles into reported anomalies: a sentence, the transactions and the proof.
 
 use super::cycles::Cycle;
 use super::deps::{PROCESS, REALTIME, RW, RWI, WR, WW};
@@ -12,17 +12,17 @@ use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Mop, NONE, Txns, title};
 
-/// Steps of a cycle that a sentence tells; the proof has all.
+/// The maximum number of a cycle's steps in the sentence. The proof lists all of them.
 const TOLD: usize = 12;
 
-/// What the versions are known from.
+/// The source of the version order.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Known<'a> {
     Lists(&'a Orders<'a>),
     Registers(&'a Registers<'a>),
 }
 
-/// Puts transactions into words.
+/// Describes transactions in anomaly messages.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Describer<'a> {
     pub(super) txns: &'a Txns<'a>,
@@ -30,7 +30,7 @@ pub(super) struct Describer<'a> {
 }
 
 impl Describer<'_> {
-    /// The anomaly that a fault is.
+    /// Converts a direct anomaly into a reported one.
     pub(super) fn fault(&self, fault: &Fault) -> Anomaly {
         match *fault {
             Fault::Internal { txn, key, ref expected, ref got } => {
@@ -101,7 +101,7 @@ impl Describer<'_> {
         }
     }
 
-    /// The faults that take more than one version.
+    /// Like `fault`, for the anomalies that involve more than one version.
     fn order_fault(&self, fault: &Fault) -> Anomaly {
         match *fault {
             Fault::DirtyUpdate { aborted, committed, reader } => {
@@ -179,7 +179,7 @@ impl Describer<'_> {
         }
     }
 
-    /// The first place, from 1, in which two transactions read different elements, and what each read there.
+    /// The first position, counted from 1, at which two transactions read different elements, and what each read there.
     fn difference(&self, txn: u32, other: u32, key: u32) -> Option<(usize, u32, u32)> {
         let lists = |txn: u32| {
             self.txns.mops(txn).iter().filter_map(move |mop| match *mop {
@@ -211,7 +211,8 @@ impl Describer<'_> {
         Anomaly { steps, ..self.anomaly("cyclic-versions", key, sentence, &txns) }
     }
 
-    /// Those who show that an update was lost: of lists also who tells the order, unless both read one version.
+    /// The transactions that prove a lost update. For lists this includes the reader that reveals the order, unless
+    /// both updaters read the same version.
     fn lost_update(&self, key: u32, txn: u32, other: u32) -> Vec<u32> {
         let mut shown = vec![txn, other];
         if let Known::Lists(orders) = self.known {
@@ -225,7 +226,7 @@ impl Describer<'_> {
         self.committed(shown)
     }
 
-    /// These, and whose reads show that those of unknown outcome committed.
+    /// These transactions plus, for lists, the readers that prove that those with unknown outcomes committed.
     fn committed(&self, mut txns: Vec<u32>) -> Vec<u32> {
         txns.retain(|&txn| txn != NONE);
         txns.sort_unstable();
@@ -233,11 +234,11 @@ impl Describer<'_> {
         if matches!(self.known, Known::Lists(_)) { self.txns.with_readers(&txns) } else { txns }
     }
 
-    /// The anomaly that a cycle is.
+    /// Converts a cycle into an anomaly.
     pub(super) fn cycle(&self, cycle: &Cycle) -> Anomaly {
         let mut txns: Vec<u32> = cycle.arcs.iter().map(|arc| arc.from).collect();
         if let Known::Lists(orders) = self.known {
-            // Who read the longest list tells the order of its elements.
+            // The transaction that read the longest list reveals the order of its elements.
             let ordered = cycle.arcs.iter().filter(|arc| arc.label & (WW | RW) != 0);
             txns.extend(ordered.map(|arc| orders.keys[arc.via as usize].reader));
         }
@@ -266,7 +267,8 @@ impl Describer<'_> {
         anomaly
     }
 
-    /// The story of a cycle of two: one transaction was over, and the other began later and did not see it.
+    /// Describes a cycle of two as a stale read, if one transaction completed and the other began later and did not see
+    /// it.
     fn stale(&self, cycle: &Cycle) -> Option<String> {
         let [first, second] = cycle.arcs.as_slice() else { return None };
         let (order, missed) =
@@ -299,13 +301,13 @@ impl Describer<'_> {
         })
     }
 
-    /// What the reader at the start of an anti-dependency did not see.
+    /// The element that the reader at the start of an anti-dependency did not see.
     fn missed(&self, orders: &Orders, arc: &Arc) -> Option<u32> {
         let start = orders.reads_of(arc.from, arc.via).map(|read| read.len).min().unwrap_or(0);
         self.txns.written(arc.to, arc.via).find(|&element| orders.position[element as usize] >= start)
     }
 
-    /// What a transaction read of a register, from this writer if one is given.
+    /// The version of a register that a transaction read, from writer `by` if that is given.
     fn seen(&self, registers: &Registers, txn: u32, key: u32, by: Option<u32>) -> Option<u32> {
         let first = registers.reads.partition_point(|read| read.txn < txn);
         let mut reads = registers.reads[first..].iter().take_while(|read| read.txn == txn);
@@ -313,7 +315,7 @@ impl Describer<'_> {
         reads.find(|read| read.key == key && from(read.element)).map(|read| read.element)
     }
 
-    /// Why the one transaction comes before the other.
+    /// Explains why the edge's source comes before its target.
     fn step(&self, arc: &Arc) -> String {
         let (from, to) = (self.name(arc.from), self.name(arc.to));
         match arc.label {

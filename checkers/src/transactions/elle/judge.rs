@@ -1,4 +1,4 @@
-//! From what was found to the verdict of one model.
+//! Turns the anomalies found into a verdict for one model.
 
 use super::consistency::{Consistency, Phenomena, Phenomenon, boundary};
 use super::cycles::Found;
@@ -8,17 +8,17 @@ use crate::history::sentence::plain;
 use crate::transactions::txn::Txns;
 use crate::{Anomaly, Spent, Verdict};
 
-/// Judges by one model.
+/// Builds the verdict for one model.
 pub(super) struct Judge<'a> {
     pub(super) name: &'a str,
     pub(super) model: Consistency,
-    /// Whether the model asks for the order of each process besides.
+    /// Whether the model also requires the order within each process.
     pub(super) sessions: bool,
     pub(super) txns: &'a Txns<'a>,
     pub(super) known: Known<'a>,
 }
 
-/// The verdict of a check that was given up.
+/// The verdict for a check that ran out of budget.
 pub(super) fn spent(name: &str, txns: &Txns, spent: Spent) -> Verdict {
     let reason =
         format!("all {} transactions are read, but their order is not checked: {spent}", txns.list.len());

@@ -1,8 +1,8 @@
 //! List-append: the order of the versions of each key.
 //!
-//! Every version is a prefix of the next, so the longest list that was read of a key gives the order of its elements,
-//! and every other read must be a prefix of it. An element that a committed transaction appended and nobody read comes
-//! after the longest read. Linear in the size of the history.
+//! Every version is a prefix of the next, so the longest list that was read from a key gives the order of its elements,
+//! and every other read must be a prefix of it. A committed element that was never read comes after the longest read.
+//! Linear in the size of the history.
 
 use super::direct_anomalies::{Fault, Faults};
 use crate::transactions::txn::{Element, Mop, NONE, Outcome, Txns};
@@ -24,13 +24,13 @@ pub(super) struct Versions {
     longest: u32,
     /// The transaction that read it.
     pub(super) reader: u32,
-    /// The first element of it that no transaction which did not fail appended, or `NONE`.
+    /// The position of the list's first element that was never appended, or only by a failed transaction; or `NONE`.
     first_bad: u32,
-    /// Whether the order is not to be trusted.
+    /// Whether the order is unreliable.
     pub(super) tainted: bool,
 }
 
-/// A committed append that nobody read.
+/// A committed append that was never read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unread {
     pub(super) key: u32,
@@ -38,7 +38,7 @@ pub(super) struct Unread {
     pub(super) element: u32,
 }
 
-/// What the reads of lists tell.
+/// The version orders and anomalies derived from the reads of lists.
 #[derive(Debug)]
 pub(super) struct Orders<'a> {
     pub(super) txns: &'a Txns<'a>,
@@ -47,17 +47,17 @@ pub(super) struct Orders<'a> {
     pub(super) position: Vec<u32>,
     /// Whether each transaction is known to have committed.
     pub(super) committed: Vec<bool>,
-    /// By transaction.
+    /// Sorted by transaction.
     pub(super) external: Vec<External>,
-    /// By key, then by transaction.
+    /// Sorted by key, then by transaction.
     pub(super) unread: Vec<Unread>,
     pub(super) faults: Faults,
     /// Transactions that read a key in its last version and then made an append to it that was not read.
     updaters: Vec<(u32, u32)>,
 }
 
-/// A transaction's view of a key before it appended to it: the lengths of versions, and how many own appends came
-/// before.
+/// A transaction's view of a key before it appended to it: the lengths of the oldest and newest versions that it read,
+/// and the number of its own appends before that read.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
     oldest: u32,
@@ -71,7 +71,7 @@ impl Seen {
     }
 }
 
-/// Transactions between two looks at the budget.
+/// The number of transactions between two budget checks.
 const ASK_EVERY: u32 = 4096;
 
 impl<'a> Orders<'a> {
@@ -125,7 +125,7 @@ impl<'a> Orders<'a> {
         self.txns.elements[element as usize].writer
     }
 
-    /// Finds the longest list of each key, and those that are no prefix of it.
+    /// Finds the longest list of each key, and reports lists that are not a prefix of it.
     fn choose_longest(&mut self, budget: &Budget) -> Result<(), Spent> {
         let txns = self.txns;
         for txn in 0..txns.list.len() as u32 {
@@ -149,7 +149,7 @@ impl<'a> Orders<'a> {
         Ok(())
     }
 
-    /// Gives each element its position, and finds those that should not be there.
+    /// Records each element's position, and finds duplicate, aborted and never-written elements.
     fn place(&mut self) {
         for key in 0..self.keys.len() as u32 {
             let elements = self.elements(key);
@@ -183,8 +183,8 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Replays what a transaction did to a key against itself; notes what it read from others, and what nobody read
-    /// from it.
+    /// Replays a transaction's operations on one key to check its internal consistency. Records its external reads and
+    /// its unread appends.
     fn replay(&mut self, txn: u32, mops: &[Mop], own: &mut Vec<u32>) {
         let txns = self.txns;
         let key = mops[0].key();
@@ -238,7 +238,8 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Finds an element that was never appended, in a read of a key whose longest list does not stand for the others.
+    /// Finds a never-appended element in a read of a tainted key, where checking the longest list does not cover the
+    /// other reads.
     fn check_invented(&mut self, txn: u32, got: &[u32]) {
         let is_invented = |&element: &u32| {
             self.writer(element) == NONE && self.txns.elements[element as usize].aborted == NONE
@@ -248,14 +249,14 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Checks where the appends of a committed transaction to a key are.
+    /// Checks the positions of a committed transaction's appends to a key.
     fn check_own(&mut self, txn: u32, key: u32, own: &[u32], read: Option<Seen>) {
         let position = |element: u32| self.position[element as usize];
         let early = read.and_then(|seen| own.iter().find(|&&element| position(element) < seen.newest));
         if let Some(&element) = early {
             self.faults.push(Fault::FutureRead { txn, element });
         } else if let Some(Seen { oldest: len, after: 0, .. }) = read {
-            // It read before it appended: nobody else may have come between.
+            // The transaction read before it appended, so no other append may come in between.
             let until = (position(own[0]) as usize).min(self.elements(key).len());
             let between = self.elements(key).get(len as usize..until).unwrap_or_default();
             let other =
@@ -281,7 +282,7 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Of two transactions that read the last version and appended to it unread, one overwrote the other.
+    /// Reports a lost update if two transactions both read the last version and made unread appends to it.
     fn check_updaters(&mut self) {
         let mut updaters = std::mem::take(&mut self.updaters);
         updaters.sort_unstable();
@@ -290,7 +291,8 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Checks what external reads end with, and that they hold nothing which should not be there.
+    /// Checks that external reads contain no aborted or never-written element, and do not end at an intermediate
+    /// version.
     fn check_external(&mut self) {
         let external = std::mem::take(&mut self.external);
         for &External { txn, key, len } in &external {
@@ -315,8 +317,8 @@ impl<'a> Orders<'a> {
         self.external = external;
     }
 
-    /// Finds acknowledged elements that no read has although one began later: a violation in real time only. Returns
-    /// the transactions that appended them.
+    /// Finds acknowledged elements that no read contains, although a read began later. This violates only real-time
+    /// models. Returns the transactions that appended them.
     pub(super) fn find_lost(&mut self) -> Vec<u32> {
         if self.unread.is_empty() {
             return Vec::new();
@@ -338,7 +340,7 @@ impl<'a> Orders<'a> {
         lost
     }
 
-    /// A key to which several transactions made appends that nobody read, if there is any: their order is open.
+    /// A key with unread appends from several transactions, if there is one. The order of those appends is unknown.
     pub(super) fn open_key(&self) -> Option<u32> {
         let mut keys = self.unread.chunk_by(|a, b| a.key == b.key);
         let open = keys.find(|unread| unread.iter().any(|other| other.txn != unread[0].txn));

@@ -1,24 +1,25 @@
-//! Elle's family: isolation of transactions over lists or registers, from the order of versions that the reads tell.
+//! Elle-style checkers: isolation of transactions over lists or registers, from the version order that the reads
+//! reveal.
 //!
 //! Kingsbury and Alvaro (*Elle: inferring isolation anomalies from experimental observations*, VLDB 2020). An operation
 //! is a transaction, a list of micro-operations. [`Append`] takes `["append", key, value]` and `["r", key, list]`,
 //! [`RwRegister`] takes `["w", key, value]` and `["r", key, value]`. A read is null until it is known (null in an
 //! acknowledged transaction is the empty list, or the initial value). Each value is written to a key at most once.
-//! Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read; if not, it is
-//! left out.
+//! Failed transactions must have no visible effect. A transaction with an unknown outcome counts as committed if one of
+//! its writes was read, and is ignored otherwise.
 //!
 //! The reader of a list sees every transaction that has an element in it.
 //!
-//! From the order of versions follows who must come before whom: ww, wr and rw edges (Adya 1999), and those of
-//! processes and of real time. Cycles are anomalies, named after their edges as in Elle: `G0`, `G1c`, `G-single`,
-//! `G-nonadjacent`, `G2-item`, each plain, `-process` or `-realtime`. A [model](Consistency) fails on what it rules
-//! out; what else is found is told beside it. The verdict's numbers say which models are broken: `not` are the weakest
-//! of them, and `also_not` all stronger ones.
+//! The version order yields the dependencies between transactions: ww, wr and rw edges (Adya 1999), to which process
+//! and real-time edges are added. Cycles are anomalies, named after their edges as in Elle: `G0`, `G1c`, `G-single`,
+//! `G-nonadjacent`, `G2-item`, each plain, `-process` or `-realtime`. A history is invalid if it has an anomaly that
+//! the [model](Consistency) rules out; other anomalies are reported as notes. The verdict's stats list the violated
+//! models: `not` has the weakest of them, and `also_not` all stronger ones.
 //!
-//! # How much a verdict says
+//! # Strength of a verdict
 //!
-//! `false` always comes with a proof. `true` is exact, so that some execution of the model explains the history, as
-//! follows.
+//! `false` always comes with a proof. `true` is *exact* if it means that some execution of the model explains the
+//! history. That depends on the model:
 //!
 //! - serializable, strong-session-, strict-; repeatable-read as Adya defines it on items
 //!   - list-append: exact
@@ -39,13 +40,14 @@
 //!   - list-append: sound: as the strongest weaker model above
 //!   - rw-register: the same
 //!
-//! *Sound* means that `true` only says that nothing was found. Where that is for want of reads of lists, the verdict's
-//! number `not complete` says so, and of which key. Registers forget: their version order is known in part. Where
-//! nothing is wrong with that part and the table says *exact*, a search over all orders decides.
+//! *Sound* means that `true` only says that no anomaly was found. If the cause is unread appends to a list, the
+//! verdict's stat `not complete` says so and names the key. A register keeps only its latest value, so its version
+//! order is only partly known. If that part shows no anomaly and the list above says *exact*, a search over all orders
+//! decides.
 //!
-//! Only the models that are called strong-session, strong or strict, and [`Append::causal`], ask for the order of
-//! transactions in a process. Its session ends with an operation of unknown outcome: what it does next need not come
-//! after that, nor after what was before.
+//! Only [`Append::causal`] and the models named strong-session, strong or strict require the order of transactions
+//! within a process. A session ends at an operation with an unknown outcome: the process's later transactions need not
+//! come after that operation, nor after the earlier ones.
 //!
 //! A valid history takes time and memory linear in its size.
 
@@ -79,10 +81,10 @@ use judge::Judge;
 use lists::Orders;
 use registers::{Assumptions, Registers};
 
-/// Edges that one search for a shorter cycle may look at.
+/// The number of edges that one search for a shorter cycle may examine.
 const WORK_CAP: u64 = 4_000_000;
 
-/// The same where the verdict depends on a search that was given up.
+/// The limit for a second attempt, made if the verdict depends on a search that gave up.
 const WORK_CAP_AGAIN: u64 = 64 * WORK_CAP;
 
 /// Checks list-append transactions. See the [module](self) for what is expected of the history.
@@ -127,14 +129,14 @@ impl Append {
         Append { model, sessions: false, name: entries::name("append", model), work_cap: WORK_CAP }
     }
 
-    /// A checker of causal consistency: what is seen is closed under what it had seen and, unlike in
-    /// [`Consistency::CausalCerone`], under what its process had done before.
+    /// A checker of causal consistency: a transaction sees everything that the transactions it sees had seen and,
+    /// unlike in [`Consistency::CausalCerone`], everything that their processes and its own had done before.
     pub fn causal() -> Append {
         let name = "append-causal".to_owned();
         Append { sessions: true, name, ..Append::new(Consistency::CausalCerone) }
     }
 
-    /// The same checker, which looks at not many more than so many edges to make one cycle shorter.
+    /// Limits each search for a shorter cycle to about this many edges.
     pub fn work_cap(self, edges: u64) -> Append {
         Append { work_cap: edges, ..self }
     }
@@ -156,7 +158,7 @@ impl Append {
             }
             (verdict, _) => verdict,
         };
-        // The serial models are exact all the same: see the table above.
+        // The serializable models are exact even with unread appends: see the module documentation.
         let open = orders
             .open_key()
             .filter(|_| verdict.valid == Valid::True && !self.model.implies(Consistency::RepeatableRead));
@@ -208,8 +210,8 @@ impl Checker for Append {
 
 /// Checks transactions over registers, where each value is written to a key at most once. See the [module](self).
 ///
-/// A value that nobody is recorded to have written comes out of thin air, unless [`open`](RwRegister::open) says that
-/// not all writes are recorded.
+/// A read of a value that no recorded transaction wrote is a thin-air read, unless [`open`](RwRegister::open) declares
+/// that not all writes are recorded.
 ///
 /// ```
 /// use serde_json::json;
@@ -247,25 +249,25 @@ impl RwRegister {
         RwRegister { model, name, work_cap: WORK_CAP, assumptions: Assumptions::default() }
     }
 
-    /// The same checker, which looks at not many more than so many edges to make one cycle shorter.
+    /// Limits each search for a shorter cycle to about this many edges.
     pub fn work_cap(self, edges: u64) -> RwRegister {
         RwRegister { work_cap: edges, ..self }
     }
 
-    /// Each key alone is sequentially consistent: versions follow the order of processes.
+    /// Assumes that each key by itself is sequentially consistent, so that versions follow the order of processes.
     pub fn sequential_keys(mut self) -> RwRegister {
         self.assumptions.sequential_keys = true;
         self
     }
 
-    /// Each key alone is linearizable: versions follow real time.
+    /// Assumes that each key by itself is linearizable, so that versions follow real time.
     pub fn linearizable_keys(mut self) -> RwRegister {
         self.assumptions.linearizable_keys = true;
         self
     }
 
-    /// Not all writes are recorded: a value that nobody is known to have written may come from somebody else, or from
-    /// before the history began, as Elle takes it. It is told, and breaks no model.
+    /// Assumes, as Elle does, that not all writes are recorded: a value without a known writer may come from another
+    /// client, or from before the history began. Such a read is reported but violates no model.
     pub fn open(mut self) -> RwRegister {
         self.assumptions.open = true;
         self.name += "-open";

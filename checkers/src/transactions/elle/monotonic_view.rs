@@ -47,7 +47,8 @@ fn missed_write(txns: &Txns, budget: &Budget) -> Result<Option<Anomaly>, Spent> 
                 let Some(&missed) = written.get(&(writer, read.key())) else { continue };
                 let is_write = |mop: &Mop| mop.key() == read.key() && mop.element().is_some();
                 let before = txns.mops(writer).split(is_write).next().unwrap_or_default();
-                // Of a register, the initial value and one that the writer itself read are known to be older.
+                // For a register, only the initial value and a version that the writer itself read are known to be
+                // older.
                 let is_older =
                     || matches!(read, Mop::Read { .. }) || version == [NONE] || before.contains(&read);
                 if source != txn && !version.contains(&missed) && is_older() {

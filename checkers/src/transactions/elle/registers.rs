@@ -1,10 +1,10 @@
-//! Rw-register: what reads and writes of registers tell of the order of versions.
+//! Rw-register: infers the version order from reads and writes of registers.
 //!
-//! A register forgets, so only part of the order is known, as in Elle: the initial value comes first; what a
-//! transaction wrote comes after what it had read, since what was installed before what its writer had seen would be a
-//! G1c; and where the user says that each key alone is sequential or linearizable, versions follow the order of
-//! processes or real time. What real time tells in any case is kept apart: it counts only in the models that respect
-//! it.
+//! A register keeps only its latest value, so, as in Elle, only part of the order is known. The initial value comes
+//! first. A transaction's write comes after the version that it had read, because the opposite order would be a G1c. If
+//! the user declares each key sequential or linearizable, versions also follow the order of processes or real time.
+//! Without that declaration, the order inferred from real time is kept separately, and counts only for models that
+//! respect real time.
 
 use super::deps::{Builder, Dependencies, LINK, RW, RWI, WR, WW, WWI};
 use super::direct_anomalies::{Fault, Faults};
@@ -12,7 +12,7 @@ use crate::graph::{Arc, Graph};
 use crate::transactions::txn::{Mop, NONE, Outcome, Txns};
 use crate::{Budget, Spent};
 
-/// A read of a key in a transaction that saw somebody else's write, or the initial value (`NONE`).
+/// A transaction's read of another transaction's write, or of the initial value (`NONE`).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Read {
     pub(super) txn: u32,
@@ -20,8 +20,8 @@ pub(super) struct Read {
     pub(super) element: u32,
 }
 
-/// A transaction that read or wrote a key: the versions that it saw or made first and last, or `NONE` for the initial
-/// one and for those that nobody is known to have written.
+/// A transaction's access to a key: the first and last versions that it read or wrote. `NONE` stands for the initial
+/// version and for versions without a known writer.
 #[derive(Clone, Copy, Debug)]
 struct Touch {
     key: u32,
@@ -38,36 +38,36 @@ pub(super) struct Before {
     pub(super) because: u32,
 }
 
-/// What else is known of the order of versions.
+/// The user's assumptions about the version order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Assumptions {
     /// Each process sees the versions of a key in order.
     pub(super) sequential_keys: bool,
     /// Real time orders the versions of a key.
     pub(super) linearizable_keys: bool,
-    /// Others may have written than the recorded transactions.
+    /// There may be writers other than the recorded transactions.
     pub(super) open: bool,
 }
 
-/// What the reads and writes of registers tell.
+/// The version order and anomalies derived from the reads and writes of registers.
 #[derive(Debug)]
 pub(super) struct Registers<'a> {
     pub(super) txns: &'a Txns<'a>,
     pub(super) committed: Vec<bool>,
     /// Keys that are left out.
     pub(super) tainted: Vec<bool>,
-    /// By transaction.
+    /// Sorted by transaction.
     pub(super) reads: Vec<Read>,
-    /// Without those after the initial value.
+    /// The known pairs of the version order, except those that start at the initial value.
     pub(super) order: Vec<Before>,
-    /// The same, told by real time.
+    /// Further pairs, inferred from real time.
     inferred: Vec<Before>,
     pub(super) faults: Faults,
     assumptions: Assumptions,
     touches: Vec<Touch>,
 }
 
-/// Transactions between two looks at the budget.
+/// The number of transactions between two budget checks.
 const ASK_EVERY: u32 = 4096;
 
 impl<'a> Registers<'a> {
@@ -119,13 +119,14 @@ impl<'a> Registers<'a> {
         self.txns.elements[element as usize].writer
     }
 
-    /// Replays what a transaction did to a key against itself.
+    /// Replays a transaction's operations on one key to check its internal consistency.
     fn replay(&mut self, txn: u32, mops: &[Mop]) {
         let key = mops[0].key();
         if self.tainted[key as usize] {
             return;
         }
-        // What the next read must see, whether it was written here, and what was seen or made first.
+        // The version that the next read must see, whether this transaction wrote it, and the first version read or
+        // written.
         let (mut now, mut own, mut first) = (None, false, None);
         for &mop in mops {
             match mop {
@@ -167,7 +168,7 @@ impl<'a> Registers<'a> {
         self.writer(element) != NONE
     }
 
-    /// A read that does not follow from what the transaction did before.
+    /// Handles a read that the transaction's earlier operations do not explain.
     fn read(&mut self, txn: u32, key: u32, element: u32, after_write: bool) {
         if element != NONE {
             let found = self.txns.elements[element as usize];
@@ -193,7 +194,7 @@ impl<'a> Registers<'a> {
         self.reads.push(Read { txn, key, element });
     }
 
-    /// Of two transactions that read one version and wrote the key, one overwrote the other.
+    /// Reports a lost update if two transactions read the same version and both wrote the key.
     fn check_updates(&mut self) {
         let wrote = |read: &&Read| {
             let mut mops = self.txns.mops(read.txn).iter();
@@ -211,7 +212,7 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// Versions follow each other as a process saw or made them.
+    /// Orders versions as each process read or wrote them.
     fn follow_processes(&mut self) {
         let session = |touch: &Touch| (touch.key, self.txns.list[touch.txn as usize].session);
         let mut touches = self.touches.clone();
@@ -225,15 +226,15 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// Versions follow each other in real time. Of those who completed before, only the latest count: those before
-    /// whose invocation nobody else of them had completed.
+    /// Orders versions by real time. Of the transactions that completed before a given one, only the latest count:
+    /// those that had not completed when another of them began.
     fn follow_time(&mut self, budget: &Budget) -> Result<(), Spent> {
         let touches = std::mem::take(&mut self.touches);
         let mut before = Vec::new();
         for touches in touches.chunk_by(|a, b| a.key == b.key) {
             budget.ask()?;
             let txn = |touch: &Touch| &self.txns.list[touch.txn as usize];
-            // Completions in order, next to invocations in order, which they are already.
+            // Sort the completions, to merge them with the invocations, which are already sorted.
             let mut ends: Vec<(u32, &Touch)> = touches
                 .iter()
                 .filter(|touch| touch.last != NONE && txn(touch).outcome == Outcome::Ok)
@@ -265,7 +266,7 @@ impl<'a> Registers<'a> {
         Ok(())
     }
 
-    /// Finds versions that come before themselves, and leaves their keys out.
+    /// Finds cycles in the version order, and excludes their keys from further checks.
     fn check_cycles(&mut self, budget: &Budget) -> Result<(), Spent> {
         let _lease = budget.lease(self.order.len() * size_of::<Arc>())?;
         let arc = |(via, before): (u32, &Before)| Arc { from: before.from, to: before.to, label: 1, via };
@@ -306,7 +307,7 @@ impl<'a> Registers<'a> {
         builder.finish()
     }
 
-    /// From those who read the initial value to the writers of versions that nothing else is known to come before.
+    /// Adds edges from the readers of the initial value to the writers of versions without another known predecessor.
     fn first_edges(&self, reads: &[Read], builder: &mut Builder) {
         let mut minimal = vec![true; self.txns.elements.len()];
         self.order.iter().for_each(|before| minimal[before.to as usize] = false);
@@ -342,8 +343,9 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// The same for what real time tells, unless it was known. All lead into one auxiliary node for each version: a
-    /// reader that wrote the next version is known to have done so, and left out.
+    /// Like `version_edges`, for pairs that are inferred from real time and not otherwise known. The edges of each
+    /// version pass through one auxiliary node. A reader that wrote the next version is already covered, and is not a
+    /// target.
     fn inferred_edges(&self, reads: &[Read], builder: &mut Builder) {
         let mut order: Vec<(u32, u32)> =
             self.live(&self.inferred).map(|before| (before.from, before.to)).collect();
@@ -378,7 +380,7 @@ impl<'a> Registers<'a> {
     }
 }
 
-/// Those who read a version, in reads that are in order of versions.
+/// The reads of one version. `reads` must be sorted by version.
 fn readers(reads: &[Read], element: u32) -> impl Iterator<Item = &Read> + Clone {
     let first = reads.partition_point(|read| read.element < element);
     reads[first..].iter().take_while(move |read| read.element == element)

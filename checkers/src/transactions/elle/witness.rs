@@ -1,20 +1,20 @@
-//! Makes the witnesses of registers fail by themselves.
+//! Makes witnesses over registers self-contained, so that each is invalid by itself.
 //!
-//! What is found rests on an order of versions that transactions outside of a cycle may have told: who wrote what was
-//! read, or who read it and so shows that it was there at some time. So each witness is judged as a history of its own.
-//! If it does not fail, it grows by those who could have told; then whatever is not needed goes again, and what is left
-//! is told as it stands.
+//! An anomaly depends on a version order that may come from transactions outside its cycle: the writer of a version, or
+//! a reader that shows when the version existed. So each witness is checked as a history by itself. If it passes, it is
+//! extended with transactions that could supply that order. It is then minimized, and the anomaly is described from
+//! what remains.
 
 use crate::shrink::minimal;
 use crate::transactions::txn::{Mop, NONE, Txns};
 use crate::{Anomaly, Budget, History, Verdict};
 
-/// Transactions of a witness that may still be made smaller, and to which it may grow.
+/// The largest witness, in transactions, that is still minimized, and the size to which a witness may grow.
 const MINIMISED_MAX: usize = 500;
 const GROWN_MAX: usize = 5_000;
 
-/// Makes each anomaly of a verdict stand alone; one that does not says so. `judge` gives the anomalies of a history by
-/// the same model.
+/// Makes the witness of each anomaly self-contained, or adds a note if that fails. `judge` returns the anomalies of a
+/// history under the same model.
 pub(super) fn stand_alone(
     verdict: &mut Verdict,
     txns: &Txns,
@@ -28,7 +28,7 @@ pub(super) fn stand_alone(
     for (id, txn) in (0..).zip(&txns.list) {
         of[txn.event()] = id;
     }
-    // That nobody wrote a value is a claim about the whole history. In a part, other reads lack their writers too.
+    // "Never written" is a claim about the whole history. In a part of it, other reads lack their writers too.
     let is_about_all =
         |anomaly: &Anomaly| ["thin-air-read", "unwritten-read"].contains(&anomaly.kind.as_str());
     for anomaly in verdict.anomalies.iter_mut().filter(|anomaly| !is_about_all(anomaly)) {
@@ -59,7 +59,8 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// The anomaly of as few transactions as may be, starting from these.
+    /// The anomaly with a self-contained witness that is as small as possible, starting from the transactions in
+    /// `told`.
     fn standing(&self, mut told: Vec<u32>, budget: &Budget) -> Option<Anomaly> {
         for grow in [None, Some(Grow::Writers), Some(Grow::Versions), Some(Grow::Keys), Some(Grow::All)] {
             if let Some(grow) = grow {
@@ -80,8 +81,8 @@ impl Trial<'_> {
         None
     }
 
-    /// Of transactions that fail, so few that none can go. What counts as committed depends on who is there, so that
-    /// one which had to stay may go after another went.
+    /// Shrinks a failing set of transactions until none can be removed. Which transactions count as committed depends
+    /// on the set, so removing one may make another removable.
     fn fewest(&self, told: &[u32]) -> Vec<u32> {
         let fails = |some: &[u32]| self.found(some).is_some();
         let mut few = minimal(told, fails);
@@ -92,7 +93,8 @@ impl Trial<'_> {
         few
     }
 
-    /// An anomaly of the same kind that these transactions show by themselves, with the events of the whole history.
+    /// An anomaly of the same kind that these transactions show by themselves. Its event indices refer to the whole
+    /// history.
     fn found(&self, told: &[u32]) -> Option<Anomaly> {
         let txns = told.iter().map(|&id| &self.txns.list[id as usize]);
         let events = txns.flat_map(|txn| [Some(txn.invoke), txn.complete()]).flatten();
@@ -108,7 +110,7 @@ impl Trial<'_> {
         Some(found)
     }
 
-    /// Takes in more transactions, after those that there are.
+    /// Appends more transactions to `told`.
     fn grow(&self, told: &mut Vec<u32>, by: Grow) {
         let txns = self.txns;
         let mut inside = vec![false; txns.list.len()];
@@ -141,14 +143,14 @@ impl Trial<'_> {
     }
 }
 
-/// By which transactions a witness grows.
+/// Which transactions to add to a witness.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Grow {
-    /// Those who wrote what it read.
+    /// The writers of the versions that it read.
     Writers,
-    /// Those who read or wrote a version of it.
+    /// The transactions that read or wrote one of its versions.
     Versions,
-    /// Those who read or wrote a key of it.
+    /// The transactions that read or wrote one of its keys.
     Keys,
     All,
 }

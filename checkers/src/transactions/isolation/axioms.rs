@@ -1,18 +1,17 @@
 //! The commit order that read committed and read atomic force: the saturation of AWDIT (PLDI 2025, sections 3 and 4).
 //!
-//! Both look at pairs of transactions that one transaction reads from. The keys that the one wrote and the other was
-//! read for are found by going through the shorter of the two lists, which bounds the work by O(n^1.5) for n
-//! operations.
+//! Both examine pairs of transactions that one reader reads from. The keys that the first wrote and that were read from
+//! the second are found by scanning the shorter of the two lists, which bounds the work by O(n^1.5) for n operations.
 
 use super::order::Forced;
 use super::plan::{Plan, Read};
 use crate::transactions::txn::NONE;
 use crate::{Budget, Lease, Spent};
 
-/// Nodes between two looks at the budget.
+/// The number of nodes between two budget checks.
 const ASK_EVERY: usize = 1024;
 
-/// What an axiom forces, with the bytes that it takes.
+/// The edges that an axiom forces, and the lease on their memory.
 pub(super) struct Saturated<'a> {
     pub(super) forced: Vec<Forced>,
     lease: Lease<'a>,
@@ -23,7 +22,7 @@ impl<'a> Saturated<'a> {
         Ok(Saturated { forced: Vec::new(), lease: budget.lease(0)? })
     }
 
-    /// Leases what is held by now, and looks whether there is time.
+    /// Charges the current memory use to the budget, and checks the time limit.
     pub(super) fn pay(&mut self, budget: &Budget) -> Result<(), Spent> {
         // A vector doubles when it is full: the next step may take twice as much.
         self.lease.resize(2 * self.forced.capacity() * size_of::<Forced>())?;
@@ -31,11 +30,11 @@ impl<'a> Saturated<'a> {
     }
 }
 
-/// Read committed: of what a transaction reads, each writer comes before those whose versions of its keys are read
-/// later.
+/// Read committed: if a transaction reads from `a` and later reads from `b` a key that `a` also wrote, then `a` commits
+/// before `b`.
 ///
-/// It is enough to look at the first read from each writer, and at the next two writers of every key read after it: the
-/// rest follows, since writers that are read one after the other for a key are ordered themselves.
+/// It is enough to consider the first read from each writer, and the next two writers of every key read after it. The
+/// rest follows by transitivity, because successive writers read for one key are ordered too.
 pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturated<'a>, Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 16)?;
@@ -88,8 +87,8 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
     Ok(saturated)
 }
 
-/// Read atomic: whatever a transaction reads from, and whatever is earlier in its session, comes before the writers of
-/// the other versions that it reads. Each key must be read from one writer only.
+/// Read atomic: if a transaction reads a key from `b`, every other writer of that key that it reads from, or that
+/// precedes it in its session, commits before `b`. Each key must be read from one writer only.
 pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturated<'a>, Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 8)?;
@@ -137,7 +136,8 @@ pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturat
 fn read_atomic_sessions(plan: &Plan, saturated: &mut Saturated, budget: &Budget) -> Result<(), Spent> {
     let _lease = budget.lease(plan.nodes() * 9 + plan.keys * 8)?;
     let mut last = vec![(NONE, NONE); plan.keys];
-    // A node that comes before none must not be taken for one: it may be of unknown outcome, and take effect later.
+    // Ignore the writes of a node that has no session successor: its outcome may be unknown, so it may take effect
+    // later.
     let mut leads = vec![false; plan.nodes()];
     let mut sessions: Vec<(u32, u32)> = Vec::with_capacity(plan.nodes());
     for (node, &before) in (0..).zip(&plan.before) {
@@ -164,7 +164,7 @@ fn read_atomic_sessions(plan: &Plan, saturated: &mut Saturated, budget: &Budget)
     Ok(())
 }
 
-/// Visits the keys that `writer` wrote and that are among `keys`, which is where `read` is true.
+/// Visits the keys in `keys` that `writer` wrote. `read` must test membership in `keys`.
 #[inline]
 fn shared(plan: &Plan, writer: u32, keys: &[u32], read: impl Fn(u32) -> bool, mut visit: impl FnMut(u32)) {
     let written = plan.writes.row(writer);

@@ -1,10 +1,10 @@
 //! The commit order that transactional causal consistency forces.
 //!
-//! A transaction that read a key from `to` must not know of another writer `from` of the key, by sessions and reads,
-//! unless `from` commits before `to`. There are up to n·k of these edges for k sessions, and almost all of them go
-//! forward in any reasonable order of the transactions. So we take an order, draw the edges that go backward in it
-//! only, mend the order, and look again. An order without backward edges is a commit order: the history is valid. If
-//! the edges drawn so far have a cycle it is not. Where mending takes too long all edges are drawn, as AWDIT does.
+//! If a transaction read a key from `to` and has another writer `from` of that key in its causal past, then `from` must
+//! commit before `to`. There are up to n·k such edges for k sessions, and almost all of them point forward in any
+//! reasonable order of the transactions. So we pick an order, add only the edges that point backward in it, repair the
+//! order, and repeat. An order without backward edges is a commit order, so the history is valid. If the edges added so
+//! far have a cycle, it is invalid. If repairing takes too many rounds, all edges are added, as in AWDIT.
 
 use super::axioms::Saturated;
 use super::clocks::{ASK_EVERY, Chains, Clocks};
@@ -13,11 +13,12 @@ use super::plan::{Plan, Read};
 use crate::transactions::txn::NONE;
 use crate::{Budget, Spent};
 
-/// How often an order is mended before all edges are drawn.
+/// The number of times that the order is repaired before all edges are added.
 const ROUNDS: usize = 6;
 
-/// Draws edges until there is a commit order or a cycle. They have a cycle, or one ends at the initial value, or the
-/// history is valid. Also whether an order was found: then there is no need to look for a cycle.
+/// Adds edges until there is a commit order or a cycle. The history is valid unless the returned edges have a cycle or
+/// one of them ends at the initial value. The flag is true if an order was found, so that no search for a cycle is
+/// needed.
 pub(super) fn causal<'a>(plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'a>, bool), Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease =
@@ -53,7 +54,7 @@ pub(super) fn causal<'a>(plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'
     Ok((saturated, false))
 }
 
-/// A write to a key: who and where in its chain.
+/// A write to a key: its node, and that node's chain and position in the chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Wrote {
     chain: u32,
@@ -66,13 +67,13 @@ const WROTE_BYTES: usize = size_of::<Wrote>();
 /// The writes to each key.
 struct Writes {
     starts: Vec<u32>,
-    /// How many of each key are there.
+    /// The end of the filled part of each key's range.
     ends: Vec<u32>,
     items: Vec<Wrote>,
 }
 
 impl Writes {
-    /// Room for those of a plan.
+    /// An empty table with space for all writes of a plan.
     fn room(plan: &Plan) -> Writes {
         let mut starts = vec![0u32; plan.keys + 1];
         plan.writes.items().iter().for_each(|&key| starts[key as usize + 1] += 1);
@@ -95,7 +96,7 @@ impl Writes {
     }
 }
 
-/// The writes to each key by chain, so that the last one that is known is found by a binary search.
+/// The writes to each key, grouped by chain, so that binary search finds the last one in a causal past.
 struct ByChain {
     writes: Writes,
     /// Where the writes of each chain start, key by key.
@@ -131,13 +132,13 @@ impl ByChain {
     }
 }
 
-/// One look at all reads, in a given order of the nodes.
+/// One pass over all reads, in a given order of the nodes.
 struct Pass<'p, 'a> {
     plan: &'p Plan,
     clocks: &'p mut Clocks<'a>,
     ranks: &'p [u32],
     by_chain: &'p mut Option<ByChain>,
-    /// Whether to draw the edges that go forward, too.
+    /// Whether to add the forward edges too.
     all: bool,
 }
 
@@ -169,7 +170,7 @@ impl Pass<'_, '_> {
         let Read { key, from: to } = read;
         let now = self.clocks.now();
         if !self.all {
-            // Those that go backward are writes that came after the one that was read.
+            // Backward edges come from writes that follow the one that was read in the current order.
             let cap = self.clocks.chains.count().max(16);
             let later = passed.of(key).iter().rev().take_while(|wrote| wrote.node != to);
             let (mut met, start) = (0, out.len());
