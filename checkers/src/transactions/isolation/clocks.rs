@@ -5,12 +5,13 @@ use crate::rows::Rows;
 use crate::transactions::txn::NONE;
 use crate::{Budget, Spent};
 
-/// Nodes between two looks at the budget.
+/// The number of nodes between two budget checks.
 pub(super) const ASK_EVERY: usize = 256;
 const SESSIONS_ASK_EVERY: usize = 1 << 16;
 
-/// A cover of the nodes by chains, each in happens-before order. A session is a chain; one that ended goes on with
-/// whatever has seen its end, so that there are as many chains as clients at a time, however many processes crash.
+/// A cover of the nodes by chains, each in happens-before order. Each session is a chain. The chain of an ended session
+/// can be continued by any session that has seen its last node, so the number of chains matches the number of
+/// concurrent clients, however many processes crash.
 #[derive(Clone, Debug)]
 pub(super) struct Chains {
     pub(super) chain: Vec<u32>,
@@ -35,7 +36,7 @@ impl Chains {
             .filter(|&&before| before != NONE)
             .for_each(|&before| leads[before as usize] = true);
         let (sessions, at_a_time) = Chains::sessions(plan, order, &leads, budget)?;
-        // To see which chain may go on costs the clocks of all nodes.
+        // Merging chains requires the clocks of all nodes, so skip it if it would gain little.
         if sessions.count() <= 2 * at_a_time {
             return Ok(sessions);
         }
@@ -64,7 +65,7 @@ impl Chains {
         Chains { chain: vec![NONE; nodes], place: vec![0; nodes], lengths: Vec::new() }
     }
 
-    /// Each session as a chain, and how many of them go on at a time.
+    /// Makes one chain per session. Also returns the maximum number of sessions active at once.
     fn sessions(
         plan: &Plan,
         order: &[u32],
@@ -84,7 +85,7 @@ impl Chains {
         Ok((chains, at_a_time))
     }
 
-    /// The chain that goes on after the node before one, unless another went on already.
+    /// The chain of the predecessor `before`, unless another node has already extended it.
     fn own(&self, before: u32) -> Option<u32> {
         (before != NONE && self.is_last(before)).then(|| self.chain[before as usize])
     }
@@ -106,16 +107,16 @@ impl Chains {
     }
 }
 
-/// The clocks of the nodes that somebody will still ask for. A clock is freed when the last of those has passed.
+/// The clocks of the nodes that are still needed. A clock is freed after its last successor has been visited.
 pub(super) struct Clocks<'a> {
     plan: &'a Plan,
     pub(super) chains: Chains,
     rows: Rows<'a>,
-    /// The row of the node that is looked at.
+    /// The row of the current node.
     now: u32,
     /// The row of each node, or `NONE`.
     row: Vec<u32>,
-    /// How often the clock of each node will still be asked for.
+    /// The number of remaining uses of each node's clock.
     uses: Vec<u32>,
 }
 
@@ -129,7 +130,7 @@ impl<'a> Clocks<'a> {
         Ok(Clocks { plan, chains, rows, now: NONE, row: vec![NONE; plan.nodes()], uses })
     }
 
-    /// Computes the clock of a node, all predecessors of which have passed.
+    /// Computes the clock of a node. All of its predecessors must have been visited.
     pub(super) fn begin(&mut self, node: u32) -> Result<(), Spent> {
         // The node may begin a chain.
         self.rows.widen(self.chains.count() + 1)?;
@@ -143,19 +144,18 @@ impl<'a> Clocks<'a> {
         Ok(())
     }
 
-    /// How many nodes of each chain happened before the node that is looked at.
+    /// How many nodes of each chain happened before the current node.
     #[inline]
     pub(super) fn now(&self) -> &[u32] {
         self.rows.of(self.now)
     }
 
-    /// How much of each chain had happened when `pred` had, itself included. It must be a predecessor of the node that
-    /// is looked at.
+    /// The clock of `pred`, counting `pred` itself. It must be a predecessor of the current node.
     pub(super) fn of(&self, pred: u32) -> &[u32] {
         self.rows.of(self.row[pred as usize])
     }
 
-    /// The node that is looked at has passed.
+    /// Finishes the visit of the current node.
     pub(super) fn end(&mut self, node: u32) {
         for pred in self.plan.preds(node) {
             self.uses[pred as usize] -= 1;

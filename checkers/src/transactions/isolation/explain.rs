@@ -1,4 +1,4 @@
-//! Cycles as anomalies: a sentence, the transactions, and the proof.
+//! Converts cycles into anomalies: a sentence, the transactions and the proof.
 
 use super::order::{CO, Forced, SO};
 use super::plan::Plan;
@@ -10,7 +10,7 @@ use crate::history::sentence::plain;
 use crate::transactions::txn::{Describer, Mop, NONE, Txns, title};
 use crate::{Anomaly, Edge};
 
-/// Puts proofs into words.
+/// Describes proofs in anomaly messages.
 #[derive(Clone, Copy)]
 pub(super) struct Explainer<'a> {
     pub(super) txns: &'a Txns<'a>,
@@ -22,7 +22,7 @@ impl<'a> Explainer<'a> {
         Explainer { txns, describer: Describer { txns } }
     }
 
-    /// The anomaly of a small plan, all of which is the witness.
+    /// The anomaly for a small plan. The whole plan is the witness.
     pub(super) fn proof(&self, plan: &Plan, kind: &str, proof: &Proof) -> Anomaly {
         let Proof { cycle, forced } = proof;
         let (key, steps, sentence) = if cycle.is_empty() {
@@ -59,7 +59,7 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// Why the one transaction comes before the other.
+    /// Explains why the edge's source comes before its target.
     fn step(&self, plan: &Plan, arc: &Arc, forced: &[Forced]) -> String {
         let [from, to] = [arc.from, arc.to].map(|node| plan.origin[node as usize]);
         match arc.label {
@@ -88,7 +88,7 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// What the axiom is about: a read although another write was known.
+    /// Explains a forced edge: a transaction read one version although it had seen the writer of another.
     fn reason(&self, plan: &Plan, edge: &Forced) -> String {
         let [by, from] = [edge.by, edge.from].map(|node| plan.origin[node as usize]);
         let to = if edge.to == NONE { NONE } else { plan.origin[edge.to as usize] };
@@ -117,7 +117,7 @@ impl<'a> Explainer<'a> {
         )
     }
 
-    /// What `txn` read of `key` that `writer` wrote.
+    /// The version of `key` that `txn` read from `writer`, as text.
     fn seen(&self, txn: u32, writer: u32, key: u32) -> String {
         let of =
             |element: u32| self.txns.elements.get(element as usize).map_or(NONE, |element| element.writer);

@@ -1,9 +1,9 @@
 //! Weak isolation of transactions over registers: read committed, read atomic and causal consistency.
 //!
 //! A transaction is a list of `["w", key, value]` and `["r", key, value]`, where null is the initial value, or a single
-//! `read`, `write`, `cas`, `get` or `put`. Each value is written to a key at most once, so that every read tells whose
-//! write it saw. Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read;
-//! if not, it is left out.
+//! `read`, `write`, `cas`, `get` or `put`. Each value is written to a key at most once, so that every read identifies
+//! the write that it saw. Failed transactions must have no visible effect. A transaction with an unknown outcome counts
+//! as committed if one of its writes was read, and is ignored otherwise.
 //!
 //! A history is valid if there is an order of all committed transactions, the commit order, that respects sessions and
 //! reads and the axiom of the level (Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA
@@ -13,8 +13,8 @@
 //! - was read from by the same transaction or came before it in its session (read atomic),
 //! - happened before it, by sessions and reads (causal consistency),
 //!
-//! that other writer commits before the one that was read. All that a transaction reads is the last that its writer
-//! wrote, and its own write if it has written.
+//! that other writer commits before the one that was read. In addition, a read must return its own transaction's latest
+//! write to the key if there is one, and otherwise the final value that some writer gave the key.
 //!
 //! The edges that the axioms force are drawn as in AWDIT (Møldrup and Pavlogiannis, *AWDIT: an optimal weak database
 //! isolation tester*, PLDI 2025): O(n^1.5) for read committed and read atomic, O(n·k) for causal consistency with k
@@ -63,10 +63,10 @@ use crate::transactions::frame;
 use crate::transactions::txn::{Describer, Misread, NONE, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Valid, Verdict};
 
-/// How many anomalies of a kind a verdict spells out; its numbers count all.
+/// The maximum number of anomalies of one kind that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 5;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "txn-read-committed",
@@ -91,12 +91,12 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     },
 ];
 
-/// How much transactions are kept apart; each level implies those before it.
+/// An isolation level. Each level implies those listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum IsolationLevel {
-    /// What is read was committed, and newer than what was read before.
+    /// A transaction reads only committed writes, and never older ones after newer ones.
     ReadCommitted,
-    /// A transaction sees all of another or nothing of it.
+    /// A transaction sees either all or none of another transaction's writes.
     ReadAtomic,
     /// A transaction sees everything that happened before what it sees.
     Causal,
@@ -108,9 +108,9 @@ pub struct Isolation {
     level: IsolationLevel,
 }
 
-/// What is wrong with a plan.
+/// The result of checking a plan.
 enum Finding {
-    /// Nothing: there is a commit order.
+    /// There is a commit order.
     Order,
     /// These nodes are on a cycle or come after one, or an edge leads to the initial value.
     Broken(Vec<u32>),
@@ -125,7 +125,7 @@ impl IsolationLevel {
         }
     }
 
-    /// Draws what the axiom forces and looks for a commit order.
+    /// Adds the edges that the axiom forces and looks for a commit order.
     fn judge<'a>(self, plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'a>, Finding), Spent> {
         let (saturated, ordered) = match self {
             IsolationLevel::ReadCommitted => (axioms::read_committed(plan, budget)?, false),
@@ -150,8 +150,8 @@ impl Isolation {
         Isolation { level }
     }
 
-    /// The verdict where the order of a session counts for nothing. A commit order with sessions is one without, and
-    /// cheaper to find.
+    /// Checks the level without session order. Tries with sessions first, because a commit order that respects them is
+    /// also valid without them, and cheaper to find.
     pub(crate) fn judge_without_sessions(&self, txns: &Txns, budget: &Budget) -> Verdict {
         Some(self.judge(txns, true, budget))
             .filter(|verdict| verdict.valid != Valid::False)
@@ -191,7 +191,7 @@ impl Isolation {
             .stat("edges", edges + plan.reads.items().len()))
     }
 
-    /// The verdict where reads are wrong by themselves.
+    /// The verdict for a history in which some reads are invalid by themselves.
     fn misread(&self, describer: &Describer, drawn: &Drawn, budget: &Budget) -> Result<Verdict, Spent> {
         let aborted = |misread: &Misread| matches!(misread, Misread::Aborted { .. });
         let mut anomalies: Vec<Anomaly> =

@@ -35,7 +35,7 @@ pub(super) fn record(txns: &[TinyTxn]) -> History {
     history
 }
 
-/// The same, where a process that goes on after a transaction of unknown outcome has another name: its session is over.
+/// The same transactions with processes renamed after each unknown outcome, which ends a session.
 pub(super) fn by_session(txns: &[TinyTxn]) -> Vec<TinyTxn> {
     let session = |at: usize, process: u32| {
         let crashed = txns[..at].iter().filter(|txn| txn.process == process && txn.kind == Type::Info);
@@ -112,7 +112,7 @@ fn commits(level: IsolationLevel, txns: &[TinyTxn], committed: &[usize]) -> bool
     place(&before, committed, 0)
 }
 
-/// A read of what another transaction wrote, or of the initial value.
+/// A read of another transaction's write, or of the initial value.
 struct External {
     by: usize,
     at: usize,
@@ -120,7 +120,7 @@ struct External {
     from: Option<usize>,
 }
 
-/// All external reads, if every read by itself is right.
+/// All external reads; `None` if some read is invalid by itself.
 fn external_reads(txns: &[TinyTxn], committed: &[usize]) -> Option<Vec<External>> {
     let mut reads = Vec::new();
     for &by in committed.iter().filter(|&&t| txns[t].kind == Type::Ok) {

@@ -1,4 +1,4 @@
-//! Orders of the transactions that respect what is known, and the cycle where there is none.
+//! Sorts transactions topologically by the known edges, or finds the cycles that prevent it.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -8,15 +8,16 @@ use crate::graph::{Arc, Graph, Mask};
 use crate::transactions::txn::NONE;
 use crate::{Budget, Spent};
 
-/// Earlier in the same session.
+/// The source precedes the target in the same session.
 pub(super) const SO: Mask = 1;
-/// Wrote what the other read.
+/// The source wrote a version that the target read.
 pub(super) const WR: Mask = 2;
-/// Must commit before, by the axiom of the level.
+/// The axiom of the level forces the source to commit before the target.
 pub(super) const CO: Mask = 4;
 
-/// By the axiom of a level, `from` comes before `to` in the commit order: `by` read `key` from `to`, although it had to
-/// know of `from`, which wrote it too. `NONE` for `to` is the initial value, which comes before everything.
+/// An edge of the commit order that the level's axiom forces: `from` precedes `to`, because `by` read `key` from `to`
+/// although it had seen `from`, which also wrote `key`. A `to` of `NONE` is the initial value, which precedes
+/// everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Forced {
     pub(super) from: u32,
@@ -25,19 +26,19 @@ pub(super) struct Forced {
     pub(super) key: u32,
 }
 
-/// Which of the nodes that may come next does.
+/// How to choose among the nodes that are ready.
 pub(super) enum Next<'a> {
-    /// The one that could come first.
+    /// The node that became ready first.
     First,
-    /// The one of the least rank.
+    /// The node with the lowest rank.
     Least(&'a [u32]),
 }
 
-/// Nodes between two looks at the budget.
+/// The number of nodes between two budget checks.
 const ASK_EVERY: usize = 4096;
 
-/// All nodes in an order that respects sessions, reads and `forced` (Kahn 1962), or those that are on a cycle or after
-/// one.
+/// Sorts all nodes into an order that respects sessions, reads and `forced` (Kahn 1962). If there is none, the inner
+/// `Err` holds the nodes on or after a cycle.
 pub(super) fn sort(
     plan: &Plan,
     forced: &[Forced],
@@ -122,7 +123,7 @@ fn successors(plan: &Plan, forced: &[Forced]) -> (Vec<u32>, Vec<u32>, Vec<u32>) 
     (starts, successors, waiting)
 }
 
-/// Edges that a search for one cycle may look at, beyond the first cycle that it finds.
+/// The number of edges that the search for a shorter cycle may examine after it has found one.
 const WORK_MAX: u64 = 2_000_000;
 
 /// A short cycle in each of the first `count` strongly connected components among `left`, and how many components there

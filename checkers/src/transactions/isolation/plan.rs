@@ -43,7 +43,7 @@ impl<T> Rows<T> {
     }
 }
 
-/// A read of what another transaction wrote.
+/// A read of another transaction's write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Read {
     pub(super) key: u32,
@@ -54,17 +54,17 @@ pub(super) struct Read {
 /// The committed transactions, as nodes in order of invocation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
-    /// The transaction that each node is.
+    /// The transaction of each node.
     pub(super) origin: Vec<u32>,
-    /// The acknowledged node before each in its session, or `NONE`. What did not complete may take effect after what
-    /// the same process did next, so that it comes before nothing in its session.
+    /// Each node's preceding acknowledged node in its session, or `NONE`. A transaction with an unknown outcome may
+    /// take effect after its process's later ones, so it is never a predecessor.
     pub(super) before: Vec<u32>,
-    /// Reads of what other nodes wrote, in program order.
+    /// Each node's reads of other nodes' writes, in program order.
     pub(super) reads: Rows<Read>,
     /// The keys that each node wrote, ascending.
     pub(super) writes: Rows<u32>,
     pub(super) keys: usize,
-    /// Whether sessions overlap in the history, so that its order tells something about the order of commits.
+    /// Whether sessions are interleaved in the history, so that its order hints at the commit order.
     pub(super) interleaved: bool,
 }
 
@@ -83,7 +83,7 @@ impl Plan {
         self.writes.row(node).binary_search(&key).is_ok()
     }
 
-    /// The plan of some nodes, which must ascend. Reads from others are left out.
+    /// The plan restricted to `nodes`, which must be ascending. Reads from other nodes are dropped.
     pub(super) fn restrict(&self, nodes: &[u32]) -> Plan {
         let at = |node: u32| nodes.binary_search(&node).map_or(NONE, |at| at as u32);
         let mut plan = Plan { keys: self.keys, interleaved: self.interleaved, ..Plan::default() };
@@ -112,10 +112,10 @@ impl Plan {
     }
 }
 
-/// Nodes between two looks at the budget.
+/// The number of nodes between two budget checks.
 const ASK_EVERY: usize = 4096;
 
-/// A plan with what was found on the way.
+/// A plan, and the problems found while building it.
 pub(super) struct Drawn<'a> {
     pub(super) plan: Plan,
     pub(super) misreads: Vec<Misread>,
@@ -124,7 +124,7 @@ pub(super) struct Drawn<'a> {
     _lease: Lease<'a>,
 }
 
-/// Draws the plan. With `forgiving`, a failed transaction whose write was read counts as committed.
+/// Builds the plan. With `forgiving`, a failed transaction whose write was read counts as committed.
 pub(super) fn draw<'a>(
     txns: &Txns,
     level: IsolationLevel,

@@ -6,7 +6,7 @@ use super::plan::Plan;
 use crate::graph::Arc;
 use crate::transactions::txn::NONE;
 
-/// The flaw of a plan: a cycle, or an edge to the initial value.
+/// The proof that a plan is invalid: a cycle, or an edge to the initial value.
 pub(super) struct Proof {
     /// Each edge starts where the one before ends, and the first where the last ends. `via` of an edge of the axiom is
     /// its place in `forced`.
@@ -31,7 +31,7 @@ impl Proof {
         Proof { cycle: Vec::new(), forced: vec![*edge] }
     }
 
-    /// The nodes that it is about, ascending.
+    /// The nodes that the proof involves, in ascending order.
     pub(super) fn nodes(&self, plan: &Plan, level: IsolationLevel) -> Vec<u32> {
         let mut nodes: Vec<u32> = self.cycle.iter().map(|arc| arc.from).collect();
         for edge in &self.forced {
@@ -46,7 +46,7 @@ impl Proof {
         nodes
     }
 
-    /// The same proof where only these nodes are left.
+    /// Renumbers the proof for a plan that is restricted to `nodes`.
     pub(super) fn renumber(mut self, nodes: &[u32]) -> Proof {
         let at = |node: u32| nodes.binary_search(&node).map_or(NONE, |at| at as u32);
         for arc in &mut self.cycle {

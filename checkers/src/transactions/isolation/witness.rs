@@ -1,4 +1,4 @@
-//! From a cycle to the few transactions that show it.
+//! Reduces a cycle to a small witness.
 
 use super::axioms::Saturated;
 use super::explain::Explainer;
@@ -10,7 +10,7 @@ use crate::shrink::without_pieces;
 use crate::transactions::txn::NONE;
 use crate::{Anomaly, Budget, Spent};
 
-/// Witnesses of more transactions are shown as they were found.
+/// The maximum number of transactions in a witness that is minimized. Larger ones are shown as found.
 const MINIMISED_MAX: usize = 64;
 
 /// The first few anomalies of a broken plan, and how many were found. `left` are the nodes on cycles and after them.
@@ -64,7 +64,7 @@ fn anomaly(
     Ok(anomaly)
 }
 
-/// What is wrong with a small plan.
+/// Finds the proof that a small plan is invalid, if it is.
 fn prove(plan: &Plan, level: IsolationLevel, budget: &Budget) -> Result<Option<Proof>, Spent> {
     let (saturated, finding) = level.judge(plan, budget)?;
     let Finding::Broken(left) = finding else { return Ok(None) };
@@ -74,7 +74,7 @@ fn prove(plan: &Plan, level: IsolationLevel, budget: &Budget) -> Result<Option<P
     Ok(cycle.map(|cycle| Proof::of_cycle(cycle, forced)).or_else(initial))
 }
 
-/// The name of what is wrong: after the weakest level that forbids it.
+/// Names the anomaly after the weakest level that forbids it.
 fn kind(plan: &Plan, level: IsolationLevel, proof: &Proof, budget: &Budget) -> Result<&'static str, Spent> {
     let has = |label| proof.cycle.iter().any(|arc| arc.label == label);
     if !proof.cycle.is_empty() && !has(CO) {

@@ -8,16 +8,16 @@ use super::problem::INIT;
 use super::solver::{Cycle, LITERAL, READ};
 use crate::transactions::txn::NONE;
 
-/// Nodes from which the plainest cycle is looked for.
+/// The number of start nodes tried in the search for the simplest cycle.
 const STARTS: usize = 100;
 
-/// A cycle of the known graph, which has one: the shortest through some node.
+/// Finds a cycle in the known graph, which must have one: the shortest through some node.
 pub(super) fn cycle(known: &Known) -> Cycle {
     let mut left = vec![true; known.nodes()];
     for &node in &known.order {
         left[node as usize] = false;
     }
-    // Each node that is left has one that is left before it.
+    // Every node that the topological sort left over has a predecessor that was also left over.
     let mut seen = vec![false; known.nodes()];
     let mut at = left.iter().position(|&left| left).expect("there is a cycle") as u32;
     while !std::mem::replace(&mut seen[at as usize], true) {
@@ -47,7 +47,7 @@ fn around(known: &Known, start: u32, left: &[bool]) -> Option<Cycle> {
     None
 }
 
-/// The edges from `from` to `to`, where `came` has the edge that leads on from each node.
+/// The edges from `from` to `to`. `came` maps each node to the next edge on the path.
 fn follow(known: &Known, came: &HashMap<u32, u32>, from: u32, to: u32) -> Cycle {
     let mut path = Vec::new();
     let mut at = from;
@@ -62,8 +62,8 @@ fn follow(known: &Known, came: &HashMap<u32, u32>, from: u32, to: u32) -> Cycle 
     }
 }
 
-/// Of the cycles of a small known graph, which has one, that which is explained most easily: with few edges that take
-/// an explanation of their own, and short.
+/// The cycle of a small, cyclic known graph that is easiest to explain: short, and with few inferred edges that need
+/// their own explanation.
 pub(super) fn plainest(known: &Known) -> Cycle {
     let weight = |edge: u32| match known.edges[edge as usize] {
         Edge { why: Why::Own, .. } => 0,
@@ -99,7 +99,7 @@ fn lightest(known: &Known, start: u32, weight: &impl Fn(u32) -> u32) -> Option<(
     None
 }
 
-/// A shortest way in the known graph over edges older than `before`; empty if the ends are one.
+/// A shortest path in the known graph over edges older than `before`; empty if `from == to` or there is none.
 pub(super) fn path(known: &Known, from: u32, to: u32, before: u32) -> Cycle {
     let mut came: HashMap<u32, u32> = HashMap::from([(to, NONE)]);
     let mut queue = VecDeque::from([to]);
@@ -118,7 +118,7 @@ pub(super) fn path(known: &Known, from: u32, to: u32, before: u32) -> Cycle {
     if from == to || !came.contains_key(&from) { Vec::new() } else { follow(known, &came, from, to) }
 }
 
-/// The ends of the way that implies an edge, if one does, and how old its edges are at least.
+/// If an edge was inferred from a path, the endpoints of that path and the edge index that all its edges precede.
 pub(super) fn ground(known: &Known, (from, to, tag): (u32, u32, u32)) -> Option<(u32, u32, u32)> {
     let (layout, problem) = (known.layout, known.problem);
     let writer = |read: u32| problem.versions[problem.reads[read as usize].version as usize].txn;
@@ -139,7 +139,7 @@ pub(super) fn ground(known: &Known, (from, to, tag): (u32, u32, u32)) -> Option<
     }
 }
 
-/// The transactions of these cycles and of all that implies their edges, ascending.
+/// The transactions on these cycles and on all paths that imply their edges, in ascending order.
 pub(super) fn transactions(known: &Known, cycles: &[Cycle]) -> Vec<u32> {
     let mut found: BTreeSet<u32> = BTreeSet::new();
     let mut seen: BTreeSet<(u32, u32)> = BTreeSet::new();
@@ -160,7 +160,7 @@ pub(super) fn transactions(known: &Known, cycles: &[Cycle]) -> Vec<u32> {
     found.into_iter().collect()
 }
 
-/// The read that a tag is about.
+/// The read that a tag refers to, if any.
 fn read(known: &Known, tag: u32) -> Option<u32> {
     if tag & READ != 0 {
         return Some(tag & !READ);

@@ -1,4 +1,4 @@
-//! Decides whether there is an order: what is known first, then a search.
+//! Decides whether an order exists: first infers the known edges, then searches.
 
 use super::PolygraphModel;
 use super::core;
@@ -8,12 +8,12 @@ use super::problem::Problem;
 use super::solver::{Found, Solver};
 use crate::{Budget, Spent};
 
-/// Steps of the first try at a search, before the other way is tried.
+/// The step limit for the solver's first attempt, after which the frontier search is tried.
 pub(super) const FIRST_TRY: u64 = 20_000_000;
-/// Events that the search by frontiers may try.
+/// The number of events that the frontier search may try.
 const FRONTIERS: u64 = 200_000;
 
-/// What came out.
+/// The answer, and statistics on finding it.
 #[derive(Debug)]
 pub(super) struct Decision {
     pub(super) answer: Answer,
@@ -27,13 +27,13 @@ pub(super) struct Decision {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     Holds,
-    /// These transactions, ascending, have no order; nor have all.
+    /// These transactions, in ascending order, have no valid order, so the whole history has none.
     Fails(Vec<u32>),
     /// The cap on steps was reached.
     Capped,
 }
 
-/// Whether the problem has an order, for no more steps than `cap` beyond those for the known graph.
+/// Decides whether the problem has an order, in at most `cap` steps beyond those that build the known graph.
 pub(super) fn decide(
     problem: &Problem,
     model: PolygraphModel,

@@ -1,4 +1,4 @@
-//! The anomaly of transactions that have no order, in words.
+//! Describes the anomaly of transactions that have no valid order.
 
 use super::PolygraphModel;
 use super::core;
@@ -11,7 +11,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Describer, NONE, title};
 use crate::{Anomaly, Budget};
 
-/// How many cases of a proof are spelt out, and how many reasons.
+/// The maximum numbers of cases and of reasons that a proof shows.
 const CASES: usize = 6;
 const REASONS: usize = 40;
 
@@ -25,7 +25,7 @@ struct Arrow {
     text: String,
 }
 
-/// The anomaly that transactions without an order are.
+/// The anomaly for a witness whose transactions have no valid order.
 pub(super) fn disorder(
     describer: &Describer,
     problem: &Problem,
@@ -108,7 +108,7 @@ impl Proof<'_> {
         Some(("lost-update".to_owned(), sentence, arrows, steps))
     }
 
-    /// The proof by what is known, or else by cases.
+    /// A proof by a cycle of known edges, or else by case analysis.
     fn find(&self, budget: &Budget) -> Option<Told> {
         let mut known = Known::new(self.problem, self.model, budget).ok()?;
         if !known.grow(budget).ok()? {
@@ -174,9 +174,9 @@ impl Proof<'_> {
         ("no-version-order".to_owned(), sentence, first, steps)
     }
 
-    /// A cycle without the initial transaction, and, where anti-dependencies are no edges, with one: if it goes back to
-    /// the writer of what a read saw because another came before the read, then it is the read that the other
-    /// overwrote.
+    /// Rewrites a cycle so that it avoids the initial transaction and, in models where anti-dependencies are not edges,
+    /// shows one. An edge that points back to the writer of a read's version, because another writer preceded the read,
+    /// is replaced by an anti-dependency from the read to that other writer.
     fn unrolled(&self, known: &Known, cycle: &Cycle) -> Cycle {
         let overwritten = |&(_, _, tag): &(u32, u32, u32)| match known.edges[tag as usize].why {
             Why::Overwritten(read) => Some((tag, read)),
@@ -196,7 +196,7 @@ impl Proof<'_> {
         cycle
     }
 
-    /// The edges of a cycle between transactions. `pair` gives the two of an assumption.
+    /// The edges of a cycle, as edges between transactions. `pair` gives the two transactions of an assumption.
     fn arrows(&self, known: &Known, cycle: &Cycle, pair: &dyn Fn(u32) -> (u32, u32)) -> Vec<Arrow> {
         let mut arrows: Vec<Arrow> = Vec::new();
         let mut late: Option<u32> = None;
@@ -274,7 +274,7 @@ impl Proof<'_> {
         }
     }
 
-    /// Why edges of the known graph are implied, and the edges by which they are.
+    /// Explains each inferred edge by the path that implies it, recursively.
     fn reasons(&self, known: &Known, mut open: Cycle) -> Vec<String> {
         let mut told: Vec<String> = Vec::new();
         let mut seen: Cycle = Vec::new();

@@ -1,9 +1,9 @@
 //! A search that is polynomial for a fixed number of sessions.
 //!
-//! Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA 2019: transactions are run one
-//! after the other, and a version may be overwritten only once all its readers have run. Then how the search goes on
-//! depends on nothing but how far each session has come, and no such frontier need be visited twice. Where a
-//! transaction reads a snapshot, its beginning and its commit are two events.
+//! Biswas and Enea, *On the complexity of checking transactional consistency*, OOPSLA 2019: transactions are run one at
+//! a time, and a version may be overwritten only after all its readers have run. The rest of the search then depends
+//! only on the *frontier*, which is how far each session has advanced, so no frontier needs to be visited twice. If
+//! transactions read snapshots, their begin and commit are separate events.
 
 use std::collections::HashSet;
 
@@ -25,18 +25,18 @@ pub(super) struct Frontier<'a> {
     visited: HashSet<Box<[u32]>, FastBuild>,
 }
 
-/// An event that has happened, and those that might have instead.
+/// An event on the current search path, and its untried alternatives.
 struct Step {
     session: u32,
     /// The versions that its commit replaced.
     replaced: Vec<u32>,
-    /// Other sessions that could go on, the best last.
+    /// The other sessions that could have advanced, with the best last.
     others: Vec<u32>,
 }
 
 impl<'a> Frontier<'a> {
-    /// A search that goes on from a known graph without cycles. Not for parallel snapshot isolation, which has no one
-    /// order.
+    /// Creates a search that starts from an acyclic known graph. Not for parallel snapshot isolation, which has no
+    /// single total order.
     pub(super) fn new(known: &'a Known<'a>) -> Frontier<'a> {
         let problem = known.problem;
         let mut done = vec![0; problem.sessions.len()];
@@ -51,7 +51,7 @@ impl<'a> Frontier<'a> {
         }
     }
 
-    /// Whether there is an order that explains every read, or `None` after so many events.
+    /// Whether some order explains every read; `None` if the search exceeds `cap` events.
     pub(super) fn search(&mut self, cap: u64, budget: &Budget) -> Result<Option<bool>, Spent> {
         let mut lease = budget.lease(0)?;
         let mut path: Vec<Step> = Vec::new();
@@ -105,7 +105,8 @@ impl<'a> Frontier<'a> {
         Some((txn, if done % 2 == 0 { self.layout.begin(txn) } else { self.layout.commit(txn) }))
     }
 
-    /// The sessions that can go on, the one that was recorded first last. One alone where going on can do no harm.
+    /// The sessions that can advance, with the earliest recorded event last. If some event is harmless, only its
+    /// session is returned.
     fn candidates(&self) -> Vec<u32> {
         let mut found: Vec<(u32, u32)> = Vec::new();
         for session in 0..self.done.len() as u32 {
@@ -137,9 +138,9 @@ impl<'a> Frontier<'a> {
         })
     }
 
-    /// Whether the event can be moved to the front of every order that goes on from here: nothing that is left comes
-    /// before it, and it keeps nothing else from happening. A snapshot is one, except that under snapshot isolation
-    /// other writers of its keys must wait for its commit; and whatever writes nothing.
+    /// Whether the event can be moved to the front of every order that continues from here, because no remaining event
+    /// precedes it and it blocks none. This holds for transactions without writes. It also holds for taking a snapshot,
+    /// except under snapshot isolation, where other writers of the transaction's keys must then wait for its commit.
     fn harmless(&self, txn: u32, node: u32) -> bool {
         let snapshot = self.layout.split && node == self.layout.begin(txn);
         let writes = !self.problem.entries[txn as usize].writes.is_empty();

@@ -1,6 +1,6 @@
 //! The models straight from their axioms (Cerone, Bernardi and Gotsman, *A framework for transactional consistency
-//! models with atomic visibility*, CONCUR 2015): what each transaction sees, and an order of all that settles
-//! conflicts, by trying all.
+//! models with atomic visibility*, CONCUR 2015), checked by trying every visibility relation and every arbitration
+//! order.
 
 use super::PolygraphModel;
 use crate::{History, Op, Process, Type};
@@ -70,12 +70,12 @@ pub(crate) fn holds(model: PolygraphModel, txns: &[TinyTxn]) -> bool {
 struct Tiny<'a> {
     model: PolygraphModel,
     txns: &'a [&'a TinyTxn],
-    /// For each transaction those before it in its session.
+    /// For each transaction, a bitset of its predecessors in its session.
     sessions: Vec<u32>,
 }
 
 impl Tiny<'_> {
-    /// Goes on with an arbitration order and what each transaction in it sees.
+    /// Tries to extend a partial arbitration order. `sees` holds the transactions visible to each one in it.
     fn arbitrate(&self, order: &mut Vec<usize>, sees: &mut Vec<u32>) -> bool {
         if order.len() == self.txns.len() {
             return true;
@@ -108,7 +108,7 @@ impl Tiny<'_> {
             && (0..self.txns.len()).any(|i| i != next && done >> i & 1 == 0 && ended(i))
     }
 
-    /// What `next` may see of those before it, as the model has it.
+    /// The sets of earlier transactions that the model allows `next` to see.
     fn visible(&self, next: usize, order: &[usize], sees: &[u32]) -> Vec<u32> {
         let set = |order: &[usize]| -> u32 { order.iter().map(|i| 1 << i).sum() };
         let conflicts: u32 = order.iter().filter(|&&i| self.conflict(i, next)).map(|i| 1 << i).sum();
@@ -138,7 +138,7 @@ impl Tiny<'_> {
         (0..4).any(|key| writes(a, key) && writes(b, key))
     }
 
-    /// Whether what `next` read follows from what it sees.
+    /// Whether the transactions that `next` sees explain its reads.
     fn reads(&self, next: usize, order: &[usize], seen: u32) -> bool {
         let mut store = [0u8; 4];
         for &i in order.iter().filter(|&&i| seen >> i & 1 == 1) {

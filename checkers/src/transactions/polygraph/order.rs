@@ -1,11 +1,12 @@
-//! An order of the nodes of a graph that follows its edges while they come and go.
+//! A topological order that is maintained while edges are added and removed.
 //!
 //! Pearce and Kelly, *A dynamic topological sort algorithm for directed acyclic graphs*, JEA 2006: an edge that agrees
-//! with the order costs nothing, another only what lies between its ends. Taking edges away leaves the order right.
+//! with the order costs nothing, and any other edge only affects the nodes between its endpoints. Removing edges keeps
+//! the order valid.
 
 use crate::transactions::txn::NONE;
 
-/// An edge as its end sees it.
+/// An entry of an adjacency list: the edge's other endpoint and its tag.
 #[derive(Clone, Copy, Debug)]
 struct Link {
     node: u32,
@@ -22,14 +23,14 @@ pub(super) struct Order {
     came: Vec<(u32, u32)>,
     mark: Vec<u32>,
     now: u32,
-    /// Nodes that have another place than they had.
+    /// The nodes whose positions have changed.
     pub(super) moved: Vec<u32>,
-    /// Edges that were looked at.
+    /// The number of edges examined.
     pub(super) steps: u64,
 }
 
 impl Order {
-    /// The order in which the nodes are given, of a graph without edges.
+    /// A graph without edges whose nodes are in the given order.
     pub(super) fn new(order: &[u32]) -> Order {
         let mut place = vec![0; order.len()];
         for (at, &node) in (0u32..).zip(order) {
@@ -48,17 +49,17 @@ impl Order {
         }
     }
 
-    /// Bytes for so many nodes and edges.
+    /// The bytes needed for this many nodes and edges.
     pub(super) fn bytes(nodes: usize, edges: usize) -> usize {
         64 * nodes + 40 * edges
     }
 
-    /// Where a node stands.
+    /// The position of a node in the order.
     pub(super) fn place(&self, node: u32) -> u32 {
         self.place[node as usize]
     }
 
-    /// Where the edges into a node come from.
+    /// The direct predecessors of a node.
     pub(super) fn before(&self, node: u32) -> impl Iterator<Item = u32> + '_ {
         self.into[node as usize].iter().map(|link| link.node)
     }
@@ -86,7 +87,7 @@ impl Order {
         Ok(())
     }
 
-    /// Takes away all edges but the oldest so many.
+    /// Removes all edges except the oldest `edges`.
     pub(super) fn shrink(&mut self, edges: usize) {
         for (from, to) in self.edges.drain(edges..).rev() {
             self.out[from as usize].pop();
@@ -94,8 +95,8 @@ impl Order {
         }
     }
 
-    /// Moves what must come after `to` behind what must come before `from`. The path from `to` to `from`, if there is
-    /// one.
+    /// Reorders so that the descendants of `to` follow the ancestors of `from`. If a path from `to` to `from` makes
+    /// that impossible, returns the path.
     fn reorder(&mut self, from: u32, to: u32) -> Option<Vec<(u32, u32, u32)>> {
         let (low, high) = (self.place(to), self.place(from));
         let mut after = self.search(to, |order| &order.out, |place| place <= high);
@@ -115,7 +116,7 @@ impl Order {
         None
     }
 
-    /// All nodes in reach of `start` whose places are within the limit. They are marked.
+    /// Marks and returns all nodes reachable from `start` through positions that are `within` the limit.
     fn search(
         &mut self,
         start: u32,

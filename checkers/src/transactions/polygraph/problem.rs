@@ -1,4 +1,4 @@
-//! The committed transactions, who read what from whom, and who wrote which key.
+//! The committed transactions, with their reads-from relation and the writers of each key.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -7,21 +7,21 @@ use std::ops::Range;
 use crate::transactions::txn::NONE;
 use crate::{Budget, Spent};
 
-/// Writes the initial version of every key, before all others.
+/// The artificial transaction that writes the initial version of every key, before all others.
 pub(super) const INIT: u32 = 0;
 
-/// A transaction that is put in.
+/// A transaction of the problem.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     /// Its number in the history, or `NONE` for [`INIT`].
     pub(super) id: u32,
     pub(super) session: u32,
     pub(super) invoke: u32,
-    /// `NONE` if nobody knows whether it ended.
+    /// `NONE` if the transaction is not known to have ended.
     pub(super) complete: u32,
-    /// Into the keys that were written, each once.
+    /// Its range in the list of writes, with one entry per key.
     pub(super) writes: Range<u32>,
-    /// Into the reads.
+    /// Its range in the list of reads.
     pub(super) reads: Range<u32>,
 }
 
@@ -31,9 +31,9 @@ pub(super) struct Draft {
     pub(super) entries: Vec<Entry>,
     /// Keys, ascending in each entry.
     pub(super) writes: Vec<u32>,
-    /// The key, and the entry that wrote what was read.
+    /// For each read: the key, and the entry that wrote the version read.
     pub(super) reads: Vec<(u32, u32)>,
-    /// Whether what had completed comes before what began later.
+    /// Whether the order must respect real time.
     pub(super) real_time: bool,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Version {
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     pub(super) session: u32,
-    /// Into [`Lanes::versions`].
+    /// A range in [`Lanes::versions`].
     pub(super) versions: Range<u32>,
 }
 
@@ -91,7 +91,7 @@ impl Lanes {
         Ok(Lanes { keys, versions, places })
     }
 
-    /// The last version of a lane whose writer is among the first so many transactions of its session.
+    /// The last version of a lane whose writer is among the first `transactions` transactions of its session.
     pub(super) fn last(&self, lane: &Lane, transactions: u32) -> Option<u32> {
         let range = lane.versions.start as usize..lane.versions.end as usize;
         let after = self.places[range].partition_point(|&place| place < transactions);
@@ -99,10 +99,10 @@ impl Lanes {
     }
 }
 
-/// Items between two looks at the budget.
+/// The number of items between two budget checks.
 const ASK_EVERY: usize = 1 << 16;
 
-/// The items by group, in each as they were: a counting sort, which can be given up at any time.
+/// Sorts the items by group with a stable counting sort, checking the budget as it goes.
 fn grouped(
     items: Vec<u32>,
     groups: usize,
@@ -129,7 +129,7 @@ fn grouped(
     Ok(sorted)
 }
 
-/// What is to be ordered. Sessions are chains: transactions of a session are numbered by `place`.
+/// The transactions to be ordered. Sessions are chains, in which `place` numbers the transactions.
 #[derive(Clone, Debug)]
 pub(super) struct Problem {
     pub(super) entries: Vec<Entry>,
@@ -139,21 +139,21 @@ pub(super) struct Problem {
     /// In order of transactions, each sorted by key. The first are those of [`INIT`].
     pub(super) versions: Vec<Version>,
     pub(super) reads: Vec<Read>,
-    /// Who wrote what.
+    /// All versions, by key and session.
     pub(super) written: Lanes,
-    /// The same of versions that others read. Whoever read an earlier version of a session read before the next was
-    /// written.
+    /// Like `written`, but only the versions that others read. The readers of a session's earlier version read before
+    /// its next version was written.
     pub(super) read: Lanes,
     /// The name of each key in the draft.
     pub(super) names: Vec<u32>,
     reader_starts: Vec<u32>,
     readers: Vec<u32>,
-    /// As the draft has it.
+    /// Whether the order must respect real time.
     pub(super) real_time: bool,
 }
 
 impl Problem {
-    /// The problem of a draft, in linear time and [as many bytes](Problem::bytes).
+    /// Builds the problem from a draft in linear time. [`Problem::bytes`] gives the memory needed.
     pub(super) fn new(draft: &Draft, budget: &Budget) -> Result<Problem, Spent> {
         let (names, dense) = names(draft);
         let mut versions: Vec<Version> =
@@ -217,8 +217,8 @@ impl Problem {
         }
     }
 
-    /// Of the readers of a version, the last in each session: whoever wrote the next version comes after that one, and
-    /// so after those before it too.
+    /// Indexes the last reader of each version in each session. The writer of the next version comes after that reader,
+    /// and so after the session's earlier readers too.
     fn index_readers(&mut self, budget: &Budget) -> Result<(), Spent> {
         let group = |read: u32| {
             let Read { txn, version } = self.reads[read as usize];
@@ -240,7 +240,7 @@ impl Problem {
         budget.ask()
     }
 
-    /// Number of transactions with [`INIT`].
+    /// The number of transactions, including [`INIT`].
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -256,7 +256,7 @@ impl Problem {
         own.binary_search_by_key(&key, |version| version.key).ok().map(|at| writes.start + at as u32)
     }
 
-    /// The reads of a version by which the next writer is bound: one a session.
+    /// The reads of a version that constrain the next writer: the last one in each session.
     pub(super) fn readers(&self, version: u32) -> &[u32] {
         let at = version as usize;
         &self.readers[self.reader_starts[at] as usize..self.reader_starts[at + 1] as usize]
@@ -266,7 +266,7 @@ impl Problem {
         self.entries[txn as usize].reads.clone()
     }
 
-    /// Pairs of versions that both wrote, of the same key each.
+    /// For each key that both transactions wrote, their two versions.
     pub(super) fn common(&self, a: u32, b: u32) -> impl Iterator<Item = (u32, u32)> + '_ {
         let (a, b) = (self.entries[a as usize].writes.clone(), self.entries[b as usize].writes.clone());
         let (few, many) = if a.len() <= b.len() { (a.clone(), b.clone()) } else { (b.clone(), a.clone()) };
@@ -280,24 +280,24 @@ impl Problem {
         })
     }
 
-    /// Only these transactions, ascending, and [`INIT`]. What is read from others is left aside: so whatever holds of
-    /// the whole holds of a part.
+    /// The sub-problem of `txns` (ascending) and [`INIT`]. Reads from other transactions are dropped, so any model that
+    /// holds for the whole also holds for the part.
     pub(super) fn only(&self, txns: &[u32], budget: &Budget) -> Result<Problem, Spent> {
         self.part(txns, |txn| self.session(txn), budget)
     }
 
-    /// The same, where these are the sessions of all.
+    /// Like `only`, with `all` giving the session of every transaction.
     pub(super) fn in_sessions(&self, txns: &[u32], all: &[u32], budget: &Budget) -> Result<Problem, Spent> {
         self.part(txns, |txn| all[txn as usize], budget)
     }
 
-    /// The same, where no two transactions are of one session.
+    /// Like `only`, with each transaction in a separate session.
     pub(super) fn apart(&self, txns: &[u32], budget: &Budget) -> Result<Problem, Spent> {
         self.part(txns, |txn| txn, budget)
     }
 
-    /// The problem without sessions. In their place are chains of transactions, each of which reads from the one before
-    /// and so comes after it in any case: there are fewer of them than of transactions.
+    /// The problem without session order. Sessions are replaced by chains in which each transaction reads from the
+    /// previous one, and so follows it anyway. That needs fewer sessions than one per transaction.
     pub(super) fn chained(&self, budget: &Budget) -> Result<Problem, Spent> {
         let mut chain: Vec<u32> = Vec::with_capacity(self.len());
         let mut has_next = vec![false; self.len()];
@@ -346,13 +346,13 @@ impl Problem {
         Problem::new(&draft, budget)
     }
 
-    /// Bytes that the problem of a draft takes, with those that it takes only while it is built.
+    /// The bytes needed for the problem of a draft, including temporary memory while it is built.
     pub(super) fn bytes(draft: &Draft) -> usize {
         let versions = draft.writes.len() + draft.keys();
         60 * draft.entries.len() + 40 * versions + 32 * draft.reads.len() + 72 * draft.keys()
     }
 
-    /// The same of another problem of as many transactions, with a draft of them.
+    /// The bytes needed for another problem of the same size, including its draft.
     pub(super) fn bytes_again(&self) -> usize {
         let (entries, versions) = (self.entries.len(), self.versions.len());
         100 * entries + 48 * versions + 40 * self.reads.len() + 72 * self.names.len()
@@ -375,15 +375,15 @@ fn names(draft: &Draft) -> (Vec<u32>, Vec<u32>) {
 }
 
 impl Draft {
-    /// Without any transaction but [`INIT`].
+    /// A draft that contains only [`INIT`].
     pub(super) fn new() -> Draft {
         let init = Entry { id: NONE, session: 0, invoke: 0, complete: 0, writes: 0..0, reads: 0..0 };
         Draft { entries: vec![init], ..Draft::default() }
     }
 
-    /// Puts transactions of which each began after the one before had completed into one session; the sessions that
-    /// they were of come back. Where real time counts, that orders nothing anew, and there are no more sessions than
-    /// transactions at once, however many processes took turns.
+    /// Merges transactions that do not overlap in real time into shared sessions, and returns their original sessions.
+    /// If the model respects real time, this adds no constraints. It limits the number of sessions to the number of
+    /// concurrent transactions, however many processes there were.
     pub(super) fn merge_sessions(&mut self) -> Vec<u32> {
         let own = self.entries.iter().map(|entry| entry.session).collect();
         // When the last transaction of a session completes, and the session.
@@ -401,13 +401,13 @@ impl Draft {
         own
     }
 
-    /// One more than the last of its keys.
+    /// The greatest key plus one.
     fn keys(&self) -> usize {
         let last = |keys: &mut dyn Iterator<Item = u32>| keys.max().map_or(0, |key| key as usize + 1);
         last(&mut self.writes.iter().copied()).max(last(&mut self.reads.iter().map(|read| read.0)))
     }
 
-    /// Bytes that it takes.
+    /// The memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.entries.capacity() * size_of::<Entry>() + self.writes.capacity() * 4 + self.reads.capacity() * 8
     }

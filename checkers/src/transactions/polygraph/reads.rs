@@ -6,25 +6,25 @@ use super::problem::{Draft, Entry, INIT};
 use crate::transactions::txn::{Misread, NONE, Outcome, Replay, Told, Txns};
 use crate::{Budget, Lease, Spent};
 
-/// The committed transactions with their sessions, or what is wrong with the reads.
+/// The committed transactions with their sessions, and the reads that are invalid by themselves.
 pub(super) struct Reads<'a> {
     pub(super) draft: Draft,
     pub(super) misreads: Vec<Misread>,
     _lease: Lease<'a>,
 }
 
-/// Transactions between two looks at the budget.
+/// The number of transactions between two budget checks.
 const ASK_EVERY: u32 = 4096;
 
-/// Collects the committed transactions: the acknowledged ones, and those of unknown outcome of which something was
-/// read.
+/// Collects the committed transactions: the acknowledged ones, and any with an unknown outcome whose writes were read.
 ///
-/// One of which nothing was read may be left out: it only writes, so an order of all the others is one in which it
-/// never happened; and from an order with it, it can be taken away, for nobody read from it.
+/// A transaction with an unknown outcome and no observed write can be left out, because it only writes. An order of the
+/// others is an order in which it never happened. Conversely, it can be removed from any order, since no transaction
+/// read from it.
 ///
-/// A value that was written twice tells nothing: reads of it are left aside.
+/// Reads of a value that was written twice are ambiguous, and are ignored.
 ///
-/// With `forgiving`, failed transactions count as of unknown outcome.
+/// With `forgiving`, failed transactions are treated as having unknown outcomes.
 pub(super) fn collect<'a>(txns: &Txns, forgiving: bool, budget: &'a Budget) -> Result<Reads<'a>, Spent> {
     let mut lease = budget.lease(Replay::bytes(txns) + txns.list.len() * 16)?;
     let mut collector = Collector {
@@ -61,7 +61,8 @@ pub(super) fn collect<'a>(txns: &Txns, forgiving: bool, budget: &'a Budget) -> R
 struct Collector<'a> {
     txns: &'a Txns<'a>,
     committed: Vec<bool>,
-    /// Of each transaction from `starts` on: a key, and the transaction that wrote what was read, or `NONE`.
+    /// The external reads, grouped by transaction as `starts` indicates: a key and its writer, or `NONE` for the
+    /// initial value.
     external: Vec<(u32, u32)>,
     starts: Vec<usize>,
 }
@@ -104,7 +105,8 @@ impl Collector<'_> {
     }
 }
 
-/// Numbers sessions, from 1 up. One that failed and still took effect ends its session, as those of unknown outcome do.
+/// Numbers sessions from 1. A failed transaction that took effect ends its session, as one with an unknown outcome
+/// does.
 #[derive(Default)]
 struct Sessions {
     open: HashMap<u32, u32>,

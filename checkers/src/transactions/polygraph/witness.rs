@@ -5,21 +5,21 @@ use super::engine::{Answer, decide};
 use super::problem::{INIT, Problem};
 use crate::Budget;
 
-/// Steps that may be spent on taking transactions away, in all and at once.
+/// The limits on steps for minimizing a witness: in total, and per attempt.
 const STEPS: u64 = 50_000_000;
 const STEPS_EACH: u64 = 1_000_000;
 
-/// What is left of a failing set.
+/// A reduced set of transactions that has no valid order.
 pub(super) struct Witness {
-    /// Ascending, without the initial one.
+    /// In ascending order, without the initial transaction.
     pub(super) txns: Vec<u32>,
-    /// Whether none can be taken away.
+    /// Whether no transaction can be removed.
     pub(super) minimal: bool,
 }
 
-/// Takes away what can be: halves at first, then single transactions (Zeller and Hildebrandt, *Simplifying and
-/// isolating failure-inducing input*, TSE 2002). A set that fails still fails with more in it, so one round of single
-/// ones that all stay is enough. Each failing part tells itself which of it is needed.
+/// Removes as many transactions as possible: first halves, then single ones (Zeller and Hildebrandt, *Simplifying and
+/// isolating failure-inducing input*, TSE 2002). Every superset of a failing set fails, so one round of single removals
+/// is enough. Each failing attempt also returns its own core, which shrinks the set further.
 pub(super) fn reduce(problem: &Problem, model: PolygraphModel, core: Vec<u32>, budget: &Budget) -> Witness {
     let mut txns: Vec<u32> = core.into_iter().filter(|&txn| txn != INIT).collect();
     let (mut size, mut from, mut steps) = (txns.len().div_ceil(2).max(1), 0, 0);
@@ -36,7 +36,7 @@ pub(super) fn reduce(problem: &Problem, model: PolygraphModel, core: Vec<u32>, b
         match decision.answer {
             Answer::Fails(core) => {
                 let needed = core.into_iter().filter(|&txn| txn != INIT).map(|txn| kept[txn as usize - 1]);
-                // Those before `from` that stay were found to be needed.
+                // The remaining transactions before `from` are already known to be needed.
                 let before = txns[..from].to_vec();
                 txns = needed.collect();
                 from = if size == 1 { before.iter().filter(|txn| txns.contains(txn)).count() } else { 0 };

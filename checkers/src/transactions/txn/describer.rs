@@ -1,17 +1,17 @@
-//! Transactions over registers in words.
+//! Describes register transactions in anomaly messages.
 
 use super::{Misread, NONE, Txns};
 use crate::Anomaly;
 use crate::history::sentence::Part;
 
-/// Puts transactions into words.
+/// Formats transactions and builds anomalies from them.
 #[derive(Clone, Copy)]
 pub(crate) struct Describer<'a> {
     pub(crate) txns: &'a Txns<'a>,
 }
 
 impl Describer<'_> {
-    /// The anomaly that a misread is.
+    /// Converts a misread into an anomaly.
     pub(crate) fn misread(&self, misread: &Misread) -> Anomaly {
         let of = |element: u32| self.txns.elements[element as usize];
         let (kind, key, txn, others, what) = match *misread {
@@ -47,8 +47,8 @@ impl Describer<'_> {
         self.anomaly(kind, key, format!("{} {what}", self.name(txn)), &[txn, others[0], others[1]])
     }
 
-    /// An anomaly that these transactions show, with those by which they are known to have committed; those that are
-    /// `NONE` are left out, and so is the key if it is.
+    /// Builds an anomaly whose witness is `txns` plus the readers that prove they committed. Entries of `txns` that are
+    /// `NONE` are skipped, and a `key` of `NONE` means no key.
     pub(crate) fn anomaly(&self, kind: &str, key: u32, sentence: String, txns: &[u32]) -> Anomaly {
         let txns: Vec<u32> = txns.iter().copied().filter(|&txn| txn != NONE).collect();
         let txns = self.txns.with_readers(&txns);
@@ -59,7 +59,7 @@ impl Describer<'_> {
         Anomaly { key, ..Anomaly::new(kind, sentence, witness) }
     }
 
-    /// The event that tells most of a transaction.
+    /// The event that represents a transaction: its completion, or else its invocation.
     pub(crate) fn event(&self, txn: u32) -> usize {
         self.txns.list[txn as usize].event()
     }
@@ -81,7 +81,7 @@ impl Describer<'_> {
         format!("{} of {}", self.txns.values.value(element.value), self.txns.object(element.key))
     }
 
-    /// The same, or `the initial value of key 2`.
+    /// Like `element`, or `the initial value of key 2` for `NONE`.
     pub(crate) fn version(&self, key: u32, element: u32) -> String {
         match element {
             NONE => format!("the initial value of {}", self.txns.object(key)),

@@ -1,10 +1,10 @@
-//! From a key and a value to the number of that version.
+//! Maps a key and a value to the number of that version.
 
 use super::{Element, NONE};
 
-/// Finds versions. The first key that a value is written to finds it in a table by value: where values are globally
-/// unique that is all. The rest lies in a hash table in which successive values of one key are neighbours, so that the
-/// common orders of access, recent values and lists, stay in the cache.
+/// An index of versions. The first version with a given value is stored in a table indexed by value, which suffices if
+/// values are globally unique. Other versions are in a hash table that keeps successive values of one key adjacent, so
+/// that the common access patterns (recent values, and lists) stay in the cache.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     /// The key and the element.
@@ -14,7 +14,7 @@ pub(super) struct Index {
     tabled: usize,
 }
 
-/// Successive values that are kept together: a cache line.
+/// The number of successive values that are kept together, which fills a cache line.
 const BLOCK: u32 = 8;
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 const EMPTY: u64 = u64::MAX;
@@ -69,7 +69,7 @@ impl Index {
         }
     }
 
-    /// Bytes that it takes.
+    /// The memory use in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
         self.by_value.capacity() * size_of::<(u32, u32)>() + self.table.capacity() * size_of::<u64>()
     }
@@ -80,7 +80,7 @@ fn push(key: u32, value: u32, elements: &mut Vec<Element>) -> u32 {
     elements.len() as u32 - 1
 }
 
-/// Where a version belongs, before the size of the table is known, and 32 more bits of its hash.
+/// A version's slot, before it is reduced to the table's size, and a tag made from other bits of its hash.
 fn place(key: u32, value: u32) -> (usize, u64) {
     let mixed = (u64::from(key) << 32 | u64::from(value / BLOCK)).wrapping_mul(MULTIPLIER);
     let block = (mixed ^ mixed >> 32) as u32 as usize;

@@ -4,8 +4,8 @@
 //! single operations are transactions too: `read`, `write` and `cas`, with `[key, value]` or on one register, and `get`
 //! and `put`. All checkers of transactions start from here.
 //!
-//! 10^6 transactions of 8 micro-operations take 96 MB for these, 20 bytes a transaction, and some 50 bytes for each
-//! version.
+//! Memory: a million transactions of 8 micro-operations take 96 MB for the micro-operations, plus 20 bytes per
+//! transaction and about 50 bytes per version.
 
 mod describer;
 mod elements;
@@ -24,7 +24,7 @@ use crate::intern::Interner;
 pub(crate) use crate::outcome::Outcome;
 use crate::{Anomaly, Budget, History, Lease, Valid, Value, Verdict};
 
-/// No transaction, no element, no position.
+/// Means "no transaction", "no element" or "no position".
 pub(crate) const NONE: u32 = u32::MAX;
 
 /// A micro-operation.
@@ -54,7 +54,7 @@ impl Mop {
     }
 }
 
-/// What the keys hold.
+/// The type of value that the keys hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     /// Lists: `["append", key, value]` and `["r", key, list]`.
@@ -63,11 +63,11 @@ pub(crate) enum Shape {
     Registers,
 }
 
-/// A transaction; [`Txns::mops`] gives what it did.
+/// A transaction. [`Txns::mops`] gives its micro-operations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Txn {
-    /// The session that ran it: a process, up to an operation of unknown outcome, for whatever the process does next
-    /// need not come after that took effect.
+    /// The session that ran it. A process's session ends at an operation with an unknown outcome, because its later
+    /// operations need not take effect after that one.
     pub(crate) session: u32,
     /// Index of the invocation.
     pub(crate) invoke: u32,
@@ -84,7 +84,7 @@ impl Txn {
         (self.end != NONE).then_some(self.end)
     }
 
-    /// The event that tells most: the completion, if there is one.
+    /// The event that represents the transaction: its completion, or else its invocation.
     pub(crate) fn event(&self) -> usize {
         self.complete().unwrap_or(self.invoke) as usize
     }
@@ -101,12 +101,12 @@ pub(crate) struct Element {
     pub(crate) aborted: u32,
     /// Whether it is the last that its writer wrote to the key.
     pub(crate) last: bool,
-    /// Whether it was written twice by transactions that did not fail: nobody knows whose it is.
+    /// Whether it was written twice by transactions that did not fail, so that its writer is ambiguous.
     pub(crate) twice: bool,
 }
 
 impl Element {
-    /// Who wrote it, or `NONE`. With `forgiving`, failed transactions may have.
+    /// The transaction that wrote it, or `NONE`. With `forgiving`, this may be a failed transaction.
     #[inline]
     pub(crate) fn writer(&self, forgiving: bool) -> u32 {
         if self.writer == NONE && forgiving { self.aborted } else { self.writer }
@@ -126,9 +126,10 @@ pub(crate) struct Txns<'a> {
     pub(crate) values: Interner,
     /// Keys to which one value was written twice, with the two transactions and the value.
     pub(crate) twice: HashMap<u32, (u32, u32, u32)>,
-    /// How many operations are no transactions and say something all the same, and the event of the first.
+    /// The number of relevant operations that were left out because they are not transactions, and the event of the
+    /// first.
     left_out: (usize, usize),
-    /// The events of those that may have written.
+    /// The events of the left-out operations that may have written.
     left_out_writes: Vec<usize>,
     mops: Vec<Mop>,
     /// The elements of all lists that were read, and where each list starts and the last ends.
@@ -138,15 +139,15 @@ pub(crate) struct Txns<'a> {
 }
 
 impl<'a> Txns<'a> {
-    /// Reads the transactions of the clients. Operations that are no transactions are left out: see [`Txns::of_all`]. A
-    /// transaction that is not acknowledged has only writes, but a cas has its read: if it took effect, that is what it
-    /// saw. The error names the event that is malformed, or says that the budget is spent.
+    /// Parses the clients' transactions. Other operations are left out: see [`Txns::of_all`]. Only the writes of an
+    /// unacknowledged transaction are kept, except that a cas keeps its read: if it took effect, it saw that value. The
+    /// error names the malformed event, or says that the budget is exhausted.
     pub(crate) fn parse(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
         parse::parse(history.canonical(), shape, budget)
     }
 
-    /// The verdict, or unknown where operations were left out: they may be wrong, or have written a value that was
-    /// read.
+    /// Makes the verdict unknown if left-out operations could change it: they may be invalid themselves, or may have
+    /// written a value that was read.
     pub(crate) fn of_all(&self, verdict: Verdict) -> Verdict {
         let (count, first) = self.left_out;
         let is_phantom = |anomaly: &Anomaly| anomaly.kind == "thin-air-read";
@@ -180,7 +181,7 @@ impl<'a> Txns<'a> {
         phantoms.all(|element| values.contains(&self.values.value(element.value)))
     }
 
-    /// What a transaction did, in order.
+    /// The micro-operations of a transaction, in order.
     #[inline]
     pub(crate) fn mops(&self, txn: u32) -> &[Mop] {
         let first = |txn: usize| self.list.get(txn).map_or(self.mops.len(), |txn| txn.first as usize);
@@ -193,9 +194,9 @@ impl<'a> Txns<'a> {
         &self.reads[self.lists[list as usize] as usize..self.lists[list as usize + 1] as usize]
     }
 
-    /// Which transactions committed: the acknowledged ones, and those of unknown outcome a write of which was read by
-    /// one that committed. No committed transaction read from the others, so leaving them out cannot change the
-    /// verdict. With `forgiving`, failed transactions count as of unknown outcome.
+    /// Which transactions committed: the acknowledged ones, and any with an unknown outcome whose write a committed
+    /// transaction read. No committed transaction read from the others, so leaving them out cannot change the verdict.
+    /// With `forgiving`, failed transactions are treated as having unknown outcomes.
     pub(crate) fn committed(&self, forgiving: bool) -> Vec<bool> {
         let mut committed: Vec<bool> = self.list.iter().map(|txn| txn.outcome == Outcome::Ok).collect();
         if !forgiving && self.list.iter().all(|txn| txn.outcome != Outcome::Unknown) {
@@ -229,7 +230,7 @@ impl<'a> Txns<'a> {
         }
         let mut shown_by = vec![NONE; self.list.len()];
         let mut open: Vec<u32> = Vec::new();
-        // Those among them first: then nobody else is needed for what they show themselves.
+        // Try the given transactions as readers first, so that no other is added if one of them suffices.
         let readers = txns.iter().copied().chain(0..self.list.len() as u32);
         for txn in readers.filter(|&txn| self.list[txn as usize].outcome == Outcome::Ok) {
             open.push(txn);
@@ -266,7 +267,8 @@ impl<'a> Txns<'a> {
         }
     }
 
-    /// The mops of a transaction, key by key, each in order. `scratch` is only there to be used again.
+    /// The micro-operations of a transaction, grouped by key and in order within each key. `scratch` is a reusable
+    /// buffer.
     pub(crate) fn by_key<'s>(
         &'s self,
         txn: u32,

@@ -1,4 +1,4 @@
-//! From the values of events to transactions, in one pass over their text.
+//! Parses event values into transactions, in one pass over their text.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use crate::model::{self, RawCall};
 use crate::operations::operation;
 use crate::{Budget, History, Process, Spent, Type};
 
-/// Transactions between two looks at the budget.
+/// The number of transactions between two budget checks.
 const ASK_EVERY: usize = 1024;
 
 /// Placeholder for a missing key; the leading space keeps it apart from JSON null.
@@ -64,17 +64,17 @@ struct Parser<'a> {
     index: Index,
     /// Whether the value of a single operation is `[key, value]`.
     keyed: bool,
-    /// For each key the transaction that wrote to it last, and what.
+    /// For each key, the last transaction that wrote to it and the element that it wrote.
     latest: Vec<(u32, u32)>,
-    /// The sessions that go on, by process, and how many there were.
+    /// The current session of each process, and the number of sessions so far.
     open: HashMap<u32, u32, FastBuild>,
     sessions: u32,
-    /// By key: who read the initial value, and who wrote it again.
+    /// For each key, the first transaction that read the initial value, and the last that wrote that value again.
     initials: HashMap<u32, u32, FastBuild>,
     again: HashMap<u32, (u32, u32), FastBuild>,
 }
 
-/// What an operation is.
+/// The form of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum What {
     /// A list of micro-operations.
@@ -115,7 +115,7 @@ impl Parser<'_> {
         read.ok_or_else(|| self.malformed(what, at))
     }
 
-    /// The session of an operation that ends so.
+    /// The session of a process's operation. An unknown outcome ends the session.
     fn session(&mut self, process: u32, outcome: Outcome) -> u32 {
         let session = *self.open.entry(process).or_insert_with(|| {
             self.sessions += 1;
@@ -127,7 +127,8 @@ impl Parser<'_> {
         session
     }
 
-    /// What carries no value says nothing, nor does what failed, nor a read that did not return.
+    /// Records an operation that is not a transaction. Ignores operations without a value, failed ones, and reads that
+    /// did not return.
     fn leave_out(&mut self, invoke: OpRef, complete: Option<OpRef>, outcome: Outcome) {
         let says = match outcome {
             Outcome::Failed => false,
@@ -159,7 +160,7 @@ impl Parser<'_> {
         single.map(What::Single).or_else(|| empty().then_some(What::Txn))
     }
 
-    /// Whether it is a micro-operation on the objects that are looked at.
+    /// Whether `mop` is a micro-operation for the shape being parsed.
     fn takes(&self, mop: Raw) -> bool {
         let Raw::Text(text) = mop else { return false };
         Scan::new(text).begin_mop().is_some_and(|does| does == Does::Read || does == self.writer())
@@ -227,7 +228,8 @@ impl Parser<'_> {
         Some(())
     }
 
-    /// One operation on a register. A delete writes null, the initial value, which nobody can tell from others.
+    /// Parses a single operation on a register. Rejects a delete, because its null is indistinguishable from the
+    /// initial value.
     fn single(
         &mut self,
         txn: u32,
@@ -274,7 +276,7 @@ impl Parser<'_> {
         }
     }
 
-    /// What a read of the initial value saw: that, unless its own transaction wrote it again.
+    /// The source of a read of the initial value: `NONE`, unless the reader itself wrote that value again.
     fn initial(&mut self, key: u32) -> u32 {
         let txn = self.txns.list.len() as u32 - 1;
         match self.again.get(&key) {
@@ -286,8 +288,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Why it is not known what some transaction read: somebody else wrote the initial value again, and may have
-    /// failed.
+    /// An error message if a read of the initial value is ambiguous, because a transaction that did not fail wrote that
+    /// value again.
     fn ambiguous(&self) -> Option<String> {
         let (key, reader, writer) = self.initials.iter().find_map(|(key, &reader)| {
             let &(writer, _) = self.again.get(key)?;
@@ -303,7 +305,7 @@ impl Parser<'_> {
         ))
     }
 
-    /// A write. That of null is none where it is the initial value of a register.
+    /// Records a write. Rejects a write of null if null is the register's initial value.
     fn write(&mut self, txn: u32, outcome: Outcome, key: u32, value: Raw) -> Option<()> {
         let again = self.txns.shape == Shape::Registers && self.is_initial(value);
         if again && value == Raw::Null {
@@ -383,7 +385,7 @@ impl Parser<'_> {
         format!("{}: expected {expected}, got {}", op.name(), op.value())
     }
 
-    /// Leases what is held by now.
+    /// Charges the current memory use to the budget.
     fn pay(&mut self) -> Result<(), Spent> {
         let txns = &self.txns;
         let bytes = txns.list.capacity() * size_of::<Txn>()

@@ -1,45 +1,46 @@
-//! From whom each read of registers came, one transaction after the other, and reads that no order of the transactions
-//! explains.
+//! Finds the writer of each register read, one transaction at a time, and detects reads that no order of the
+//! transactions explains.
 
 use super::{Mop, NONE, Txns};
 
 /// A read that is wrong by itself, under every model. `NONE` for an element is the initial value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misread {
-    /// A value that nobody wrote.
+    /// A value that was never written.
     ThinAir { txn: u32, element: u32 },
     /// A value that only a failed transaction wrote (G1a).
     Aborted { txn: u32, element: u32 },
     /// A value that its writer overwrote before it committed (G1b).
     Intermediate { txn: u32, element: u32 },
-    /// What the transaction itself wrote only later.
+    /// A value that the transaction itself wrote only later.
     Future { txn: u32, element: u32 },
     /// A read of `got`, after the transaction itself had written `expected` (`own`) or, unless reads need not be
     /// repeatable, read it.
     Internal { txn: u32, key: u32, expected: u32, got: u32, own: bool },
 }
 
-/// What a read tells.
+/// The result of resolving a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Told {
-    /// Nothing: it follows from what the transaction did before.
+    /// No new information: the transaction's earlier operations explain the read.
     Nothing,
-    /// This transaction wrote it; `NONE` for the initial value.
+    /// The transaction that wrote the value; `NONE` for the initial value.
     Source(u32),
-    /// It was written twice, so that nobody knows by whom.
+    /// The value was written twice, so its writer is ambiguous.
     Several,
     Wrong(Misread),
 }
 
-/// Goes through the micro-operations of one transaction after the other.
+/// Replays the micro-operations of transactions, one transaction at a time.
 #[derive(Debug)]
 pub(crate) struct Replay<'a> {
     txns: &'a Txns<'a>,
-    /// Whether failed transactions may have written what was read.
+    /// Whether a read may have seen a failed transaction's write.
     forgiving: bool,
-    /// Whether a transaction must read the same twice.
+    /// Whether repeated reads within a transaction must return the same value.
     repeatable: bool,
-    /// For each key the last transaction that touched it, what it then knew, and whether it wrote that.
+    /// For each key: the last transaction that accessed it, the version that it last read or wrote, and whether that
+    /// was a write.
     known: Vec<(u32, u32, bool)>,
 }
 
@@ -48,12 +49,12 @@ impl<'a> Replay<'a> {
         Replay { txns, forgiving, repeatable, known: vec![(NONE, NONE, false); txns.keys.len()] }
     }
 
-    /// Bytes that it takes.
+    /// The memory use in bytes.
     pub(crate) fn bytes(txns: &Txns) -> usize {
         txns.keys.len() * size_of::<(u32, u32, bool)>()
     }
 
-    /// What the next micro-operation of a transaction tells: a write nothing.
+    /// Resolves the next micro-operation of a transaction. A write yields [`Told::Nothing`].
     #[inline]
     pub(crate) fn step(&mut self, txn: u32, mop: Mop) -> Told {
         let known = &mut self.known[mop.key() as usize];

@@ -1,6 +1,6 @@
 //! The titles of anomalies of transactions.
 
-/// The kind of a cycle in plain words, with its name in the field:
+/// The kind of a cycle in plain words, followed by its standard name:
 /// `stale read across transactions (G-single-realtime)`.
 pub(crate) fn title(kind: &str) -> String {
     let (base, order) = match (kind.strip_suffix("-realtime"), kind.strip_suffix("-process")) {

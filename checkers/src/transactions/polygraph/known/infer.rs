@@ -1,10 +1,10 @@
-//! The edges that follow from what is known to come before a node.
+//! Infers edges from the known predecessors of a node.
 
 use super::{Known, Why};
 use crate::transactions::polygraph::PolygraphModel;
 
 impl Known<'_> {
-    /// Draws what follows from the past of `node`, which has grown in these sessions.
+    /// Adds the edges implied by the past of `node`, which has grown in the sessions `grown`.
     pub(super) fn infer(&mut self, node: u32, grown: &[u32]) {
         let Some(txn) = self.layout.txn(node) else { return };
         let layout = self.layout;
@@ -27,8 +27,8 @@ impl Known<'_> {
         }
     }
 
-    /// Where `txn` read a version and another that wrote the key came before the read, the other came before the
-    /// writer.
+    /// If `txn` read a version and another writer of that key precedes the read, that writer also precedes the
+    /// version's writer.
     fn infer_overwritten(&mut self, txn: u32, grown: &[u32]) {
         let (layout, problem) = (self.layout, self.problem);
         let begin = layout.begin(txn);
@@ -53,7 +53,8 @@ impl Known<'_> {
         }
     }
 
-    /// Where `txn` wrote a key after another had, those who read the other's version read before `txn` committed.
+    /// If `txn` wrote a key after another transaction did, the readers of the earlier version read before `txn`
+    /// committed.
     fn infer_unread(&mut self, txn: u32, node: u32, grown: &[u32]) {
         let (layout, problem) = (self.layout, self.problem);
         let commit = layout.commit(txn);
@@ -88,7 +89,7 @@ impl Known<'_> {
                 if own || grown.binary_search(&lane.session).is_err() {
                     continue;
                 }
-                // A snapshot is one less than its commit.
+                // A transaction's snapshot is numbered one less than its commit.
                 let limit = self.row(layout.commit(txn), lane.session) + 1;
                 if let Some(other) = problem.written.last(lane, limit / 2) {
                     let writer = problem.versions[other as usize].txn;

@@ -1,11 +1,11 @@
-//! The known graph: edges that every order must keep, and its growth by whatever it implies.
+//! The known graph: the edges that every valid order must respect, extended with the edges that they imply.
 //!
 //! Each session is a chain, so reachability is one number for each node and session: how far into the session the past
 //! of the node reaches. That takes O(nodes × sessions) memory, and an edge is followed in O(sessions).
 //!
-//! An edge is implied where the other order of two writers of a key would close a cycle (the pruning of Tan et al.,
-//! *Cobra*, OSDI 2020, and Huang et al., *PolySI*, VLDB 2023). Along a session it is enough to look at the last such
-//! writer, so that no pair of writers is ever written down.
+//! An edge is implied if the opposite order of two writers of a key would close a cycle (the pruning of Tan et al.,
+//! *Cobra*, OSDI 2020, and Huang et al., *PolySI*, VLDB 2023). Within each session it is enough to consider the last
+//! such writer, so pairs of writers are never enumerated.
 
 mod infer;
 
@@ -18,7 +18,7 @@ use crate::intern::FastBuild;
 use crate::transactions::txn::NONE;
 use crate::{Budget, Lease, Spent};
 
-/// Steps between two looks at the budget.
+/// The number of steps between two budget checks.
 const ASK_EVERY: u32 = 1 << 14;
 
 /// Why one event comes before another.
@@ -26,17 +26,17 @@ const ASK_EVERY: u32 = 1 << 14;
 pub(super) enum Why {
     /// A transaction begins before it commits.
     Own,
-    /// The same session, or the initial versions.
+    /// Session order, or the initial versions preceding a session.
     Session,
-    /// The read saw the other's version.
+    /// This read of `to` saw the version that `from` wrote.
     Read(u32),
-    /// It had completed before the other began.
+    /// `from` completed before `to` began.
     RealTime,
-    /// Goes on from an auxiliary node; the edge before tells why.
+    /// Continues a path from an auxiliary node. The preceding edge gives the reason.
     Link,
     /// The read saw the version of `to`, and `from` wrote that key and came before the read.
     Overwritten(u32),
-    /// The read saw the version before which `to` could not have been written.
+    /// This read of `from` saw a version that `to` is known to have overwritten.
     Unread(u32),
     /// Both wrote that version's key, and `from` began before `to` committed.
     Overlap(u32),
@@ -47,15 +47,15 @@ pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) why: Why,
-    /// The edge into `to` that was drawn before this one, or `NONE`.
+    /// The previously added edge into `to`, or `NONE`.
     next: u32,
 }
 
-/// Which nodes a transaction has: one for all of it, or one for its snapshot and one for its commit.
+/// Maps transactions to nodes: either one node each, or one for the snapshot and one for the commit.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Layout {
     pub(super) split: bool,
-    /// Nodes of transactions; those from here on are auxiliary.
+    /// The number of transaction nodes. Nodes from this number on are auxiliary.
     pub(super) nodes: u32,
 }
 
@@ -65,12 +65,12 @@ impl Layout {
         Layout { split, nodes: txns as u32 * if split { 2 } else { 1 } }
     }
 
-    /// When it reads.
+    /// The node at which a transaction reads.
     pub(super) fn begin(self, txn: u32) -> u32 {
         if self.split { 2 * txn } else { txn }
     }
 
-    /// When it writes.
+    /// The node at which a transaction writes.
     pub(super) fn commit(self, txn: u32) -> u32 {
         if self.split { 2 * txn + 1 } else { txn }
     }
@@ -87,21 +87,22 @@ pub(super) struct Known<'a> {
     pub(super) model: PolygraphModel,
     pub(super) layout: Layout,
     pub(super) edges: Vec<Edge>,
-    /// All nodes, each after those before it, once [`grow`](Known::grow) has found no cycle.
+    /// All nodes in topological order, once [`grow`](Known::grow) has found no cycle.
     pub(super) order: Vec<u32>,
-    /// Edges and reads that were looked at.
+    /// The number of edges and reads examined.
     pub(super) steps: u64,
     last_in: Vec<u32>,
     /// When each node was recorded.
     recorded: Vec<u32>,
     sessions: usize,
-    /// Whether to draw what is implied.
+    /// Whether to add implied edges.
     implies: bool,
     /// For each node, for each session: twice the number of transactions that it comes after, less one if it comes only
     /// after the snapshot of the last.
     rows: Vec<u32>,
     dirty: Vec<bool>,
-    /// How far into a session the edges reach that a node has not taken over yet.
+    /// For each node and session, how far into the session the newly added edges reach that `rows` does not yet
+    /// reflect.
     drawn: HashMap<(u32, u32), u32, FastBuild>,
 }
 
@@ -152,7 +153,7 @@ impl<'a> Known<'a> {
         Ok(known)
     }
 
-    /// Bytes that it takes with as many edges as it has.
+    /// The memory use in bytes, for the current number of edges.
     pub(super) fn bytes(&self) -> usize {
         let nodes = self.last_in.len();
         self.edges.capacity() * size_of::<Edge>() + nodes * (4 * self.sessions + 32)
@@ -164,7 +165,7 @@ impl<'a> Known<'a> {
         self.last_in[to as usize] = edge;
     }
 
-    /// Draws an edge from a node of a transaction, unless it is known.
+    /// Adds an edge from a transaction's node, unless it is already implied.
     fn draw_new(&mut self, from: u32, to: u32, why: Why) {
         let Some((session, number)) = self.number(from) else { return };
         if self.row(to, session) >= number {
@@ -253,12 +254,12 @@ impl<'a> Known<'a> {
         Some((self.problem.session(txn), number))
     }
 
-    /// Whether it is known that `from`, which is no auxiliary node, comes before `to` or is it.
+    /// Whether `from`, which must not be auxiliary, is known to precede or equal `to`.
     pub(super) fn reaches(&self, from: u32, to: u32) -> bool {
         self.number(from).is_some_and(|(session, number)| self.row(to, session) >= number)
     }
 
-    /// Whether all that is known to come before `node` is among the first so many events of each session.
+    /// Whether all known predecessors of `node` in other sessions are among the first `done[session]` events.
     pub(super) fn ready(&self, node: u32, done: &[u32]) -> bool {
         let start = node as usize * self.sessions;
         let own = self.number(node).map_or(NONE, |(session, _)| session);
@@ -274,13 +275,13 @@ impl<'a> Known<'a> {
         self.recorded[node as usize]
     }
 
-    /// Draws all edges that are implied. False if there is a cycle.
+    /// Adds all implied edges. Returns `false` if there is a cycle.
     pub(super) fn grow(&mut self, budget: &Budget) -> Result<bool, Spent> {
         self.implies = true;
         self.carry(budget)
     }
 
-    /// Finds out what comes before what, and no more. False if there is a cycle.
+    /// Computes reachability, without inferring edges unless `implies` is set. Returns `false` if there is a cycle.
     pub(super) fn carry(&mut self, budget: &Budget) -> Result<bool, Spent> {
         let mut lease = budget.lease(self.bytes())?;
         self.rows = vec![0; self.nodes() * self.sessions];
@@ -296,8 +297,8 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Finds an order of all nodes, as near as may be to that in which they were recorded. False if there is a cycle;
-    /// then the order ends before it.
+    /// Sorts the nodes topologically, as close as possible to their recorded order. Returns `false` if there is a
+    /// cycle, in which case the order ends before it.
     fn sort(&mut self, budget: &Budget) -> Result<bool, Spent> {
         let nodes = self.nodes();
         let mut waiting = vec![0u32; nodes];
@@ -335,7 +336,8 @@ impl<'a> Known<'a> {
         Ok(self.order.len() == nodes)
     }
 
-    /// Carries the past of each node on, in order, and draws what that implies. True if it must be done again.
+    /// Propagates each node's past in topological order, and adds the implied edges. Returns whether another sweep is
+    /// needed.
     fn sweep(&mut self, budget: &Budget, lease: &mut Lease) -> Result<bool, Spent> {
         let order = std::mem::take(&mut self.order);
         let mut place = vec![0u32; order.len()];
@@ -368,7 +370,8 @@ impl<'a> Known<'a> {
         Ok(again)
     }
 
-    /// Takes over the past of those before `node`; the sessions of which it then knows more are `grown`. False if none.
+    /// Merges the pasts of the predecessors of `node` into its own, and lists in `grown` the sessions in which it grew.
+    /// Returns `false` if there are none.
     fn refresh(&mut self, node: u32, changed: &[bool], grown: &mut Vec<u32>) -> bool {
         let edges = &self.edges;
         let mut at = self.last_in[node as usize];

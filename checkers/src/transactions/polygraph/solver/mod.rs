@@ -1,14 +1,14 @@
-//! Orders the writers of a key where the known graph leaves it open: a search with learning, over a graph without
-//! cycles.
+//! Orders the writers of each key where the known graph does not: a search with clause learning that keeps the graph
+//! acyclic.
 //!
-//! A literal says that of two transactions that wrote the same keys, the one comes before the other; then so do those
-//! who read its versions. The search keeps an order of all events ([`Order`]) that follows all edges so far and looks
-//! for a version that was overwritten before it was read. Only such a pair becomes a variable. So a history whose
-//! recorded order explains it takes no decision at all, and no list of all pairs is ever made.
+//! A literal orders two transactions that wrote a common key: the first precedes the second, and so do the readers of
+//! the first's versions. The search maintains an order of all events ([`Order`]) that respects all edges so far, and
+//! looks for a version that is overwritten before it is read. Only such a pair of writers becomes a variable. So a
+//! history that its recorded order explains needs no decisions, and the pairs are never enumerated.
 //!
-//! A cycle is a clause: not all of its literals. What is learned from a conflict is that of the first unique
-//! implication point (Marques-Silva and Sakallah, *GRASP*, 1996), with two watched literals a clause (Moskewicz et al.,
-//! *Chaff*, 2001).
+//! Each cycle yields a clause that forbids the combination of its literals. Conflicts are analysed to the first unique
+//! implication point (Marques-Silva and Sakallah, *GRASP*, 1996), and each clause has two watched literals (Moskewicz
+//! et al., *Chaff*, 2001).
 
 mod violations;
 
@@ -24,14 +24,14 @@ use crate::{Budget, Lease, Spent};
 
 /// A tag with this bit is a literal.
 pub(super) const LITERAL: u32 = 1 << 31;
-/// A tag with this bit is a read of what the end of the edge is known to have overwritten. Others are edges of the
-/// known graph.
+/// A tag with this bit is a read of a version that the edge's target is known to have overwritten. Tags with neither
+/// bit are edges of the known graph.
 pub(super) const READ: u32 = 1 << 30;
 
-/// Edges between two looks at the budget.
+/// The number of edges between two budget checks.
 const ASK_EVERY: u32 = 1 << 14;
 
-/// Edges (from, to, tag) that close a circle.
+/// The edges of a cycle, as `(from, to, tag)`.
 pub(super) type Cycle = Vec<(u32, u32, u32)>;
 
 /// How a search ended.
@@ -39,7 +39,7 @@ pub(super) type Cycle = Vec<(u32, u32, u32)>;
 pub(super) enum Found {
     /// This order of all nodes explains every read.
     Order,
-    /// There is none. Each of these cycles rules out some choice, and all of them together every choice.
+    /// There is no order. Each of these cycles rules out some choices, and together they rule out all.
     Nothing(Vec<Cycle>),
     /// The cap on steps was reached.
     Capped,
@@ -50,12 +50,12 @@ pub(super) struct Solver<'a> {
     problem: &'a Problem,
     layout: Layout,
     order: Order,
-    /// The versions of each key that has several writers, in the order of their commits when they were last looked at.
+    /// The versions of each key that has several writers, in commit order as of the last check.
     contended: Vec<Vec<u32>>,
-    /// Keys that are to be looked at, and whether a key is among them.
+    /// The queue of keys to check, and whether each key is in it.
     open: VecDeque<u32>,
     is_open: Vec<bool>,
-    /// The key that is being looked at, and how far.
+    /// The key being checked, and the position reached.
     current: Option<(u32, usize)>,
     numbers: HashMap<(u32, u32), u32, FastBuild>,
     /// The two transactions of each variable, ascending.
@@ -78,7 +78,7 @@ pub(super) struct Solver<'a> {
 }
 
 impl<'a> Solver<'a> {
-    /// A search that goes on from a known graph without cycles.
+    /// Creates a search that starts from an acyclic known graph.
     pub(super) fn new(known: &'a Known<'a>, budget: &Budget) -> Result<Solver<'a>, Spent> {
         let problem = known.problem;
         let mut order = Order::new(&known.order);
@@ -88,8 +88,8 @@ impl<'a> Solver<'a> {
             }
             order.insert(edge.from, edge.to, tag).expect("the known graph has no cycle");
         }
-        // One lane is that of the initial version. Reads of a key with one more bind others only where the order of all
-        // writes is not the order of all events.
+        // One lane belongs to the initial version. A key with only one more lane matters only under parallel snapshot
+        // isolation, where the order of writes is not an order of all events.
         let few = if known.model == PolygraphModel::ParallelSnapshotIsolation { 1 } else { 2 };
         let written = &problem.written;
         let contended = written.keys.iter().map(|lanes| {
@@ -127,12 +127,12 @@ impl<'a> Solver<'a> {
         })
     }
 
-    /// Bytes that a search from this graph takes at first.
+    /// The initial memory use of a search on this graph, in bytes.
     pub(super) fn bytes(known: &Known) -> usize {
         Order::bytes(known.nodes(), known.edges.len()) + 4 * known.problem.versions.len()
     }
 
-    /// Steps so far: edges and literals that were looked at.
+    /// The steps so far: edges and literals examined.
     pub(super) fn steps(&self) -> u64 {
         self.steps + self.order.steps
     }
@@ -141,7 +141,7 @@ impl<'a> Solver<'a> {
         self.known.model == PolygraphModel::ParallelSnapshotIsolation
     }
 
-    /// Searches until it knows, or for so many steps.
+    /// Searches until there is an answer, or for `cap` steps.
     pub(super) fn search(&mut self, cap: u64, budget: &Budget, lease: &mut Lease) -> Result<Found, Spent> {
         let base = Solver::bytes(self.known);
         let stop = self.steps().saturating_add(cap);
@@ -175,7 +175,7 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Bytes beyond those at first.
+    /// The bytes used beyond the initial memory.
     fn grown(&self) -> usize {
         80 * self.pairs.len() + self.learned_bytes + 40 * (self.order.edges() - self.known.edges.len())
     }
@@ -214,7 +214,7 @@ impl<'a> Solver<'a> {
         self.marks.len() as u32
     }
 
-    /// Assumes of two transactions what the order says.
+    /// Makes a decision: assumes that the two transactions commit in their current order.
     fn decide(&mut self, a: u32, b: u32) {
         let place = |txn| self.order.place(self.layout.commit(txn));
         let (first, second) = if place(a) < place(b) { (a, b) } else { (b, a) };
@@ -250,8 +250,8 @@ impl<'a> Solver<'a> {
         self.marks.truncate(level as usize);
     }
 
-    /// Draws the edges of all literals and assigns what the clauses then leave no choice in. A clause of which no
-    /// literal is left, if it comes to that.
+    /// Adds the edges of all assigned literals and performs unit propagation. Returns a falsified clause if there is a
+    /// conflict.
     fn propagate(&mut self) -> Option<Vec<u32>> {
         while let Some(&literal) = self.trail.get(self.head) {
             self.head += 1;
@@ -265,7 +265,7 @@ impl<'a> Solver<'a> {
         None
     }
 
-    /// Draws the edges that a literal stands for.
+    /// Adds the edges that a literal implies.
     fn enact(&mut self, literal: u32) -> Result<(), Cycle> {
         let (a, b) = self.pair(literal);
         let (layout, problem, tag) = (self.layout, self.problem, literal | LITERAL);
@@ -318,8 +318,8 @@ impl<'a> Solver<'a> {
         conflict
     }
 
-    /// Learns from a clause of which no literal is left, and goes back to where that would have helped. False if
-    /// nothing would.
+    /// Learns a clause from a conflict and backjumps. Returns `false` if the conflict is at level 0, so that there is
+    /// no solution.
     fn learn(&mut self, conflict: Vec<u32>) -> bool {
         let level_of = |solver: &Solver, literal: &u32| solver.levels[(literal / 2) as usize];
         let level = conflict.iter().map(|literal| level_of(self, literal)).max().unwrap_or(0);
@@ -384,7 +384,7 @@ impl<'a> Solver<'a> {
         clause
     }
 
-    /// Starts again with all of these cycles ruled out. False if there is nothing left.
+    /// Restarts with all of these cycles ruled out. Returns `false` if no solution remains.
     fn learn_all(&mut self, cycles: Vec<Cycle>) -> bool {
         self.backtrack(0);
         for cycle in cycles {
@@ -404,7 +404,7 @@ impl<'a> Solver<'a> {
     }
 }
 
-/// Not all of the literals of a cycle.
+/// The clause that forbids a cycle: at least one of its literals is false.
 fn clause(cycle: &Cycle) -> Vec<u32> {
     let literals = cycle.iter().filter(|edge| edge.2 & LITERAL != 0);
     let mut clause: Vec<u32> = literals.map(|edge| (edge.2 & !LITERAL) ^ 1).collect();

@@ -5,7 +5,7 @@ use crate::transactions::polygraph::PolygraphModel;
 use crate::transactions::polygraph::problem::INIT;
 
 impl Solver<'_> {
-    /// Two transactions about which the order is wrong, or says what is not yet decided.
+    /// Finds two transactions whose current order causes a violation, or has not been decided yet.
     pub(super) fn violation(&mut self) -> Option<(u32, u32)> {
         for node in std::mem::take(&mut self.order.moved) {
             let Some(txn) = self.layout.txn(node) else { continue };
@@ -30,7 +30,7 @@ impl Solver<'_> {
         }
     }
 
-    /// The keys that a transaction wrote or read are to be looked at.
+    /// Queues the keys that a transaction wrote or read for checking.
     pub(super) fn touch(&mut self, txn: u32) {
         let problem = self.problem;
         let written = problem.entries[txn as usize].writes.clone();
@@ -44,8 +44,8 @@ impl Solver<'_> {
         }
     }
 
-    /// Puts the versions of a key in order from `at` on, as far as the first two that are wrong: where, and their
-    /// writers.
+    /// Sorts the versions of a key from `at` on, stopping at the first adjacent pair with a violation. Returns its
+    /// position and its writers.
     fn walk(&mut self, versions: &mut [u32], mut at: usize) -> Option<(usize, (u32, u32))> {
         let txn = |version: u32| self.problem.versions[version as usize].txn;
         let place = |version: u32| self.order.place(self.layout.commit(txn(version)));
@@ -74,7 +74,7 @@ impl Solver<'_> {
         found
     }
 
-    /// Whether `b`, which wrote the next version, may not stand where it does.
+    /// Whether `b`, which wrote the version after that of `a`, is in an invalid position.
     fn violated(&self, version: u32, a: u32, b: u32) -> bool {
         let (layout, problem) = (self.layout, self.problem);
         if self.parallel() {
@@ -90,8 +90,8 @@ impl Solver<'_> {
             })
     }
 
-    /// For parallel snapshot isolation, where all writers of a key are in order: the cycles of a read and a way to it
-    /// from whoever overwrote what it saw.
+    /// For parallel snapshot isolation, once all writers of each key are ordered: finds the cycles formed by a read and
+    /// a path to it from the transaction that overwrote the version it saw.
     pub(super) fn torn(&mut self) -> Vec<Cycle> {
         let pasts = self.pasts();
         let sessions = self.problem.sessions.len();
