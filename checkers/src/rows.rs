@@ -55,7 +55,7 @@ impl<'a> Rows<'a> {
         self.free.push(row);
     }
 
-    /// Makes room for `width` columns in every row.
+    /// Widens every row to `width` columns.
     pub(crate) fn widen(&mut self, width: usize) -> Result<(), Spent> {
         self.width = width;
         if width <= self.stride {

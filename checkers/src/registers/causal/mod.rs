@@ -264,7 +264,7 @@ impl Causal {
         };
         let mut ops = kv.with_sources(&explain::ops(kv, pattern));
         if !fails(&ops) {
-            // What a session must have seen may follow from reads that the cycle does not show.
+            // The order that a session must have seen may follow from reads that the cycle does not show.
             let session = explain::session(kv, pattern);
             ops = kv.with_sources(&explain::past(kv, session));
             if ops.len() > 20 * TRIED || !fails(&ops) {
