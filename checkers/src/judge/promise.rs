@@ -86,7 +86,7 @@ impl Checker for Promised {
         match self.model.checker(&facts) {
             Ok(entry) => (entry.build)(&facts).check_within(history, budget),
             Err(why) if self.alone => Verdict::unknown(self.name(), why),
-            Err(_) => Verdict::valid(self.name(), "says nothing of these operations"),
+            Err(_) => Verdict::valid(self.name(), "does not apply to these operations"),
         }
     }
 }

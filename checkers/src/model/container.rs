@@ -76,7 +76,7 @@ impl<'a> ContainerOp<Raw<'a>> {
 }
 
 /// The error for an attempt to insert null.
-const NO_NULL: &str = "null cannot be inserted: as a result it says that there was nothing";
+const NO_NULL: &str = "null cannot be inserted: a null result means that the collection is empty";
 
 impl Operation for ContainerOp<Symbol> {
     fn decode(call: &RawCall<'_>, values: &mut Values) -> Result<Option<Self>, String> {

@@ -62,7 +62,7 @@ impl Operation for SemaphoreOp {
     fn decode(call: &RawCall<'_>, _values: &mut Values) -> Result<Option<SemaphoreOp>, String> {
         let permits = match call.input {
             Raw::Null => 1,
-            Raw::Int(n) => u32::try_from(n).map_err(|_| format!("a semaphore has no {n} permits"))?,
+            Raw::Int(n) => u32::try_from(n).map_err(|_| format!("{n} is not a valid number of permits"))?,
             other => return Err(format!("a semaphore counts permits, not {}", other.to_value())),
         };
         let op = match call.f {

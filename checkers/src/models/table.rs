@@ -201,7 +201,7 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "causal-cerone",
         &[],
-        "Elle's causal consistency: as causal, but the order of a session counts for nothing",
+        "Elle's causal consistency: like causal, but session order is ignored",
         &["append-causal-cerone", "rw-register-causal-cerone"],
     ),
     model(

@@ -181,7 +181,7 @@ impl Registers<'_> {
                 Some((old, new)) => (number(old), number(new)),
                 None => {
                     return Err(Stop::Unfit(format!(
-                        "{}: {} has the value {}, which is no [old, new]",
+                        "{}: {} has the value {}, which is not [old, new]",
                         invocation.name(),
                         call.f,
                         invocation.value()

@@ -54,14 +54,14 @@ pub(crate) fn named(name: &str) -> Option<&'static CheckerEntry> {
 const OTHERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "stats",
-        about: "every kind of operation succeeds now and then",
+        about: "every kind of operation succeeds at least once",
         order: Order::Any,
         on: Object::Single,
         build: |_| Box::new(Stats),
     },
     CheckerEntry {
         name: "errors",
-        about: "which errors there were, how often, with an example of each",
+        about: "lists the errors, with a count and an example of each",
         order: Order::Any,
         on: Object::Single,
         build: |_| Box::new(UnhandledErrors),

@@ -117,7 +117,7 @@ impl Explainer<'_> {
             }
             _ => "nothing is decided".to_owned(),
         };
-        format!("{}: {why}, or test fewer operations a key; {decided}", subject(part))
+        format!("{}: {why}, or test fewer operations per key; {decided}", subject(part))
     }
 
     /// The number of events before the first return that is undecided, or that no order gets past.

@@ -192,7 +192,7 @@ impl<M: Model> Linearizable<M> {
         let model = Begun { model: &self.model, initial: given };
         let initial = given.cloned().unwrap_or_default();
         if given.is_some() && self.model.starting_at(&initial).is_none() {
-            return Verdict::unknown(&self.name, format!("this object cannot hold {initial} at first"));
+            return Verdict::unknown(&self.name, format!("this object cannot start with {initial}"));
         }
         let nothing =
             |limit: &dyn fmt::Display| Verdict::unknown(&self.name, format!("{limit}; nothing is decided"));
@@ -234,7 +234,7 @@ impl<M: Model> Linearizable<M> {
             return nothing(&"the history is not known to be linearizable");
         }
         let Ok(_pairs) = budget.lease(history.len() * size_of::<u32>()) else {
-            return nothing(&"no memory is left to say what was found");
+            return nothing(&"no memory is left to explain the result");
         };
         let pairs = history.pairs();
         let explainer =

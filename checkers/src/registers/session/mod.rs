@@ -84,14 +84,14 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     },
     CheckerEntry {
         name: "monotonic-writes",
-        about: "who sees a write to a register sees the earlier writes of its session",
+        about: "a session that sees a write to a register also sees the writer's earlier writes",
         order: Order::Sessions,
         on: Object::Single,
         build: |_| Box::new(Session::new(&[Guarantee::MonotonicWrites])),
     },
     CheckerEntry {
         name: "writes-follow-reads",
-        about: "who sees a write to a register sees what its session had read before it",
+        about: "a session that sees a write to a register also sees what the writer had read before",
         order: Order::Sessions,
         on: Object::Single,
         build: |_| Box::new(Session::new(&[Guarantee::WritesFollowReads])),

@@ -167,7 +167,7 @@ impl Append {
                 "not complete",
                 format!(
                     "nobody read what several transactions appended to {}, so that their order is not known: nothing \
-                     was found that is wrong in all of them",
+                     was found that is wrong in every possible order",
 plain(txns.object(key))
                 ),
             ),

@@ -42,8 +42,8 @@ pub(super) fn stand_alone(
             }
             None => {
                 let why = match budget.ask() {
-                    Ok(()) => "what others read tells the order of the versions".to_owned(),
-                    Err(spent) => format!("those who tell the order of the versions were not found: {spent}"),
+                    Ok(()) => "the version order follows from other transactions' reads".to_owned(),
+                    Err(spent) => format!("the search for the others stopped: {spent}"),
                 };
                 anomaly.steps.push(format!("these transactions alone do not show it; {why}"));
             }

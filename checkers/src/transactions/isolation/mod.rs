@@ -202,7 +202,7 @@ impl Isolation {
             if info.misreads.is_empty() && info.ambiguous.is_none() && matches!(finding, Finding::Order) {
                 let advice = format!(
                     "had the failed transactions whose writes were read been recorded as info, the history \
-                     would be {}: check whether the client may call a transaction failed that is not",
+                     would be {}: check whether the client can report a committed transaction as failed",
                     self.level.title()
                 );
                 anomalies.iter_mut().for_each(|anomaly| anomaly.steps.push(advice.clone()));

@@ -162,8 +162,8 @@ impl<'a> Txns<'a> {
         let (were, of) =
             if count == 1 { ("operation was", "") } else { ("operations were", " the first of them") };
         let reason = format!(
-            "{count} {were} left out,{of} {} ({} {}), which is no transaction over {what}; nothing else is wrong \
-             with the {} transactions that there are",
+            "{count} {were} left out,{of} {} ({} {}), which is not a transaction over {what}; nothing else is \
+             wrong with the {} transactions",
             first.name(),
             first.f(),
             first.value(),

@@ -17,7 +17,7 @@ const ASK_EVERY: usize = 1024;
 const NAMELESS: Raw<'static> = Raw::Text(b" null");
 
 pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
-    let spent = |spent: Spent| format!("the transactions are not read yet: {spent}");
+    let spent = |spent: Spent| format!("the transactions could not be parsed: {spent}");
     let pairs = history.pairs();
     let keying = history.keying();
     if let Some(clash) = keying.clash(history).filter(|_| shape == Shape::Registers) {
@@ -297,8 +297,8 @@ impl Parser<'_> {
         })?;
         let (list, initial) = (&self.txns.list, self.txns.history.initial()?);
         Some(format!(
-            "event {} read {initial} of {}, which event {} wrote to it, so that nobody knows which it saw: \
-             give every write a value of its own, other than the initial one",
+            "event {} read {initial} of {}, which event {} wrote to it, so the source of the read is ambiguous: \
+             give every write a unique value that differs from the initial one",
             list[reader as usize].event(),
             self.txns.object(key),
             list[writer as usize].invoke
@@ -375,12 +375,10 @@ impl Parser<'_> {
                 r#"a list of ["w", key, value] and ["r", key, value or null], where no null is written"#
             }
             (What::Single(Kind::Delete), _) => {
-                "no delete, for it writes null, which is the initial value and no value of its own"
+                "no delete (a delete writes null, which cannot be distinguished from the initial value)"
             }
-            (What::Single(Kind::Cas), _) => {
-                "the old value and the new, which is not null, of a key if reads have one"
-            }
-            _ => "a value, which is not null if it is written, of a key if others have one",
+            (What::Single(Kind::Cas), _) => "[old, new] where new is not null, with a key if reads have keys",
+            _ => "a value (not null for a write), with a key if other operations have keys",
         };
         format!("{}: expected {expected}, got {}", op.name(), op.value())
     }
