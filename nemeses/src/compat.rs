@@ -1,4 +1,4 @@
-//! Types of the first release that could not grow, because they are exhaustive. They forward to today's.
+//! Exhaustive types of the first release, which cannot gain variants. They forward to the current types.
 #![expect(deprecated, missing_docs)]
 
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Excuses from the fault journal: data that was damaged for good, and processes that were right to stop.
+//! Finds in the fault journal the faults that explain a failure: permanent data damage, and justified crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,12 +7,12 @@ use squall_history::{Crash, FaultEvent, Phase, Receipt, node_names};
 
 use crate::faults::{Act, DiskProfile, FilesArgs};
 
-/// The nodes whose data was damaged for good, and how, as in "its files were damaged": a system may be right not to
-/// start on it.
+/// The nodes whose data was permanently damaged, each with a reason such as "its files were damaged". A system may be
+/// right to refuse to start on such data.
 ///
-/// That is what `files` does, and a power failure where an fsync had failed before: what that should have saved is
-/// lost, whatever later ones say (see [`DiskProfile::eio_fsync`]). What was merely not fsynced is no damage. A replaced
-/// node begins anew.
+/// The `files` fault causes such damage, and so does a power failure after a failed fsync: the data of that fsync is
+/// lost even if later fsyncs succeed (see [`DiskProfile::eio_fsync`]). Losing data that was never fsynced does not
+/// count as damage. Replacing a node clears its damage.
 pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     let (mut damaged, mut unsaved) = (BTreeMap::new(), BTreeSet::new());
     for event in journal.iter().filter(|event| event.phase == Phase::Injected) {
@@ -59,8 +59,8 @@ fn fails(profile: &DiskProfile) -> bool {
     profile.eio_fsync + profile.eio_write + profile.eio_read > 0.0 || profile.room_mib.is_some()
 }
 
-/// What to say of a run in which nodes silently forgot what they had saved, if so many did that two majorities need no
-/// longer have a node in common that remembers: no system that counts on majorities survives that.
+/// A note for a run in which so many nodes silently lost saved data that two majorities may no longer share an intact
+/// node. No system that relies on majorities survives that. `None` if fewer nodes lost data.
 pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     let mut forgetful: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for event in journal {
@@ -81,7 +81,7 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     }
     forgetful.retain(|_, nodes| !nodes.is_empty());
     let all: BTreeSet<&str> = forgetful.values().flatten().copied().collect();
-    // Two majorities have at least so many nodes in common.
+    // The minimum number of nodes that any two majorities share.
     let shared = 2 * (nodes / 2 + 1) - nodes;
     (all.len() >= shared && !all.is_empty()).then(|| {
         let faults: Vec<&str> = forgetful.keys().copied().collect();
@@ -131,7 +131,7 @@ pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
         };
         let ended_ns = before.iter().find(end).map(|event| event.time_ns);
         let is_reason = match intent.fault.as_str() {
-            // An I/O error is a reason to stop, not to follow a bad pointer.
+            // An I/O error justifies an exit, but not a segmentation fault.
             "disk" => crash.signal.as_deref() != Some("SIGSEGV"),
             // The damage may be noticed before its receipt is written.
             "files" => ended_ns.is_none(),
@@ -152,13 +152,13 @@ fn disk_profile(journal: &[FaultEvent], event: &FaultEvent) -> Option<DiskProfil
     arguments(journal, event).and_then(|args| DiskProfile::deserialize(&args["profile"]).ok())
 }
 
-/// The arguments of a fault stand in its intent.
+/// The arguments of a fault, which are recorded in its intent event.
 fn arguments<'a>(journal: &'a [FaultEvent], event: &FaultEvent) -> Option<&'a serde_json::Value> {
     let intent = |other: &&FaultEvent| other.id == event.id && other.phase == Phase::Intent;
     journal.iter().find(intent).map(|intent| &intent.args)
 }
 
-/// Whether that was measured on the node.
+/// Whether the event's receipt has a non-zero measurement named `what` for the node.
 fn has(event: &FaultEvent, node: &str, what: &str) -> bool {
     let measured = |receipt: &Receipt| receipt.measured.get(node)?.get(what).cloned();
     event.receipt.as_ref().and_then(measured).is_some_and(|measured| measured != 0)

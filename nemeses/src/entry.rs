@@ -12,35 +12,35 @@ use crate::injection::{Injection, nothing};
 use crate::nemesis::Nemesis;
 use crate::nodes::NodeChoice;
 
-/// A name and what it means.
+/// A name and its description.
 pub type Named = (&'static str, &'static str);
 
 /// Draws the value of an injection.
 pub type Draw = Box<dyn Fn(&mut ChaCha8Rng) -> Value + Send + Sync>;
 
-/// A nemesis that `-n` knows.
+/// A nemesis that can be selected with `-n`.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
     /// Its name.
     pub name: &'static str,
-    /// What it does, in a sentence.
+    /// A one-sentence description.
     pub about: &'static str,
-    /// The operations that inject and heal, as they stand in a history.
+    /// The names of the operations that inject and heal the fault, as they appear in a history.
     pub ops: (&'static str, &'static str),
-    /// What may follow its name and a colon; without it, each injection chooses at random.
+    /// The parameters that may follow the name and a colon. Without a parameter, each injection chooses at random.
     pub parameters: &'static [Named],
-    /// What its receipts prove.
+    /// The effect that its receipts prove.
     pub receipt: &'static str,
     /// The mechanism, per environment if it differs.
     pub mechanism: &'static str,
-    /// What ends it.
+    /// How the fault is healed.
     pub heals: &'static str,
-    /// Builds its package from the text after the colon; `None` breaks nothing.
+    /// Builds the package from the text after the colon. Returns `None` if no fault is to be injected.
     pub build: fn(Option<&str>, &Setting) -> Result<Option<Package>>,
 }
 
 impl Entry {
-    /// A nemesis of one's own, which takes no parameter.
+    /// A custom nemesis that takes no parameter.
     pub const fn new(
         name: &'static str,
         about: &'static str,
@@ -50,8 +50,8 @@ impl Entry {
         Entry { name, about, ops: ("", ""), parameters: &[], receipt, mechanism, heals, build }
     }
 
-    /// Builds its package from what follows its name. One that takes no parameter takes nodes all the same, as the
-    /// value of its injections.
+    /// Builds the package from the text after the name. A nemesis without parameters still accepts a choice of nodes,
+    /// which becomes the value of its injections.
     pub(crate) fn package(&self, parameter: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
         let Some(nodes) = parameter.filter(|_| self.parameters.is_empty()) else {
             return (self.build)(parameter, setting);
@@ -61,39 +61,39 @@ impl Entry {
         Ok(package.map(|package| Package { draw, ..package }))
     }
 
-    /// Its row in a table of faults, in Markdown, without the last line's end: name, mechanism, receipt, what ends it.
+    /// The entry's row in a Markdown table of faults, without a trailing newline: name, mechanism, receipt, healing.
     pub fn row(&self) -> String {
         format!("| `{}` | {} | {} | {} |", self.name, self.mechanism, self.receipt, self.heals)
     }
 }
 
-/// A nemesis and how it is used, as `-n` names both.
+/// A nemesis together with its settings, as selected by one item of `-n`.
 pub struct Package {
     /// Its name.
     pub name: String,
-    /// What acts.
+    /// The nemesis that injects and heals the fault.
     pub nemesis: Box<dyn Nemesis>,
-    /// Mean time from one of its acts to the next, where a schedule gives no times.
+    /// The mean time between two operations of the nemesis, if the schedule gives no times.
     pub interval: Duration,
-    /// Draws the value of an injection. All that a parameter says is in that value: a kind of fault has one nemesis in
-    /// a run, however many parameters a schedule gives it.
+    /// Draws the value of an injection. The value carries the whole parameter, because a run has only one nemesis per
+    /// kind of fault, even if the schedule uses that kind with several parameters.
     pub draw: Draw,
-    /// Whether it lasts from the beginning of a run to its end, where a schedule gives no times.
+    /// Whether the fault lasts for the whole run, if the schedule gives no times.
     pub lasts: bool,
     /// The kinds of node faults that must be prepared on the nodes before the target starts.
     pub prepare: &'static [&'static str],
 }
 
-/// What packages are made for.
+/// The cluster size and the target's capabilities, for which packages are built.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// How many nodes there are.
     pub nodes: usize,
-    /// Whether the target can tell who leads.
+    /// Whether the target can report its leaders.
     pub primaries: bool,
     /// Whether the target's nodes can be removed and added.
     pub membership: bool,
-    /// Whether the one that leads can hand over.
+    /// Whether the target can transfer leadership.
     pub transfer: bool,
     /// Whether the target can be started with other flags.
     pub flags: bool,
@@ -102,7 +102,7 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// What this target can do, on so many nodes; without one, whatever a target may be able to do.
+    /// The capabilities of `target` on `nodes` nodes. Without a target, every capability is assumed.
     pub fn of(target: Option<&dyn Target>, nodes: usize, interval: Duration) -> Setting {
         let can = |able: fn(&dyn Target) -> bool| target.is_none_or(able);
         Setting {
@@ -117,14 +117,14 @@ impl Setting {
 }
 
 impl Package {
-    /// The package of one item of a list, such as `partition:n1`; `None` if it breaks nothing.
+    /// The package for one item of a list, such as `partition:n1`. `None` if the item injects no fault.
     #[doc(hidden)]
     pub fn of_item(item: &str, setting: &Setting, known: &[Entry]) -> Result<Option<Package>> {
         let (entry, parameter) = parse(item, known)?;
         entry.package(parameter, setting)
     }
 
-    /// A nemesis that injects what a function draws, and heals, in turns.
+    /// A package that alternates between injecting a value from `draw` and healing.
     pub fn new(nemesis: impl Nemesis + 'static, interval: Duration, draw: Draw) -> Package {
         let name = nemesis.fault().to_owned();
         Package { name, nemesis: Box::new(nemesis), interval, draw, lasts: false, prepare: &[] }
@@ -137,7 +137,7 @@ pub(crate) fn constant(value: impl Into<Value>) -> Draw {
     Box::new(move |_| value.clone())
 }
 
-/// Draws what is given, or else something random.
+/// Always draws `given` if it is set, and a random value otherwise.
 pub(crate) fn given_or<T: ToString + 'static>(
     given: Option<impl ToString>,
     random: impl Fn(&mut ChaCha8Rng) -> T + Send + Sync + 'static,
@@ -148,15 +148,15 @@ pub(crate) fn given_or<T: ToString + 'static>(
     }
 }
 
-/// Draws the nodes for a nemesis that takes nothing else: those of the text after its name, or else a random one of
-/// these choices.
+/// Draws the nodes for a nemesis that has no other parameter: the nodes that `text` selects, or else a random choice
+/// from `among`.
 pub(crate) fn nodes(text: Option<&str>, among: &'static [NodeChoice], setting: &Setting) -> Result<Draw> {
     let Setting { nodes, primaries, .. } = *setting;
     let given = Injection::checked(text, nodes, nothing)?.nodes;
     Ok(given_or(given, move |rng| NodeChoice::random(among, nodes, primaries, rng)))
 }
 
-/// Splits `partition:{n1|n2,n3},kill` into items. Commas within braces are those of a grudge.
+/// Splits `partition:{n1|n2,n3},kill` into items. Commas within braces belong to a grudge and do not split.
 pub fn items(list: &str) -> impl Iterator<Item = &str> {
     let mut depth = 0;
     let outside = move |c: char| {
@@ -166,7 +166,7 @@ pub fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(outside).map(str::trim)
 }
 
-/// Splits `NAME[:SETTINGS][@NODES]` into a nemesis of these and what follows its name: `halves`, `loss=5%@one`, `@one`.
+/// Splits `NAME[:SETTINGS][@NODES]` into an entry of `known` and its parameter: `halves`, `loss=5%@one`, `@one`.
 pub(crate) fn parse<'a, 'b>(item: &'b str, known: &'a [Entry]) -> Result<(&'a Entry, Option<&'b str>)> {
     ensure!(
         !item.is_empty(),

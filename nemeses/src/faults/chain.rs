@@ -6,29 +6,29 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 use squall_targets::agent::ControlPath;
 
-/// The program for an IP version, and whether an IPv4 address belongs to it.
+/// The iptables program for each IP version, and whether that version is IPv4.
 pub(super) const VERSIONS: [(&str, bool); 2] = [("iptables", true), ("ip6tables", false)];
 
-/// A chain of our own in the filter tables of IPv4 and IPv6, with a rule that leads to it. Both go when it is dropped.
+/// A custom chain in the IPv4 and IPv6 filter tables, and a rule that jumps to it. Both are removed on drop.
 ///
-/// Neighbour discovery passes, as ARP does: else a fault in one direction of IPv6 would soon be one in both. So does
-/// what the controller says to this agent.
+/// Neighbour discovery is always allowed, like ARP: otherwise a one-way IPv6 fault would soon affect both directions.
+/// Traffic from the controller to this agent is allowed too.
 pub(super) struct Chain {
     name: &'static str,
-    /// The built-in chain and the matches of the packets that come here.
+    /// The built-in chain, followed by the matches that select the packets for this chain.
     hook: &'static [&'static str],
 }
 
 impl Chain {
-    /// An empty chain that no packet passes yet.
+    /// Creates an empty chain that no packet traverses yet.
     pub(super) fn open(name: &'static str, hook: &'static [&'static str]) -> Result<Chain> {
         let chain = Chain { name, hook };
-        // What was made goes again, even if not all of it can be.
+        // If this fails halfway, dropping `chain` removes the part that was created.
         chain.set(|_| Vec::new())?;
         Ok(chain)
     }
 
-    /// Removes what an agent that was killed left, and tells whether there was anything.
+    /// Removes a chain left behind by a killed agent. Returns whether there was one.
     pub(super) fn sweep(name: &'static str, hook: &'static [&'static str]) -> bool {
         let chain = Chain { name, hook };
         let was_there = chain.remove();
@@ -47,8 +47,8 @@ impl Chain {
         was_there
     }
 
-    /// Replaces its rules, in one transaction for each IP version: what follows `-A chain` in each rule, given whether
-    /// it is for IPv4.
+    /// Replaces the chain's rules, in one transaction per IP version. `rules` is called with `true` for IPv4 and
+    /// returns the text after `-A chain` of each rule.
     pub(super) fn set(&self, rules: impl Fn(bool) -> Vec<String>) -> Result<()> {
         let name = self.name;
         for (program, v4) in VERSIONS {
@@ -64,7 +64,7 @@ impl Chain {
                         "-A {name} -s {from} -p tcp --sport {from_port} --dport {to_port} -j RETURN\n"
                     );
                 }
-                // What other nodes answer to a controller on this one.
+                // Allows the replies of other nodes to a controller that runs on this node.
                 table += &format!("-A {name} -p tcp --sport {to_port} -j RETURN\n");
             }
             for rule in rules(v4) {
@@ -76,7 +76,7 @@ impl Chain {
         Ok(())
     }
 
-    /// Lets packets pass it, or no longer.
+    /// Adds or removes the rule that sends packets through the chain.
     pub(super) fn engage(&self, on: bool) -> Result<()> {
         for (program, _) in VERSIONS {
             let is_on = self.call(program, "-C").is_ok();
@@ -91,7 +91,7 @@ impl Chain {
         run(program, &[&["-w", "5", act], self.hook, &["-j", self.name]].concat(), "")
     }
 
-    /// The rules of both IP versions as they would be written, with `-c PACKETS BYTES`.
+    /// The rules of both IP versions in `iptables -S` format, with `-c PACKETS BYTES`.
     pub(super) fn rules(&self) -> Result<Vec<String>> {
         let mut rules = Vec::new();
         for (program, _) in VERSIONS {
@@ -118,7 +118,7 @@ pub(super) fn run(program: &str, args: &[&str], input: &str) -> Result<String> {
         .stderr(Stdio::piped())
         .spawn()
         .with_context(|| format!("cannot run {program}"))?;
-    // One that ends without reading says why on its standard error.
+    // A program that exits without reading its input reports the reason on standard error.
     let _ = child.stdin.take().expect("piped").write_all(input.as_bytes());
     let output = child.wait_with_output()?;
     if !output.status.success() {

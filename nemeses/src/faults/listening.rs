@@ -1,4 +1,4 @@
-//! Who waits for connections on a node: its target, or processes that squall did not start.
+//! Finds the listening sockets on a node: those of the target, and those of processes that squall did not start.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,15 +6,15 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
 
-/// Whether one of these processes waits for connections, and whether another process does on TCP; and the TCP addresses
-/// of both.
+/// Reports whether any of `pids` is listening, whether any other process listens on TCP, and the TCP addresses of both
+/// groups.
 pub(super) fn observe(pids: &[i32]) -> Value {
     let own: BTreeSet<String> = pids.iter().flat_map(|pid| sockets_of(*pid)).collect();
-    // They may have a network of their own.
+    // The processes may be in a separate network namespace.
     let net = pids.first().map_or_else(|| "self".to_owned(), i32::to_string);
     let sockets =
         |table: &str, column: usize, wished: fn(&[&str]) -> bool| sockets(&net, table, column, wished);
-    // proc_pid_net(5): sockets that listen have the state 0A, or a flag of that meaning; one of UDP need not.
+    // proc_pid_net(5): a listening socket has state 0A (TCP) or an equivalent flag (Unix). Any UDP socket counts.
     let tcp = ["tcp", "tcp6"].iter().flat_map(|table| sockets(table, 9, |row| row[3] == "0A"));
     let (ours, others): (Vec<_>, Vec<_>) = tcp.partition(|socket| own.contains(&socket.inode));
     let unix = sockets("unix", 6, |row| row[3] == "00010000");
@@ -29,7 +29,7 @@ pub(super) fn observe(pids: &[i32]) -> Value {
 
 struct Socket {
     inode: String,
-    /// A Unix socket has none.
+    /// `None` for a Unix socket.
     address: Option<SocketAddr>,
 }
 
@@ -45,7 +45,7 @@ fn address(text: &str) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 
-/// The numbers of the sockets that a process has open.
+/// The inode numbers of the sockets that a process has open.
 fn sockets_of(pid: i32) -> Vec<String> {
     let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let socket = |target: std::path::PathBuf| {
@@ -54,7 +54,7 @@ fn sockets_of(pid: i32) -> Vec<String> {
     open.filter_map(|entry| socket(fs::read_link(entry.path()).ok()?)).collect()
 }
 
-/// The sockets in a table of a process' network namespace whose row is as wished.
+/// The sockets whose rows match `wished`, in a `/proc/PID/net` table. `column` holds the inode number.
 fn sockets(process: &str, table: &str, column: usize, wished: fn(&[&str]) -> bool) -> Vec<Socket> {
     let text = fs::read_to_string(format!("/proc/{process}/net/{table}")).unwrap_or_default();
     let rows = text.lines().skip(1).map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! Processes that can get no more memory.
+//! The memory fault: limits how much more memory a process can allocate.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use squall_targets::agent::{NodeFault, target_pids};
 use super::processes::{on_a_process, state};
 use crate::sys;
 
-/// How much more memory than now a process may take. Text: `16M`, `512K`.
+/// How much memory a process may allocate beyond its current use. Text: `16M`, `512K`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Headroom {
     /// In bytes.
@@ -44,11 +44,11 @@ impl fmt::Display for Headroom {
     }
 }
 
-/// Limits the data of each process of a node (RLIMIT_DATA: private memory that it can write to) to what it has now and
-/// a [`Headroom`]. Its next allocation beyond that fails. What starts meanwhile may take the headroom and no more than
-/// the largest of those before.
+/// Limits the data size of each process of a node (RLIMIT_DATA: private writable memory) to its current size plus a
+/// [`Headroom`]. Allocations beyond that fail. A process that starts during the fault gets the largest existing limit,
+/// or just the headroom if there is none.
 ///
-/// Why data and not the address space: most runtimes reserve far more addresses than they use, and would never notice.
+/// The address space is not limited, because most runtimes reserve far more than they use and would never notice.
 #[derive(Default)]
 pub struct Memory {
     limited: BTreeMap<i32, Limit>,
@@ -57,7 +57,7 @@ pub struct Memory {
 
 #[derive(Clone, Copy, Debug)]
 struct Limit {
-    /// The soft limit before.
+    /// The previous soft limit.
     before: u64,
     bytes: u64,
 }
@@ -79,7 +79,7 @@ impl Memory {
     fn lift(&mut self) -> Result<()> {
         self.headroom = None;
         let mut lifted = BTreeMap::new();
-        // Children have the limit of their parents, and may be made while it is lifted from these.
+        // Children inherit the limit, and may be forked while it is being lifted from their parents.
         loop {
             self.find_heirs();
             let limited = std::mem::take(&mut self.limited);
@@ -97,12 +97,12 @@ impl Memory {
                 }
                 lifted.insert(pid, limit);
             }
-            // Where to look for those that they made meanwhile.
+            // Keep these limits, so that the next round recognizes children that were forked in the meantime.
             self.limited.clone_from(&lifted);
         }
     }
 
-    /// Those that have one of our limits and were not given it: they inherited it.
+    /// Records the processes that inherited one of our limits.
     fn find_heirs(&mut self) {
         for pid in target_pids() {
             let Some(has) = read_back(pid).filter(|_| !self.limited.contains_key(&pid)) else { continue };
@@ -119,7 +119,7 @@ impl NodeFault for Memory {
         "memory"
     }
 
-    /// On a process of its own.
+    /// Tries the limit on a scratch process.
     fn probe(&mut self, _args: &Value) -> Result<()> {
         on_a_process(|pid| {
             let asked = 64 << 20;
@@ -193,14 +193,14 @@ impl Drop for Memory {
     }
 }
 
-/// The private memory of a process that it can write to.
+/// The size of a process's private writable memory.
 fn data_bytes(pid: i32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmData:"))?;
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
 }
 
-/// The soft limit, as the kernel tells it. `None` if the process is gone.
+/// The soft limit, as the kernel reports it. `None` if the process is gone.
 fn read_back(pid: i32) -> Option<u64> {
     let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
     let line = limits.lines().find_map(|line| line.strip_prefix("Max data size"))?;

@@ -1,4 +1,4 @@
-//! Faults as they act on one node, or on the switch between nodes: what the agent there runs.
+//! The faults that an agent injects on its node, or on the switch between nodes.
 
 mod chain;
 mod clock;
@@ -30,10 +30,10 @@ use squall_targets::agent::NodeFault;
 pub(crate) use switch::{KERNEL, SWITCH, SwitchPackets, TRAFFIC};
 pub use throttle::{Share, Throttle};
 
-/// What should have come about so often, and never did, does not work.
+/// If an effect was expected this many times and never occurred, the fault is considered not to work.
 const SURELY: f64 = 20.0;
 
-/// One of each, for an agent.
+/// One instance of every fault, for an agent.
 pub fn all() -> Vec<Box<dyn NodeFault>> {
     let [packets, regions] = Packets::both();
     let switch = switch::Switch::default();

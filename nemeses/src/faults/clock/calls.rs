@@ -1,5 +1,4 @@
-//! System calls that read a clock or wait until a time, which do not go through the vDSO: answered with the skewed
-//! time.
+//! Applies the skew to system calls that bypass the vDSO: clock reads, and waits with an absolute deadline.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,38 +16,38 @@ use crate::sys::CLOCK_STUB_MARK;
 /// CLOCK_REALTIME, REALTIME_COARSE and TAI; CLOCK_MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE and BOOTTIME.
 const KIN: [&[u32]; 2] = [&[0, 5, 11], &[1, 4, 6, 7]];
 
-/// A time later than this (in the year 2200) is none: some wait for ever so.
+/// A deadline later than this (in the year 2200) is left alone: some programs use such values to wait forever.
 const NEVER_S: i64 = 7_258_118_400;
 
-/// Moved waits that are remembered.
+/// The maximum number of adjusted deadlines that are remembered.
 const MOVED_MAX: usize = 4096;
 
 /// Answers the system calls of the target that read clocks.
 ///
-/// Waits until a given time of a clock that is skewed (a futex with a deadline, `clock_nanosleep`, a timerfd) would
-/// last as much too long as the clock is ahead, since the kernel ends them by its own clock: the time in the memory of
-/// the process is changed into what the kernel must be told, and the call passes. So it lasts as long as it would on a
-/// machine whose clock is wrong and stays so.
+/// The kernel ends a wait with an absolute deadline (a futex, `clock_nanosleep`, a timerfd) by the true clock, so the
+/// wait would be too long by the amount that the skewed clock is ahead. We therefore convert the deadline to true time
+/// in the process's memory and let the call proceed. The wait then lasts as long as it would on a machine whose clock
+/// is wrong by a constant amount.
 #[derive(Default)]
 pub(super) struct RawCalls {
-    /// In force, and since when by the true clocks.
+    /// The active skew, and its start time on the true clocks.
     skew: RwLock<Option<(Skews, [i64; 2])>>,
     answered: AtomicU64,
     waits: AtomicU64,
-    /// By thread and address, what was put there: who waits again for the same reads it.
+    /// The deadlines that we wrote, by thread and address, so that a retried wait is not adjusted twice.
     moved: Mutex<BTreeMap<(i32, u64), [u8; 16]>>,
 }
 
 /// How many calls were changed since the skew began.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
-    /// That read a clock.
+    /// Calls that read a clock.
     pub(super) answered: u64,
-    /// That waited until a time.
+    /// Calls that waited until a deadline.
     pub(super) moved: u64,
 }
 
-/// `, 1,234 system calls answered, 1 wait moved`; nothing where there was nothing.
+/// `, 1,234 system calls answered, 1 wait moved`; counts of zero are omitted.
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (n, what, how) in [(self.answered, "system call", "answered"), (self.moved, "wait", "moved")] {
@@ -61,7 +60,7 @@ impl fmt::Display for Counts {
 }
 
 impl RawCalls {
-    /// From now on they show this, or the true time.
+    /// Sets the skew for later calls. `None` restores the true time.
     pub(super) fn skew(&self, skew: Option<(Skews, [i64; 2])>) {
         if skew.is_some() {
             self.answered.store(0, Ordering::Relaxed);
@@ -75,7 +74,7 @@ impl RawCalls {
         Counts { answered, moved }
     }
 
-    /// What a clock truly shows and how far it shall be ahead, if it is skewed, in nanoseconds.
+    /// The true time of a clock and its intended offset, in nanoseconds. `None` if the clock is not skewed.
     fn look(&self, clock: i32) -> Option<(i64, i64)> {
         let kin = KIN.iter().position(|kin| kin.contains(&(clock as u32)))?;
         let (skews, since) = (*self.skew.read().unwrap_or_else(PoisonError::into_inner))?;
@@ -85,7 +84,7 @@ impl RawCalls {
         Some((now, skew.error_ns(now - since[kin])))
     }
 
-    /// What a clock shall show, as seconds and parts of them, so many in a second.
+    /// The skewed time of a clock, as seconds and a fraction in units of 1/`parts` second.
     fn shown(&self, clock: i32, parts: i64) -> Option<[i64; 2]> {
         let (now, ahead) = self.look(clock)?;
         // No time before 1970.
@@ -108,7 +107,7 @@ impl RawCalls {
                 if first == 0 { Ok(()) } else { call.write(first, &returns.to_ne_bytes()) }
             }
         };
-        // What cannot be written there, the kernel may try itself.
+        // If we cannot write the result, let the kernel handle the call.
         written.ok()?;
         self.answered.fetch_add(1, Ordering::Relaxed);
         Some(returns)
@@ -141,7 +140,7 @@ impl Answers for RawCalls {
         let absolute = libc::TIMER_ABSTIME as u32;
         let reads = vec![
             one_of(0, u32::MAX, &KIN.concat()),
-            // Those of the code in the vDSO are skewed there.
+            // Skip calls from our vDSO stub, which applies the skew itself.
             Test::Not { argument: 2, value: CLOCK_STUB_MARK },
         ];
         let futexes =
@@ -173,7 +172,7 @@ impl Answers for RawCalls {
                 self.move_wait(call, first as i32, third);
             }
             _ => {
-                // Behind the interval, 16 bytes.
+                // The deadline follows the 16-byte interval in `struct itimerspec`.
                 timerfd_clock(call.thread, first)
                     .and_then(|clock| self.move_wait(call, clock, third.wrapping_add(16)));
             }
@@ -189,7 +188,7 @@ fn bytes([seconds, parts]: [i64; 2]) -> [u8; 16] {
     bytes
 }
 
-/// When the kernel must end a wait (a `struct timespec`) by its own clock. Nothing for what is no time.
+/// Converts a deadline (a `struct timespec`) to the true clock. `None` if it is invalid, zero or means "forever".
 fn moved_to(asked: [u8; 16], ahead_ns: i64) -> Option<[u8; 16]> {
     let half = |at: usize| asked[at..at + 8].try_into().map(i64::from_ne_bytes).ok();
     let (seconds, nanos) = (half(0)?, half(8)?);
@@ -202,7 +201,7 @@ fn moved_to(asked: [u8; 16], ahead_ns: i64) -> Option<[u8; 16]> {
     Some(bytes([until / 1_000_000_000, until % 1_000_000_000]))
 }
 
-/// By which clock a timer runs.
+/// The id of the clock that a timerfd uses.
 fn timerfd_clock(thread: i32, descriptor: u64) -> Option<i32> {
     let text = fs::read_to_string(format!("/proc/{thread}/fdinfo/{descriptor}")).ok()?;
     text.lines().find_map(|line| line.strip_prefix("clockid:"))?.trim().parse().ok()

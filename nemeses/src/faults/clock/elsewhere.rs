@@ -1,4 +1,4 @@
-//! Machines for whose processor there is no code to put into processes.
+//! The fallback for processor architectures that have no clock stub to inject into processes.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -6,7 +6,7 @@ use squall_history::Receipt;
 use squall_targets::Unavailable;
 use squall_targets::agent::NodeFault;
 
-/// Skews no clock, and says so.
+/// Reports that clock faults are unavailable.
 #[derive(Default)]
 pub struct Clock;
 

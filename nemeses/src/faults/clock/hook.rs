@@ -1,4 +1,4 @@
-//! Takes over the clock functions in the vDSO of a running process, and gives them back.
+//! Hooks and restores the clock functions in the vDSO of a running process.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -16,27 +16,27 @@ use super::vdso::{self, Vdso};
 use crate::faults::processes::{hold, release};
 use crate::sys::clock_stub;
 
-/// Who holds a process while its code is changed.
+/// The fault kind under which a process is held stopped while its code is patched.
 const KIND: &str = "clock";
 
 /// How long a process may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a process may take to go from one program to the next.
+/// How long an `exec` may take.
 const EXEC: Duration = Duration::from_secs(2);
 
-/// How often a process is stopped anew because one of its threads is just reading a clock.
+/// How many times to stop a process in order to catch a moment when no thread is reading a clock.
 const TRIES: u64 = 200;
 
 /// A jump to a place up to 2 GiB away takes this many bytes.
 const JUMP: usize = 5;
 
-/// What a process' clock functions are.
+/// The state of a process's clock functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
-    /// The kernel's.
+    /// The kernel's original functions.
     Genuine,
-    /// Ours.
+    /// Redirected to our stub.
     Hooked,
 }
 
@@ -57,7 +57,7 @@ impl<'a> Hook<'a> {
                 Ok(range) => break range,
                 // A zombie has no maps, a process that is gone has no file of them.
                 Err(_) if is_gone(pid) => return Ok(None),
-                // Within exec a process has its new memory a moment before the vDSO is in it.
+                // During `exec`, the new address space exists briefly before the vDSO is mapped into it.
                 Err(_) if asked.elapsed() < EXEC => thread::sleep(Duration::from_millis(1)),
                 Err(error) => return Err(error),
             }
@@ -74,8 +74,8 @@ impl<'a> Hook<'a> {
         Ok(Some(Hook { pid, vdso, memory, base: range.start }))
     }
 
-    /// Makes the clocks show what they shall, from now on. A process that stands before its first instruction need not
-    /// be stopped.
+    /// Applies the skews from now on. `stands` means that the process is already stopped before its first instruction,
+    /// so it need not be stopped again.
     pub(super) fn skew(&self, skews: &Skews, since: [i64; 2], until: [i64; 2], stands: bool) -> Result<()> {
         if self.found()? == Found::Genuine {
             self.change(stands, Hook::take_over)?;
@@ -83,19 +83,19 @@ impl<'a> Hook<'a> {
         self.write_params(skews, since, until)
     }
 
-    /// Gives the functions back. Whether they had been taken.
+    /// Restores the original functions. Returns whether they were hooked.
     pub(super) fn restore(&self) -> Result<bool> {
         let hooked = self.found()? == Found::Hooked;
         if hooked {
-            // At once, since it may take some tries to stop it.
+            // Disable the skew first, because stopping the process may take several tries.
             self.memory.write_all_at(&[0; 128], self.params())?;
             self.change(false, Hook::give_back)?;
         }
         Ok(hooked)
     }
 
-    /// How far the two clocks are ahead now, in nanoseconds, by the code that is in the process and by its parameters.
-    /// The process is not stopped for it.
+    /// The current offsets of the two clocks in nanoseconds, computed from the code and the parameters in the process's
+    /// memory. Does not stop the process.
     pub(super) fn ahead_ns(&self) -> Result<[i64; 2]> {
         if self.found()? == Found::Genuine {
             return Ok([0; 2]);
@@ -134,7 +134,7 @@ impl<'a> Hook<'a> {
         Ok(Found::Hooked)
     }
 
-    /// Where our functions lie. They do not replace the kernel's in place: a function there may be as short as a jump.
+    /// The address of our stub. It cannot overwrite the kernel's functions, which may be as short as a single jump.
     fn stub(&self) -> u64 {
         self.base + self.vdso.spare as u64
     }
@@ -161,7 +161,7 @@ impl<'a> Hook<'a> {
         Ok(())
     }
 
-    /// Our functions stay, unused: a signal handler that has interrupted one of them will return to it.
+    /// Restores the original code. The stub stays in memory, because a signal handler may still return into it.
     fn give_back(&self) -> Result<()> {
         for changed in &self.vdso.functions {
             let code = &self.vdso.image[changed.clone()];
@@ -170,7 +170,7 @@ impl<'a> Hook<'a> {
         Ok(())
     }
 
-    /// The sequence is odd while the others are written: who reads meanwhile waits.
+    /// Writes the parameters under a sequence lock: the sequence number is odd during the write, and readers wait.
     fn write_params(&self, skews: &Skews, since: [i64; 2], until: [i64; 2]) -> Result<()> {
         for (clock, skew) in skews.iter().enumerate() {
             let (on, skew) = (skew.is_some(), skew.unwrap_or_default());
@@ -195,7 +195,7 @@ impl<'a> Hook<'a> {
         Ok(())
     }
 
-    /// Changes the code while no thread is in it.
+    /// Applies `change` while no thread is executing the vDSO.
     fn change(&self, stands: bool, change: impl Fn(&Hook<'a>) -> Result<()>) -> Result<()> {
         if stands {
             return change(self);
@@ -211,7 +211,7 @@ impl<'a> Hook<'a> {
             if let Some(done) = done {
                 return done;
             }
-            // Its threads must move on to leave the code, whoever holds it.
+            // The threads must run in order to leave the vDSO, even if another fault has stopped the process.
             let _ = kill(Pid::from_raw(self.pid), Signal::SIGCONT);
             // On a busy machine they need longer to get a processor.
             thread::sleep(Duration::from_micros(100 * tried));
@@ -219,7 +219,7 @@ impl<'a> Hook<'a> {
         bail!("pid {} reads its clock all the time", self.pid)
     }
 
-    /// Waits until it stands.
+    /// Waits until all threads of the process have stopped.
     fn stopped(&self) -> Result<()> {
         let start = Instant::now();
         while !states(self.pid)?.iter().all(|state| matches!(state, 'T' | 'Z' | 'X')) {
@@ -272,7 +272,7 @@ pub(super) fn is_gone(pid: i32) -> bool {
         || threads(pid).is_err()
 }
 
-/// What the two clocks show to this process.
+/// The real-time and monotonic clocks of the calling process, in nanoseconds.
 pub(super) fn now() -> [i64; 2] {
     [ClockId::CLOCK_REALTIME, ClockId::CLOCK_MONOTONIC].map(|clock| {
         let time = clock_gettime(clock).expect("Linux has this clock");

@@ -1,4 +1,4 @@
-//! A Java virtual machine under a skewed clock: the time that it tells, and whether its waits end.
+//! Tests a Java virtual machine under a skewed clock: the time that it reports, and whether its waits end.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -17,7 +17,7 @@ use super::hook::now;
 use super::skew::Skew;
 use crate::faults::testnet::in_namespaces;
 
-/// Does what each line says, and prints the time of day in milliseconds afterwards.
+/// A program that runs one command per input line, and prints the wall-clock time in milliseconds after each.
 const SOURCE: &str = r#"
 import java.io.*;
 import java.util.concurrent.*;
@@ -79,8 +79,8 @@ impl Jvm {
         Jvm { child, lines }
     }
 
-    /// What it says after it has done that, in seconds ahead of the true time, and how long that took; nothing if it
-    /// does not end.
+    /// Runs a command. Returns how many seconds the JVM's clock is ahead afterwards, and how long the command took.
+    /// `None` if it times out.
     fn does(&mut self, what: &str) -> Option<(f64, Duration)> {
         let began = Instant::now();
         self.child.stdin.as_mut().unwrap().write_all(format!("{what}\n").as_bytes()).unwrap();
@@ -133,7 +133,7 @@ fn java_tells_the_time_that_it_is_given_and_its_waits_end() {
             println!("{text}: {}", clock.heal(&pids).unwrap().evidence);
             assert!(java.does("time").unwrap().0.abs() < 5.0);
         }
-        // Where system calls are not answered, the kernel ends a wait until a time of day by its own clock.
+        // Without system call interception, the kernel ends a wait for a wall-clock deadline by the true clock.
         let mut clock = Clock::default();
         let mut java = Jvm::start(classes.path(), None);
         assert!(clock.inject(&skew("offset=-1h"), &[java.child.id() as i32]).unwrap().confirmed);

@@ -1,4 +1,4 @@
-//! The clock of a whole machine: for ssh nodes, where all that runs there shall see it, and only if asked for.
+//! Skews the clock of a whole machine, for every program on it. Used only on ssh nodes, and only on request.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -23,53 +23,53 @@ use super::words::{ahead, seconds};
 /// The kind of the fault.
 pub const MACHINE_CLOCK: &str = "machine-clock";
 
-/// Tells whoever heals after a killed agent how to get back to the true time: the id of this boot, and by how many
-/// nanoseconds the time of day is more than the time since boot. `squall heal` reads it too.
+/// The file from which the true time is restored after an agent was killed. It holds the boot id, and the wall-clock
+/// time minus the time since boot in nanoseconds. `squall heal` reads it too.
 const STATE: &str = "/run/squall-clock";
 
-/// How often the clock is set anew, as far as it must be.
+/// How often the clock is checked and, if necessary, set again.
 const STEP: Duration = Duration::from_millis(10);
 
-/// Below that it need not be set anew.
+/// A smaller deviation is not corrected.
 const FINE_NS: u64 = 100_000;
 
-/// A clock that is further from where it was put was set by others.
+/// A larger deviation from the offset that we set means that another program has set the clock.
 const OTHERS_NS: u64 = 20_000_000;
 
 /// Services and programs that set clocks.
 const SETTERS: [&str; 7] = ["systemd-timesyncd", "chronyd", "chrony", "ntpd", "ntp", "ntpsec", "openntpd"];
 
-/// What it needs to be told.
+/// The arguments of the fault.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MachineClockArgs {
-    /// What the clock shall show; nothing to be probed.
+    /// The skew to apply. `None` for a probe.
     pub skew: Option<Skew>,
-    /// The id of the boot of the machine where the controller runs: on that one, the clock is left alone.
+    /// The boot id of the controller's machine, whose clock is never changed.
     pub controller: String,
 }
 
 impl MachineClockArgs {
-    /// Sent from this machine.
+    /// Arguments that name this machine as the controller's.
     pub fn from_here(skew: Option<Skew>) -> Result<MachineClockArgs> {
         Ok(MachineClockArgs { skew, controller: boot_id()? })
     }
 }
 
-/// Skews the clock of the day of the machine on which the agent runs. Every program there sees it, and what waits for a
-/// time of day is woken by it. The true time is reckoned from the clock since boot, which nobody can set.
+/// Skews the wall clock of the agent's machine. Every program there sees the skew, and waits for a wall-clock deadline
+/// follow it. The true time is derived from the time since boot, which cannot be set.
 #[derive(Default)]
 pub struct MachineClock {
     acting: Option<(Arc<Shared>, JoinHandle<()>, bool)>,
 }
 
-/// What the fault and its keeper share.
+/// The state shared between the fault and the keeper thread, which maintains the skew.
 struct Shared {
     skew: Skew,
     truth: Truth,
-    /// When it began.
+    /// The start time of the skew.
     since_ns: i64,
     stop: AtomicBool,
-    /// How often somebody else set the clock.
+    /// How many times another program set the clock.
     others: AtomicU64,
 }
 
@@ -78,7 +78,7 @@ impl Shared {
         self.skew.error_ns(self.truth.now_ns() - self.since_ns)
     }
 
-    /// Sets the clock again and again, as far as the skew changes or others set it.
+    /// Sets the clock again whenever the skew changes or another program has set it.
     fn keep(&self) {
         let mut put = self.error_ns();
         while !self.stop.load(Ordering::Acquire) {
@@ -97,10 +97,10 @@ impl Shared {
     }
 }
 
-/// The true time of day, reckoned from the time since boot.
+/// The true wall-clock time, derived from the time since boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Truth {
-    /// By how much it is more.
+    /// The true wall-clock time minus the time since boot.
     day_ns: i64,
 }
 
@@ -114,7 +114,7 @@ impl Truth {
         read(ClockId::CLOCK_REALTIME) - self.now_ns()
     }
 
-    /// Takes the clock as it is for true, and writes that down.
+    /// Takes the current clock as the true time, and records it in the state file.
     fn write_down() -> Result<Truth> {
         let truth = Truth { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
         let mut file = match OpenOptions::new().write(true).create_new(true).open(STATE) {
@@ -131,14 +131,14 @@ impl Truth {
         Ok(truth)
     }
 
-    /// What an agent wrote down since the machine was started; nothing if the clock is right.
+    /// The true time that an agent recorded during this boot. `None` if the clock is not skewed.
     fn written_down() -> Option<Truth> {
         let text = fs::read_to_string(STATE).ok()?;
         let (boot, day_ns) = text.trim().split_once(' ')?;
         (boot == boot_id().ok()?).then_some(Truth { day_ns: day_ns.parse().ok()? })
     }
 
-    /// Makes the clock right, and tells how far it was ahead.
+    /// Restores the clock, and returns how far it was ahead.
     fn restore(self) -> Result<i64> {
         let was = self.ahead_ns();
         set(self.now_ns())?;
@@ -242,7 +242,7 @@ impl NodeFault for MachineClock {
 }
 
 impl MachineClock {
-    /// Gives the machine its time back, and tells how far its clock was ahead.
+    /// Restores the machine's clock, and returns how far it was ahead.
     fn end(&mut self) -> Result<Option<i64>> {
         let Some((shared, keeper, _)) = self.acting.take() else { return Ok(None) };
         shared.stop.store(true, Ordering::Release);
@@ -287,8 +287,8 @@ fn may_set_clocks() -> bool {
     all_users && capabilities.is_some_and(|all| all >> CAP_SYS_TIME & 1 == 1)
 }
 
-/// Who keeps the clock right on this machine, as far as can be seen: a service, whose processes may be hidden from an
-/// agent with a pid namespace of its own, or a process.
+/// The time synchronization daemon on this machine, if one is detected. Checks services as well as processes, because
+/// an agent in a separate pid namespace may not see the processes.
 fn setter() -> Option<&'static str> {
     let service = |name: &&&str| {
         let processes = format!("/sys/fs/cgroup/system.slice/{name}.service/cgroup.procs");
@@ -301,7 +301,7 @@ fn setter() -> Option<&'static str> {
         .filter_map(|entry| fs::read_to_string(entry.path().join("comm")).ok())
         .map(|name| name.trim().to_owned())
         .collect();
-    // The kernel keeps 15 bytes of a name.
+    // The kernel truncates process names to 15 bytes.
     let process = |name: &&&str| names.iter().any(|running| *running == name[..name.len().min(15)]);
     SETTERS.iter().find(|name| service(name) || process(name)).copied()
 }

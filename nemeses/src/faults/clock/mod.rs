@@ -31,5 +31,5 @@ pub use skew::{Clocks, Skew};
 /// The kind of the fault, as packages ask for it.
 pub const CLOCK: &str = "clock";
 
-/// What is probed for system calls of the target that are answered. Without it, the clocks that programs read.
+/// The probe argument that tests system call interception. Any other argument tests the vDSO hook.
 pub const CALLS: &str = "calls";

@@ -1,4 +1,4 @@
-//! Reads the clock of another process, through that process' own eyes.
+//! Reads the clock as another process sees it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -12,25 +12,25 @@ use squall_targets::agent::Tracee;
 use super::hook::now;
 use super::vdso::{self, Vdso};
 
-/// Instructions that reading a clock may take.
+/// The maximum number of instructions for reading a clock.
 const STEPS: usize = 5_000;
 
-/// How long all of it may take. A thread that waits for a disk, or for a child that has no program yet, does not stop,
-/// however long that lasts.
+/// The time-out for stopping the thread and for the read. A thread that waits for a disk, or for a child that has not
+/// yet called `exec`, cannot be stopped until that wait ends.
 const READS_MAX: Duration = Duration::from_secs(2);
 
-/// How long one instruction may take. A thread that is given up in the middle of the call crashes, so this is longer
-/// than any machine is too busy for it.
+/// The time-out for a single instruction. A thread that is abandoned in the middle of the call crashes, so this is
+/// longer than any delay on a busy machine.
 const STEP_MAX: Duration = Duration::from_secs(60);
 
-/// Where the call shall return to: no code can lie there.
+/// The return address of the call, at which no code can be mapped.
 const NOWHERE: u64 = 0x10;
 
 /// The bytes of stack that the call may use, its result included.
 const SCRATCH: usize = 2048;
 
-/// What clock 0 (CLOCK_REALTIME) or 1 (CLOCK_MONOTONIC) shows to the process, in nanoseconds: its main thread is
-/// stopped, calls its own `clock_gettime`, and goes on where it was.
+/// Reads clock 0 (CLOCK_REALTIME) or 1 (CLOCK_MONOTONIC) in the process, in nanoseconds. Stops the main thread, makes
+/// it call its `clock_gettime`, and resumes it where it was.
 pub(super) fn clock(pid: i32, vdso: &Vdso, clock: u64) -> Result<i64> {
     let entry = vdso::find(&pid.to_string())?.start + vdso.functions[0].start as u64;
     let read = || {
@@ -38,7 +38,7 @@ pub(super) fn clock(pid: i32, vdso: &Vdso, clock: u64) -> Result<i64> {
         thread.interrupt(READS_MAX)?;
         thread.without_signals(|| call(&thread, entry, clock))
     };
-    // In a thread of its own: when that ends the kernel lets the process go, whatever state it is in.
+    // Trace from a separate thread: when that thread exits, the kernel detaches the process in any state.
     let read = thread::scope(|scope| {
         let reader = thread::Builder::new().name("read clock".into()).spawn_scoped(scope, read)?;
         reader.join().unwrap_or_else(|_| Err(anyhow!("the thread that reads it panicked")))
@@ -46,7 +46,7 @@ pub(super) fn clock(pid: i32, vdso: &Vdso, clock: u64) -> Result<i64> {
     read.with_context(|| format!("reading the clock of pid {pid}"))
 }
 
-/// How far a clock of the process is from the true one; the true time of that; and how long it took to read.
+/// Returns the offset of a process's clock, the true time of the read, and the duration of the read.
 pub(super) fn offset(pid: i32, vdso: &Vdso, which: usize) -> Result<(i64, i64, Duration)> {
     let before = now()[which];
     let seen = clock(pid, vdso, which as u64)?;
@@ -55,8 +55,8 @@ pub(super) fn offset(pid: i32, vdso: &Vdso, which: usize) -> Result<(i64, i64, D
     Ok((seen - true_ns, true_ns, Duration::from_nanos((after - before) as u64)))
 }
 
-/// Runs the call on the far end of the main thread's stack, whose content is put back afterwards. The thread's present
-/// stack may have no room: below that of a goroutine lies the memory of another, which goes on running.
+/// Runs the call at the far end of the main thread's stack, and restores that memory afterwards. The thread's current
+/// stack may be too small: the memory below a goroutine's stack belongs to another, running goroutine.
 fn call(thread: &Tracee, entry: u64, clock: u64) -> Result<i64> {
     let id = thread.id();
     let scratch = vdso::mapping(&id.to_string(), "[stack]")?.context("it has no stack")?.start;
@@ -67,7 +67,7 @@ fn call(thread: &Tracee, entry: u64, clock: u64) -> Result<i64> {
     let result = scratch + SCRATCH as u64 - 16;
     let mut registers = saved;
     (registers.rip, registers.rdi, registers.rsi, registers.rsp) = (entry, clock, result, result - 8);
-    // Else the kernel would start an interrupted system call anew, with our registers.
+    // Otherwise the kernel would restart an interrupted system call with our registers.
     registers.orig_rax = u64::MAX;
     memory.write_all_at(&NOWHERE.to_le_bytes(), result - 8)?;
     ptrace::setregs(id, registers)?;
@@ -86,7 +86,7 @@ fn step_through(thread: &Tracee) -> Result<()> {
         if ptrace::getregs(thread.id())?.rip == NOWHERE {
             return Ok(());
         }
-        // Between two steps, where the thread stands: only then it gets its own registers back.
+        // Give up only between two steps: the thread's registers can be restored only while it is stopped.
         ensure!(began.elapsed() < READS_MAX, "clock_gettime takes too long");
     }
     bail!("clock_gettime does not return")

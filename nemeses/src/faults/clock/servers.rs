@@ -1,4 +1,4 @@
-//! Real servers under a skewed clock: what they say themselves, from outside. One in C (redis) and one in Go (etcd).
+//! Tests the time that real servers report under a skewed clock: one in C (redis) and one in Go (etcd).
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,16 +12,16 @@ use super::Skew;
 use super::fault::Clock;
 use crate::faults::testnet::in_namespaces;
 
-/// How far the answer of a server may be off: some tell whole seconds only, and a busy machine is late.
+/// How far a server's answer may be off: some report only whole seconds, and a busy machine adds delay.
 const TOLERANCE_S: f64 = 5.0;
 
-/// What each is given, and how far it is ahead then, in seconds.
+/// The skews to apply, each with the expected offset in seconds.
 const SKEWS: &[(&str, f64)] = &[("offset=1h", 3600.0), ("offset=-1h", -3600.0)];
 
 struct Server {
     name: &'static str,
     child: Child,
-    /// The time that it tells now, in seconds since 1970; `None` while it does not answer.
+    /// Returns the time that the server reports, in seconds since 1970. `None` if it does not answer.
     tells: Box<dyn FnMut() -> Option<f64>>,
 }
 
@@ -33,7 +33,7 @@ impl Server {
         assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
         let program = command.get_program().to_owned();
         let args: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
-        // A session of its own, as targets have.
+        // Run in a new session, as targets do.
         let mut own = Command::new("setsid");
         own.arg(program).args(args).stdout(Stdio::piped()).stderr(Stdio::null());
         Some(own.spawn().unwrap())
@@ -101,7 +101,7 @@ impl Drop for Server {
     }
 }
 
-/// So many lines of the answer, or all.
+/// Sends a request and reads a reply of `lines` lines, or the whole reply for `usize::MAX`.
 fn ask(port: u16, question: &str, lines: usize) -> Option<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;

@@ -1,4 +1,4 @@
-//! What a clock shall show.
+//! The description of a clock skew.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,13 +16,13 @@ use crate::faults::settings;
 pub struct Skew {
     /// How far it is ahead.
     pub offset_ns: i64,
-    /// How much faster it runs, in millionths: -1,000,000 is a clock that stands still.
+    /// How much faster the clock runs, in parts per million: -1,000,000 stops the clock.
     pub drift_ppm: i64,
     /// How far it jumps ahead in every other period.
     pub strobe_ns: i64,
-    /// The period.
+    /// The period of the strobe.
     pub strobe_period_ns: i64,
-    /// Which clocks.
+    /// The clocks to skew.
     pub clocks: Clocks,
     /// Whether it is the clock of the whole machine, not only that of the target's processes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -33,12 +33,12 @@ pub struct Skew {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Clocks {
-    /// Of the day: CLOCK_REALTIME.
+    /// The wall clock: CLOCK_REALTIME.
     #[default]
     Real,
-    /// Since boot: CLOCK_MONOTONIC.
+    /// The time since boot: CLOCK_MONOTONIC.
     Monotonic,
-    /// Both alike.
+    /// Both clocks.
     Both,
 }
 
@@ -46,7 +46,7 @@ impl Clocks {
     const NAMES: [(&'static str, Clocks); 3] =
         [("real", Clocks::Real), ("monotonic", Clocks::Monotonic), ("both", Clocks::Both)];
 
-    /// Whether it means the clock of the day, and the one since boot.
+    /// Whether the real-time clock and the monotonic clock are selected, in that order.
     #[cfg(target_arch = "x86_64")]
     pub(super) fn each(self) -> [bool; 2] {
         [self != Clocks::Monotonic, self != Clocks::Real]
@@ -65,7 +65,7 @@ pub(super) type Skews = [Option<Skew>; 2];
 #[cfg(target_arch = "x86_64")]
 const SWITCH_NS: i64 = 200_000_000;
 
-/// The longest that can be asked for: 200 years.
+/// The longest time that a skew accepts: 200 years.
 const NS_MAX: f64 = 200.0 * 365.25 * 86_400e9;
 
 /// The shortest period of a strobe.
@@ -135,7 +135,7 @@ impl Skew {
     pub(super) fn by_clock(&self, lead_ns: i64) -> Skews {
         let [real, monotonic] = self.clocks.each();
         let kept = Skew { offset_ns: lead_ns, clocks: Clocks::Monotonic, ..Skew::default() };
-        // A slow clock is behind by the time that it reaches a process. It gets a head start for that.
+        // A slow clock is already behind when the skew reaches a process, so give it a head start.
         let head_start_ns = -self.drift_ppm.min(0) * (SWITCH_NS / 1_000_000);
         let jump_ns =
             self.offset_ns.max(0).saturating_add(self.strobe_ns.abs()).saturating_add(head_start_ns);
@@ -150,7 +150,7 @@ impl Skew {
         self.error_ns(after_ns).max(self.error_ns(after_ns + SWITCH_NS)).max(0)
     }
 
-    /// What the clock shows `after_ns` after it was skewed, less what it should.
+    /// The skewed time minus the true time, `after_ns` after the skew began.
     pub(super) fn error_ns(&self, after_ns: i64) -> i64 {
         let drift = (i128::from(after_ns) * i128::from(self.drift_ppm) / 1_000_000) as i64;
         let strobes = self.strobe_period_ns > 0 && after_ns / self.strobe_period_ns % 2 == 1;
@@ -172,7 +172,7 @@ impl fmt::Display for Skew {
     }
 }
 
-/// In the largest unit that needs no fraction.
+/// Formats a time in the largest unit that needs no fraction.
 pub(super) fn time(ns: i64) -> String {
     const UNITS: [(i64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
     let (unit_ns, unit) = UNITS.into_iter().find(|(unit_ns, _)| ns % unit_ns == 0).unwrap_or((1, "ns"));

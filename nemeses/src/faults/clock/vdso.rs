@@ -1,4 +1,4 @@
-//! The page of kernel code that every process has: clocks are read there, without a system call.
+//! The vDSO: kernel code that is mapped into every process and reads clocks without a system call.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt as _;
 
 use anyhow::{Context as _, Result, ensure};
 
-/// The vDSO of this kernel, and where in it clocks are read.
+/// The vDSO of this kernel, and the locations of its clock functions.
 #[derive(Clone, Debug)]
 pub(super) struct Vdso {
     pub(super) image: Vec<u8>,
@@ -18,11 +18,11 @@ pub(super) struct Vdso {
 
 const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
 
-/// Where an image says where its section headers begin. They are the last thing in it.
+/// The position of the ELF header field that holds the offset of the section headers, which come last in the image.
 const SECTIONS: usize = 0x28;
 
 impl Vdso {
-    /// That of the calling process, which nobody has changed.
+    /// The unmodified vDSO of the calling process.
     pub(super) fn own() -> Result<Vdso> {
         let range = find("self")?;
         let mut image = vec![0; (range.end - range.start) as usize];
@@ -40,7 +40,7 @@ impl Vdso {
     }
 }
 
-/// Where the vDSO of a process lies.
+/// The address range of a process's vDSO.
 pub(super) fn find(process: &str) -> Result<Range<u64>> {
     let range = mapping(process, "[vdso]")?.with_context(|| format!("process {process} has no vDSO"))?;
     ensure!(range.end > range.start && range.end - range.start <= 1 << 20, "a vDSO of {range:x?}");
@@ -93,7 +93,7 @@ impl<'a> Table<'a> {
 
 fn word(bytes: &[u8], at: usize) -> Option<usize> {
     let word = u64::from_le_bytes(bytes.get(at..at + 8)?.try_into().ok()?);
-    // No offset in a vDSO is larger, and sums of such do not overflow.
+    // No offset in a vDSO is larger, and sums of such offsets cannot overflow.
     usize::try_from(word).ok().filter(|word| *word <= 1 << 40)
 }
 

@@ -1,6 +1,6 @@
-//! How offsets are told.
+//! Formats clock offsets.
 
-/// With milliseconds.
+/// Formats as seconds, with millisecond precision.
 pub(super) fn seconds(ns: i64) -> String {
     format!("{:.3} s", ns as f64 / 1e9)
 }

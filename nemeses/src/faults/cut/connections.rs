@@ -1,4 +1,4 @@
-//! Ends TCP connections that there are.
+//! Resets established TCP connections.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,11 +8,11 @@ use anyhow::Result;
 use super::Pair;
 use crate::faults::chain::run;
 
-/// Resets the connections of this node with the senders of these pairs, only those of some ports if any are named: both
-/// ends get a reset. Returns how many there were.
+/// Resets this node's connections to the senders in `pairs`, limited to `ports` unless that is empty. Both ends get a
+/// reset. Returns the number of connections.
 ///
 /// # Errors
-/// Where there is no `ss`, or the kernel cannot do it (`CONFIG_INET_DIAG_DESTROY`).
+/// Fails if `ss` is missing or the kernel lacks `CONFIG_INET_DIAG_DESTROY`.
 pub(super) fn reset(pairs: &[Pair], ports: &[u16]) -> Result<usize> {
     let peers: BTreeSet<IpAddr> = pairs.iter().map(|(from, _)| *from).collect();
     let sides = ports.iter().flat_map(|port| [format!("sport = :{port}"), format!("dport = :{port}")]);

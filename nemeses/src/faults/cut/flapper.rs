@@ -9,10 +9,10 @@ use anyhow::{Result, anyhow};
 
 use super::{Flap, Shared};
 
-/// Makes a cut whole and cuts it again, in turns, until it is stopped or dropped: a thread of the agent, so that it
-/// keeps time however busy the controller is.
+/// Alternately restores and cuts the links until it is stopped or dropped. Runs as a thread of the agent, so that its
+/// timing does not depend on how busy the controller is.
 pub(super) struct Flapper {
-    /// Dropped to stop it.
+    /// Dropping this sender stops the thread.
     running: Option<Sender<()>>,
     thread: Option<JoinHandle<Result<u64>>>,
 }
@@ -38,7 +38,7 @@ impl Flapper {
         Ok(Flapper { running: Some(running), thread: Some(thread) })
     }
 
-    /// Stops it, in whatever state the links are, and says how often they were cut.
+    /// Stops the thread, leaving the links in their current state. Returns how many times they were cut.
     pub(super) fn stop(mut self) -> Result<u64> {
         self.running.take();
         let thread = self.thread.take().expect("taken only here and by drop");

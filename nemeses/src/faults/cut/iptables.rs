@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use super::{At, CutOptions, Filter, Pair};
 use crate::faults::chain::{Chain, VERSIONS};
 
-/// Drop rules in a chain of our own, for machines without a usable `nft`.
+/// Drop rules in a custom chain, for machines without a usable `nft`.
 ///
 /// On a bridge it needs the module `br_netfilter`, which shows bridged packets to iptables, and the match `physdev`.
 pub(super) struct Iptables {
@@ -18,7 +18,7 @@ const CHAIN: &str = "squall-cut";
 const AT_NODE: &[&str] = &["INPUT"];
 
 impl Iptables {
-    /// Removes what an agent that was killed left on a node, and tells whether there was anything.
+    /// Removes the chain that a killed agent left on a node. Returns whether there was one.
     pub(super) fn sweep() -> bool {
         Chain::sweep(CHAIN, AT_NODE)
     }
@@ -51,7 +51,7 @@ fn verdicts(how: &CutOptions) -> Vec<String> {
     };
     let mut verdicts = Vec::new();
     if how.reset {
-        // Else the cut in the other direction would drop the reset that answers a packet.
+        // Otherwise the cut in the opposite direction would drop the reset that answers a packet.
         verdicts.push("-p tcp --tcp-flags RST RST -j RETURN".to_owned());
         verdicts.push(format!("{} -j REJECT --reject-with tcp-reset", of("tcp")));
     }
@@ -94,7 +94,7 @@ impl Filter for Iptables {
     }
 }
 
-/// `-A squall-cut -s 10.0.0.1/32 -d 10.0.0.2/32 -c 3 252 -j DROP`.
+/// Parses a rule such as `-A squall-cut -s 10.0.0.1/32 -d 10.0.0.2/32 -c 3 252 -j DROP`.
 fn parse(rule: &str) -> Option<(Pair, u64)> {
     let words: Vec<&str> = rule.split_whitespace().collect();
     let after = |flag: &str| words.iter().position(|word| *word == flag).and_then(|at| words.get(at + 1));

@@ -31,39 +31,39 @@ use self::placed::{Placed, open_within};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum At {
-    /// Between local nodes. The switch in user space can make resets here; netfilter on the bridge cannot.
+    /// Between local nodes. The user-space switch can send resets here; netfilter on the bridge cannot.
     Switch,
     /// On the receiving node.
     Node,
 }
 
-/// What a cut takes. JSON: `{"at": "switch", "pairs": [["10.0.0.1", "10.0.0.2"], …], "how": {"ports": [2380]}}`.
+/// The arguments of a cut. JSON: `{"at": "switch", "pairs": [["10.0.0.1", "10.0.0.2"], …], "how": {"ports": [2380]}}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CutArgs {
-    /// Where.
+    /// Where the packets are dropped.
     pub at: At,
-    /// Packets from the first to the second address are dropped. Both of one IP version.
+    /// Packets from the first to the second address are dropped. Both addresses must have the same IP version.
     pub pairs: Vec<Pair>,
-    /// Which of them, and in what way.
+    /// Which of those packets are affected, and how.
     #[serde(default, skip_serializing_if = "CutOptions::is_plain")]
     pub how: CutOptions,
 }
 
-/// Under this name `measured` holds how many directions were open before they were healed, if any were.
+/// The key in `measured` for the number of directions whose rules vanished before healing. Absent if none did.
 pub(crate) const LOST: &str = "directions_lost";
 
 /// A direction: from the first address to the second.
 pub(super) type Pair = (IpAddr, IpAddr);
 
-/// What can drop packets by source and destination. Dropping it removes all that it made.
+/// A packet filter that drops by source and destination. Dropping the filter removes all its rules.
 pub(super) trait Filter: Send {
-    /// The program that does it.
+    /// The name of the program that does the filtering.
     fn program(&self) -> &'static str;
 
-    /// Drops these and no others from now on, in one transaction for each IP version at most.
+    /// Replaces the set of cut pairs, in at most one transaction per IP version.
     fn set(&mut self, pairs: &[Pair], how: &CutOptions) -> Result<()>;
 
-    /// Lets everything pass for a while, or drops again what was set.
+    /// Suspends the filter (`false`), or resumes dropping the pairs that were set (`true`).
     fn engage(&mut self, on: bool) -> Result<()>;
 
     /// The pairs that are set, each with the packets dropped since [`set`](Filter::set).
@@ -87,16 +87,16 @@ pub(super) trait Filter: Send {
 /// A filter that a thread may turn on and off.
 pub(super) type Shared = Arc<Mutex<Box<dyn Filter>>>;
 
-/// Network partitions: drops what one address sends to another, pair by pair, IPv4 and IPv6.
+/// Network partitions: drops the packets from one address to another, pair by pair, for IPv4 and IPv6.
 ///
 /// Between local nodes, the agent's cut uses the switch in user space. Elsewhere it uses netfilter.
 ///
-/// With `nft` the rules live in a table that the kernel removes when its holder dies. Where there is no usable `nft`,
-/// `iptables` does the same in a chain of our own. That chain, and the table of an `nft` before 1.0, are removed by
-/// what outlives the agent.
+/// With `nft`, the rules are in a table that the kernel removes when the owning process dies. Without a usable `nft`,
+/// `iptables` does the same job in a custom chain. If the agent is killed, a later sweep removes that chain, or the
+/// table of an `nft` older than 1.0.
 #[derive(Default)]
 pub struct Cut {
-    /// Stopped before the filter goes.
+    /// Declared before the filter, so that it stops before the filter is dropped.
     flapper: Option<Flapper>,
     filter: Option<Placed>,
     asked: usize,
@@ -143,7 +143,7 @@ fn open(at: At) -> Result<Box<dyn Filter>> {
     }
 }
 
-/// A thread that panicked with the lock leaves a filter that can still be set.
+/// Ignores lock poisoning: the filter is still usable after a thread panicked.
 fn locked(filter: &Mutex<Box<dyn Filter>>) -> MutexGuard<'_, Box<dyn Filter>> {
     filter.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -169,7 +169,7 @@ impl NodeFault for Cut {
         self.asked = asked.len();
         let set = locked(self.filter(at)?).set(&asked, &how);
         if set.is_err() {
-            // Its state is unknown: a new one starts from nothing.
+            // The filter's state is unknown, so start over with a new one.
             self.filter = None;
             set?;
         }
@@ -188,7 +188,7 @@ impl NodeFault for Cut {
         .with("directions", there.len())
         .with("by", by);
         if how.reset {
-            // Busy connections meet the rule; idle ones are ended here. If that fails, they stay until they send.
+            // Busy connections hit the rule; idle ones are reset here. If that fails, they stay open until they send.
             match locked(&filter).reset_connections(&asked, &how.ports) {
                 Ok(ended) => {
                     receipt.evidence += &format!(", {} reset", count(ended as u64, "connection"));
@@ -208,7 +208,7 @@ impl NodeFault for Cut {
         let Some(Placed { filter, .. }) = &self.filter else {
             return Ok(Receipt::unconfirmed("nothing was cut"));
         };
-        // A holder that died took its rules with it: healed, but nobody knows what they did.
+        // If the `nft` process died, its rules are gone: the cut is healed, but the counters are lost.
         let healed = {
             let mut filter = locked(filter);
             filter.read().and_then(|counts| filter.set(&[], &CutOptions::default()).map(|()| counts))

@@ -15,17 +15,17 @@ use crate::faults::chain::run;
 /// The table on a node, with its family.
 const AT_NODE: &str = "inet squall";
 const ANSWER: Duration = Duration::from_secs(5);
-/// A command that touches nothing and always prints one line: it marks the end of what came before.
+/// A command without side effects that always prints one line, which marks the end of the preceding output.
 const MARK: (&str, &str) = ("describe mark", "datatype mark ");
 
 /// A resident `nft -i` that owns one table with a set of (source, destination) pairs for each IP version.
 ///
-/// The table has `flags owner`: only the process that made it can change it, and the kernel removes it when that
-/// process ends. `nft` ends when its standard input closes, so nothing outlives the agent. Where there is no such flag
-/// (before Linux 5.12 or nft 1.0) the agent removes the table, or whoever [sweeps](Nft::sweep) after it.
+/// The table has `flags owner`: only the process that created it can change it, and the kernel removes it when that
+/// process exits. `nft` exits when its standard input closes, so nothing outlives the agent. Without that flag (before
+/// Linux 5.12 or nft 1.0), the agent or a later [sweep](Nft::sweep) removes the table.
 ///
-/// Neighbour discovery passes, as ARP does: else a one-way cut of IPv6 would soon be a cut of both ways. So does what
-/// the controller says to this agent.
+/// Neighbour discovery is always allowed, like ARP: otherwise a one-way IPv6 cut would soon affect both directions.
+/// Traffic from the controller to this agent is allowed too.
 pub(super) struct Nft {
     child: Child,
     stdin: ChildStdin,
@@ -33,7 +33,7 @@ pub(super) struct Nft {
     table: &'static str,
     /// The kernel removes the table when `nft` ends.
     is_owner: bool,
-    /// Adds the rules that drop what is in the sets.
+    /// The commands that add the drop rules for the pairs in the sets.
     rules: String,
 }
 
@@ -51,7 +51,7 @@ impl Nft {
         );
         if let Err(error) = nft.ask(&format!("add table {table} {{ flags owner; }}; {make}")) {
             nft.is_owner = false;
-            // Another agent may have left one.
+            // Another agent may have left a table behind.
             let empty = format!("add table {table}; delete table {table}; add table {table}");
             nft.ask(&format!("{empty}; {make}")).map_err(|_| error)?;
             nft.counts()?;
@@ -59,12 +59,12 @@ impl Nft {
         Ok(nft)
     }
 
-    /// Whether the kernel removes the table when this ends, however that comes.
+    /// Whether the kernel removes the table when the `nft` process exits, for whatever reason.
     pub(super) fn is_owner(&self) -> bool {
         self.is_owner
     }
 
-    /// Removes the table that an agent on a node left when it was killed, and tells whether there was one.
+    /// Removes the table that a killed agent left on a node. Returns whether there was one.
     pub(super) fn sweep() -> bool {
         delete(AT_NODE)
     }
@@ -73,7 +73,7 @@ impl Nft {
         let (output, input) = std::io::pipe()?;
         let mut child = Command::new("nft")
             .arg("-i")
-            // It would write a history of its commands into the user's home.
+            // Otherwise `nft` writes a command history to the user's home directory.
             .env("HOME", "/dev/null")
             .env("LC_ALL", "C")
             .stdin(Stdio::piped())
@@ -89,7 +89,7 @@ impl Nft {
         Ok(Nft { child, stdin, lines, table, is_owner: true, rules: String::new() })
     }
 
-    /// Kernels before Linux 5.7 take a set with counters and do not count.
+    /// Checks that set counters work: kernels before Linux 5.7 accept them but do not count.
     fn counts(&mut self) -> Result<()> {
         let (table, any) = (self.table, "0.0.0.1 . 0.0.0.1");
         self.ask(&format!("add element {table} cut4 {{ {any} }}"))?;
@@ -162,16 +162,16 @@ impl Drop for Nft {
     }
 }
 
-/// Whether there was such a table.
+/// Deletes a table. Returns whether it existed.
 fn delete(table: &str) -> bool {
     let [family, name] = table.split(' ').collect::<Vec<_>>()[..] else { return false };
     run("nft", &["delete", "table", family, name], "").is_ok()
 }
 
-/// The rules of a chain that drops what is in the sets, each after a semicolon.
+/// The commands that add the drop rules for the pairs in the sets, each preceded by a semicolon.
 fn rules(table: &str, how: &CutOptions) -> String {
     let ports: Vec<String> = how.ports.iter().map(u16::to_string).collect();
-    // The sets count what they are asked for, so they are asked last.
+    // A set counts every lookup that matches, so the set lookup comes last in a rule.
     let matches = match ports.is_empty() {
         true => vec![String::new()],
         false => ["sport", "dport"]
@@ -181,7 +181,7 @@ fn rules(table: &str, how: &CutOptions) -> String {
     let control = ControlPath::own().map_or_else(String::new, |path| {
         let version = if path.from.is_ipv4() { "ip" } else { "ip6" };
         let ControlPath { from, from_port, to_port } = path;
-        // And what other nodes answer to a controller on this one.
+        // Also allow the replies of other nodes to a controller that runs on this node.
         format!(
             "; add rule {table} cuts {version} saddr {from} tcp sport {from_port} tcp dport {to_port} accept; \
              add rule {table} cuts tcp sport {to_port} accept"
@@ -191,7 +191,7 @@ fn rules(table: &str, how: &CutOptions) -> String {
     rules +=
         &format!("; add rule {table} cuts icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept");
     if how.reset {
-        // Else the cut in the other direction would drop the reset that answers a packet.
+        // Otherwise the cut in the opposite direction would drop the reset that answers a packet.
         rules += &format!("; add rule {table} cuts tcp flags & rst == rst accept");
     }
     for pairs in ["ip saddr . ip daddr @cut4", "ip6 saddr . ip6 daddr @cut6"] {

@@ -9,27 +9,27 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Named;
 use crate::faults::settings;
 
-/// How links are cut. As text: `port=2380+reset+flap=500ms/2s`, or nothing for all packets, silently, all the time.
+/// How links are cut. As text: `port=2380+reset+flap=500ms/2s`. The default silently drops all packets until healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CutOptions {
     /// Only TCP and UDP from or to these ports; all packets if empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<u16>,
-    /// TCP is answered with a reset, and connections that there are get one, instead of silence.
+    /// Answer TCP packets with a reset instead of dropping them silently, and reset established connections.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reset: bool,
-    /// Cut and whole in turns.
+    /// Alternate between cutting and restoring the links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flap: Option<Flap>,
 }
 
-/// How long links are cut and then whole again, in turns.
+/// The timing of flapping links, which are alternately cut and restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flap {
-    /// Milliseconds for which they are cut, first of all.
+    /// How long the links stay cut, in milliseconds. This phase comes first.
     pub cut_ms: u32,
-    /// Milliseconds for which they are whole then.
+    /// How long the links stay restored, in milliseconds.
     pub whole_ms: u32,
 }
 
@@ -37,12 +37,12 @@ const SETTINGS: [Named; 2] =
     [("port", "a port, such as 2380"), ("flap", "a time, such as 500ms, or two: 500ms/2s")];
 
 impl CutOptions {
-    /// All packets, silently, all the time.
+    /// Whether these are the defaults: silently drop all packets until healed.
     pub fn is_plain(&self) -> bool {
         *self == CutOptions::default()
     }
 
-    /// Splits `halves+port=2380+reset` into what else is there, `halves`, and how to cut it.
+    /// Splits `halves+port=2380+reset` into the remaining text, `halves`, and the cut options.
     pub(crate) fn split(text: &str) -> Result<(String, CutOptions)> {
         let is_how = |item: &&str| *item == "reset" || item.contains('=');
         let (how, rest): (Vec<&str>, Vec<&str>) = text.split('+').partition(is_how);
@@ -68,7 +68,7 @@ impl FromStr for CutOptions {
                 Ok(())
             })?;
         }
-        // Netfilter matches no more in one rule.
+        // Netfilter matches at most 15 ports in one rule.
         ensure!(how.ports.len() <= 15, "at most 15 ports");
         Ok(how)
     }

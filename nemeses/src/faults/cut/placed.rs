@@ -1,4 +1,4 @@
-//! Filters in the network of the agent, or in that of a container beside it.
+//! Places filters in the agent's network namespace, or in that of the target's container.
 
 use anyhow::{Context as _, Result};
 use squall_targets::Unavailable;
@@ -7,23 +7,24 @@ use squall_targets::agent::Network;
 use super::nft::Nft;
 use super::{At, Filter, Shared};
 
-/// A filter, and where it is.
+/// A filter and its location.
 pub(super) struct Placed {
     pub(super) at: At,
-    /// The network of the target, if that is another one than the agent's.
+    /// The target's network namespace, if it differs from the agent's.
     pub(super) network: Option<Network>,
     pub(super) filter: Shared,
 }
 
 impl Placed {
-    /// Whether it is still there. A target that does not run has no network.
+    /// Whether the filter is at this location. `network` is `None`, and not compared, while the target is down.
     pub(super) fn is(&self, at: At, network: Option<&Network>) -> bool {
         let same = |network: &Network| self.network.as_ref().is_some_and(|own| own.is(network));
         self.at == at && network.is_none_or(same)
     }
 }
 
-/// Opens one in another network. Nothing sweeps there after an agent that was killed: the kernel must do it.
+/// Opens a filter in another network namespace. No sweep runs there after an agent is killed, so the kernel must be
+/// able to remove the table itself.
 pub(super) fn open_within(network: &Network, at: At) -> Result<Box<dyn Filter>> {
     let opened = network.within(|| Nft::open(at)).and_then(|nft| nft);
     match opened.and_then(|nft| nft.is_owner().then_some(nft).context("its table would outlive it")) {

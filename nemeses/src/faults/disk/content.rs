@@ -9,40 +9,41 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-/// What is written back, and kept or lost, as a whole.
+/// The unit of write-back: a page is normally kept or lost as a whole.
 pub(super) const PAGE: u64 = 4096;
-/// What a disk writes as a whole: a page that is torn is torn between two of these.
+/// The unit of atomic disk writes: a torn page is torn at a sector boundary.
 const SECTOR: u64 = 512;
 
 type Page = Arc<[u8; PAGE as usize]>;
 
 /// The bytes of a file, as programs see them and as they would be found after a power failure. Sparse: a page that was
-/// never written takes no room and reads as zeros.
+/// never written takes no space and reads as zeros.
 ///
-/// The difference between the two is kept and not the two: an fsync forgets it, a power failure goes back by it.
+/// Only the current content and an undo record are stored. An fsync discards the undo record; a power failure applies
+/// it.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     size: u64,
     pages: BTreeMap<u64, Page>,
-    /// What is on disk of pages that were changed since; `None` for a hole.
+    /// The on-disk content of the pages changed since the last fsync; `None` for a hole.
     unsaved: BTreeMap<u64, Option<Page>>,
-    /// The same of pages whose fsync failed: the next fsync does not try them again.
+    /// The on-disk content of the pages whose fsync failed. The next fsync does not retry them.
     abandoned: BTreeMap<u64, Option<Page>>,
     /// The size on disk.
     saved_size: u64,
-    /// The size that the next commit of the journal brings to disk: truncations and allocations are in the journal, the
-    /// growth by a write is not, until the file itself is saved.
+    /// The size that the next journal commit makes durable. Truncations and allocations are journaled; growth by a
+    /// write is not, until the file itself is fsynced.
     journal_size: u64,
-    /// The least that it was truncated to since the last commit.
+    /// The smallest size that the file was truncated to since the last commit.
     truncated_to: Option<u64>,
 }
 
-/// What a power failure took.
+/// The data that a power failure destroyed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Lost {
     /// Bytes of data.
     pub(super) bytes: u64,
-    /// Files that lost some.
+    /// Files that lost data.
     pub(super) files: u64,
     /// Creations, removals, renames and other changes of names and attributes.
     pub(super) names: u64,
@@ -66,7 +67,7 @@ pub(super) struct ChangedFile {
     pub(super) undone: Option<String>,
 }
 
-/// The most ranges that are listed for a file. The last one covers all further ones.
+/// The maximum number of ranges listed for a file. The last range covers all remaining ones.
 const RANGES_MAX: usize = 16;
 
 /// Sorts ranges, and joins those that are less than a sector apart.
@@ -120,7 +121,7 @@ impl Content {
         self.size = self.size.max(end);
     }
 
-    /// Makes it this long: what is beyond is gone, and what is new reads as zeros.
+    /// Sets the file size. Data beyond the new size is discarded, and added bytes read as zeros.
     pub(super) fn resize(&mut self, size: u64) {
         if size < self.size {
             self.clear(size..self.size);
@@ -130,7 +131,7 @@ impl Content {
         self.journal_size = size;
     }
 
-    /// Makes room without changing what is read, and makes it longer if need be.
+    /// Allocates a range without changing its content, and extends the file if necessary, unless `keep_size` is set.
     pub(super) fn allocate(&mut self, range: Range<u64>, keep_size: bool) {
         for page in range.start / PAGE..range.end.div_ceil(PAGE) {
             if let Entry::Vacant(hole) = self.pages.entry(page) {
@@ -179,8 +180,8 @@ impl Content {
         if data { Some(at).filter(|&at| at < self.size) } else { Some(at.min(self.size)) }
     }
 
-    /// fsync: what is there is on disk, except what an earlier one failed to bring there. Tells whether there was
-    /// anything to do.
+    /// fsync: makes the content durable, except for pages whose earlier fsync failed. Returns whether anything was
+    /// unsaved.
     pub(super) fn save(&mut self) -> bool {
         let busy = !self.unsaved.is_empty() || self.saved_size != self.size;
         for page in std::mem::take(&mut self.unsaved).into_keys() {
@@ -192,15 +193,15 @@ impl Content {
         busy
     }
 
-    /// An fsync failed: the pages count as written from now on, as on Linux, though they are not (Rebello et al., "Can
-    /// Applications Recover from fsync Failures?", USENIX ATC 2020).
+    /// Handles a failed fsync: as on Linux, the pages are marked clean although they were not written (Rebello et al.,
+    /// "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
     pub(super) fn abandon(&mut self) {
         for (page, saved) in std::mem::take(&mut self.unsaved) {
             self.abandoned.entry(page).or_insert(saved);
         }
     }
 
-    /// The journal is committed: truncations and allocations are on disk, even where nothing else is.
+    /// Commits the journal: truncations and allocations become durable, even if the file's data does not.
     pub(super) fn commit(&mut self) {
         if let Some(size) = self.truncated_to.take() {
             for saved in [&mut self.unsaved, &mut self.abandoned] {
@@ -215,13 +216,13 @@ impl Content {
         self.saved_size = self.journal_size;
     }
 
-    /// The power fails: what is not on disk is gone. With `tearing`, some of it is there by chance, since a disk is
-    /// written to all the time and not in order: of what was overwritten any page, and one of them in part; of what was
-    /// appended a beginning, in whole sectors.
+    /// Simulates a power failure: unsaved data is lost. With `tearing`, a random part survives, because write-back runs
+    /// continuously and out of order: any of the overwritten pages (one of them only in part), and a prefix of the
+    /// appended data, in whole sectors.
     pub(super) fn lose(&mut self, tearing: Option<&mut ChaCha8Rng>) -> Lost {
         let mut lost = Lost::default();
         let mut unsaved = std::mem::take(&mut self.abandoned);
-        // Where a page is in both, what failed first is what is on disk.
+        // For a page in both maps, the disk holds the content from before the failed fsync.
         for (page, saved) in std::mem::take(&mut self.unsaved) {
             unsaved.entry(page).or_insert(saved);
         }
@@ -245,7 +246,7 @@ impl Content {
             {
                 ranges.push([first, last + 1].map(|at| page * PAGE + at as u64));
             }
-            // Room that was never written to is no loss.
+            // Space that was allocated but never written does not count as lost.
             if self.pages.get(&page).is_none_or(|data| !Arc::ptr_eq(data, &ZEROS)) {
                 lost.bytes += PAGE.min(extent.saturating_sub(page * PAGE));
             }
@@ -269,7 +270,7 @@ impl Content {
         lost
     }
 
-    /// Takes out of `unsaved` what survives, and tells the size that does.
+    /// Removes the surviving pages from `unsaved`, and returns the surviving file size.
     fn tear(&self, unsaved: &mut BTreeMap<u64, Option<Page>>, lost: &mut Lost, rng: &mut ChaCha8Rng) -> u64 {
         let mut size = self.saved_size;
         if self.size > self.saved_size {
@@ -299,7 +300,7 @@ impl Content {
         size
     }
 
-    /// A page that is about to be changed.
+    /// Returns a page for writing, after recording its on-disk content.
     fn change(&mut self, page: u64) -> &mut [u8; PAGE as usize] {
         let old = self.pages.get(&page).cloned();
         self.remember(page, old);
@@ -311,10 +312,10 @@ impl Content {
     }
 }
 
-/// What all pages share that were given room and not written yet.
+/// The page of zeros shared by all pages that are allocated but not yet written.
 static ZEROS: LazyLock<Page> = LazyLock::new(|| Arc::new([0; PAGE as usize]));
 
-/// The pages of a range of bytes: which, where in it, and where in the range.
+/// Splits a byte range into pages: the page number, the range within the page, and the position within `range`.
 fn spans(range: Range<u64>) -> impl Iterator<Item = (u64, Range<usize>, Range<usize>)> {
     let Range { start, end } = range;
     let pages = if start < end { start / PAGE..(end - 1) / PAGE + 1 } else { 0..0 };

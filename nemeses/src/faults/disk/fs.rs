@@ -19,20 +19,20 @@ use super::content::{Content, PAGE};
 use super::state::{Deed, Disk, FADE_MAX, Listing, State};
 use super::tree::{Attributes, Body, Inode};
 
-/// The kernel may keep nothing that it knows of names and attributes: a power failure changes them.
+/// The kernel must not cache names or attributes, because a power failure changes them.
 const TTL: Duration = Duration::ZERO;
 const NAME_MAX: u32 = 255;
 const WRITE_MAX: u32 = 1 << 20;
 const FILES_MAX: u64 = 1 << 24;
 
-/// What the kernel asks of a [`Disk`]. Faults are for the target: the agent's own calls are spared.
+/// The FUSE interface of a [`Disk`]. Faults affect only the target: the agent's own calls are exempt.
 pub(super) struct Fs {
     pub(super) disk: Disk,
     /// The agent's process id; 0 for none.
     pub(super) agent: u32,
 }
 
-/// A reply that may be an error.
+/// Unwraps a result, or replies with its error and returns.
 macro_rules! or_fail {
     ($reply:ident, $result:expr) => {
         match $result {
@@ -73,7 +73,7 @@ fn attributes(number: u64, inode: &Inode) -> FileAttr {
         crtime: changed,
         kind: kind(&inode.body),
         perm: mode,
-        // 1 says that the subdirectories are not counted.
+        // A link count of 1 means that subdirectories are not counted.
         nlink: if inode.is_directory() { inode.names.min(1) } else { inode.names },
         uid,
         gid,
@@ -90,7 +90,7 @@ fn time(time: TimeOrNow) -> SystemTime {
     }
 }
 
-/// Holds an fsync back until the thread that waits for it is being killed: it must not see how the power fails.
+/// Delays an fsync reply until the calling thread is being killed, so that the caller cannot observe the power failure.
 fn hang(caller: u32, reply: ReplyEmpty) {
     let held = move || {
         let begin = Instant::now();
@@ -99,11 +99,11 @@ fn hang(caller: u32, reply: ReplyEmpty) {
         }
         reply.error(Errno::EIO);
     };
-    // Without a thread the answer is lost, and the kernel gives the call an error.
+    // If no thread can be spawned, the reply is dropped and the call fails with an error.
     let _ = thread::Builder::new().name("held".into()).spawn(held);
 }
 
-/// Whether SIGKILL waits for this thread, or it is gone.
+/// Whether the thread has a pending SIGKILL or has exited.
 fn is_being_killed(thread: u32) -> bool {
     let Ok(status) = std::fs::read_to_string(format!("/proc/{thread}/status")) else { return true };
     let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
@@ -116,7 +116,7 @@ impl Fs {
         self.agent != 0 && request.pid() == self.agent
     }
 
-    /// Makes something new for the process that asks.
+    /// Creates an inode owned by the requesting process's user.
     fn create_as(
         state: &mut State,
         request: &Request,
@@ -188,7 +188,7 @@ impl Fs {
 
 impl Filesystem for Fs {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> std::io::Result<()> {
-        // Less is fine too.
+        // A smaller limit works too.
         let _ = config.set_max_write(WRITE_MAX);
         Ok(())
     }
@@ -445,7 +445,7 @@ impl Filesystem for Fs {
         mut reply: ReplyDirectory,
     ) {
         let mut state = self.disk.lock();
-        // rewinddir(3) looks anew.
+        // After rewinddir(3), read the directory again.
         if offset == 0 || !state.listings.contains_key(&handle.0) {
             let listing = or_fail!(reply, Fs::listing(&state, number.0));
             state.listings.insert(handle.0, listing);

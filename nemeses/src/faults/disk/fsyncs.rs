@@ -1,4 +1,4 @@
-//! Faulty fsyncs where there is no FUSE: the system calls of the target are answered instead (seccomp notification).
+//! Fsync faults without FUSE, by intercepting the target's system calls (seccomp notification).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,14 +16,14 @@ use super::profile::Profile;
 use super::state::{Counts, Deed};
 use super::waiting::Waiting;
 
-/// Lets fsync and fdatasync of files under a directory fail or take long. One that fails is not done; what it should
-/// have saved may be saved by a later one, or by the kernel in its own time.
+/// Fails or delays fsync and fdatasync for the files under a directory. A failed call is not executed; its data may
+/// still be saved by a later fsync or by the kernel's write-back.
 pub(super) struct Fsyncs {
     data: PathBuf,
     shared: Arc<Shared>,
 }
 
-/// What the calls that wait need too.
+/// The state shared with delayed calls.
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
@@ -36,7 +36,7 @@ struct State {
     waiting: Waiting,
 }
 
-/// A call that waits. If this is dropped before, no thread could be had for it and it did not.
+/// A delayed call. If it is dropped without waiting, no thread was available and the call is not counted as delayed.
 struct Held {
     number: u64,
     shared: Arc<Shared>,
@@ -50,7 +50,7 @@ impl Fsyncs {
         Fsyncs { data, shared: Arc::new(Shared { state: Mutex::new(state), changed }) }
     }
 
-    /// Fails from now on as this profile says, and tells what happened under the one before. What waits goes on.
+    /// Switches to a new profile and releases delayed calls. Returns the counts under the previous profile.
     pub(super) fn set(&self, profile: Profile, seed: u64) -> Counts {
         let mut state = self.shared.lock();
         (state.profile, state.rng) = (profile, ChaCha8Rng::seed_from_u64(seed));
@@ -67,7 +67,7 @@ impl Shared {
 }
 
 impl Held {
-    /// Returns after this time, or when the call has no more need to wait.
+    /// Waits for `time`, or until the call is released.
     fn wait(self, time: Duration) {
         let waits = |state: &mut State| state.waiting.has(self.number);
         let waited = self.shared.changed.wait_timeout_while(self.shared.lock(), time, waits);

@@ -1,17 +1,17 @@
-//! Disk faults: a file system in memory under the data of a node, that knows what was fsynced.
+//! Disk faults: an in-memory file system, mounted on a node's data directory, that tracks which data was fsynced.
 //!
-//! It is there only in runs that asked for it, since calls through it take longer. It is mounted before the target
-//! starts and is empty then.
+//! It is used only in runs that request it, because it slows file operations down. It is mounted, empty, before the
+//! target starts.
 //!
-//! What counts as saved: the data of a file after fsync, fdatasync, or a write through O_SYNC or O_DSYNC; names and
-//! attributes, truncations and allocations as on ext4 (see [`Tree`](tree::Tree)). sync(2) and syncfs(2) are not seen:
-//! the kernel does not tell a FUSE server of them. Memory maps work, and msync(2) saves. O_DIRECT alone saves nothing:
-//! a disk has a cache of its own. Locks work.
+//! File data is durable after fsync, fdatasync, or a write with O_SYNC or O_DSYNC. Names, attributes, truncations and
+//! allocations become durable as on ext4 (see [`Tree`](tree::Tree)). sync(2) and syncfs(2) have no effect, because the
+//! kernel does not forward them to a FUSE server. Memory maps work, and msync(2) makes their data durable. O_DIRECT
+//! alone does not, because a disk has its own cache. Locks work.
 //!
 //! Reads that the page cache answers never reach the disk, so they neither fail nor wait.
 //!
-//! Where no such file system can be, fsyncs can fail or be slow all the same, by [system calls](fsyncs) that are
-//! answered for the kernel.
+//! Where the file system cannot be mounted, fsyncs can still be failed or delayed by intercepting [system
+//! calls](fsyncs).
 
 mod content;
 mod fs;
@@ -46,27 +46,27 @@ use self::state::Counts;
 /// The kind of the fault, as packages ask for it.
 pub const DISK: &str = "disk";
 
-/// What is probed for faults that only the file system can make. Without it, some fault must be possible.
+/// The probe argument that requires the FUSE file system. A null argument only requires that some disk fault works.
 pub const FUSE: &str = "fuse";
 
-/// The arguments by which a disk hears that the power is about to fail: an fsync that is under way never succeeds.
-/// Without that, a process that is killed in the middle of one would wait for its end, and nothing would be lost.
+/// The argument that announces a power failure to the disk, so that no fsync in progress succeeds. Otherwise a process
+/// that is killed during an fsync would wait for it to complete, and no data would be lost.
 pub(crate) const FADE: &str = "fade";
 
-/// What a disk is told to do.
+/// The arguments of a disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskArgs {
     /// Fail like this until healed.
     Fail {
-        /// How.
+        /// Which calls fail or are delayed.
         profile: DiskProfile,
         /// Decides which calls fail.
         seed: u64,
     },
-    /// Lose what was not fsynced, at once. All processes of the target must be gone.
+    /// Immediately discard all data that was not fsynced. All processes of the target must have exited.
     Lose {
-        /// By this seed some of it is kept and some of it torn; without one all is lost.
+        /// A seed that decides which unsaved data is kept or torn. With `None`, all of it is lost.
         tearing: Option<u64>,
     },
 }
@@ -79,18 +79,18 @@ pub struct Disk {
     profile: DiskProfile,
 }
 
-/// By what faults are made, in a run that asked for them.
+/// The mechanism for disk faults, in a run that requested them.
 enum Means {
-    /// A file system.
+    /// The FUSE file system.
     Fuse(Server),
-    /// Answers to system calls, for want of a file system.
+    /// Intercepted system calls, and the reason why FUSE is unavailable.
     Calls(Arc<Fsyncs>, Unavailable),
-    /// Nothing: why there is no file system.
+    /// No mechanism, and the reason why FUSE is unavailable.
     Nothing(Unavailable),
 }
 
 impl Means {
-    /// The best that there is.
+    /// Picks the best available mechanism.
     fn find(data: &Path) -> Result<Means> {
         let lacks = match has_own_mounts().and_then(|()| Server::start(DISK, data)) {
             Ok(server) => return Ok(Means::Fuse(server)),
@@ -103,7 +103,8 @@ impl Means {
         })
     }
 
-    /// Whether it can do something; or what these arguments are about; or all that a file system can, for [`FUSE`].
+    /// Checks that the mechanism supports `args`: any fault for null, every fault for [`FUSE`], or else the given
+    /// fault.
     fn suffice(&self, args: &Value) -> Result<()> {
         let lacks = match self {
             Means::Fuse(_) => return Ok(()),
@@ -144,7 +145,7 @@ impl NodeFault for Disk {
         }
     }
 
-    /// In a run that did not ask for it, on a directory of its own.
+    /// If the run did not request disk faults, probes in a temporary directory.
     fn probe(&mut self, args: &Value) -> Result<()> {
         if let Some(means) = &self.means {
             return means.suffice(args);
@@ -192,7 +193,7 @@ impl NodeFault for Disk {
     }
 }
 
-/// What was asked for takes a file system, and there are system calls only.
+/// The error for a fault that needs FUSE when only system call interception is available.
 fn only_fsyncs(lacks: &Unavailable) -> Unavailable {
     let what = format!("without a file system of its own only fsyncs can fail or be slow ({})", lacks.what);
     Unavailable::new(what, lacks.remedy.clone())
@@ -233,7 +234,7 @@ impl Disk {
             bail!("pids {pids:?} still use the disk: they would go on with what they know");
         }
         self.server()?;
-        // What programs wrote through memory maps is with the kernel still, and would come later.
+        // Flush data written through memory maps, which the kernel would otherwise write back after the failure.
         let root = File::open(&self.data).with_context(|| format!("opening {}", self.data.display()))?;
         syncfs(&root).context("collecting what was written through memory maps")?;
         drop(root);
@@ -244,7 +245,7 @@ impl Disk {
     }
 }
 
-/// A mount must end with the agent, as everything does of which it is the init.
+/// Checks that the agent is the init of its namespaces, so that a mount cannot outlive it.
 fn has_own_mounts() -> Result<()> {
     if getpid() == Pid::from_raw(1) {
         return Ok(());
@@ -253,15 +254,15 @@ fn has_own_mounts() -> Result<()> {
     Err(Unavailable::new(what, "run the agent as root (with sudo)").into())
 }
 
-/// Confirmed if anything that was asked for happened, and nothing failed to that surely should have. (Many programs
-/// never read again what they wrote.)
+/// The receipt is confirmed if at least one requested effect occurred, and no effect that was almost certain is
+/// missing. (Not all are required: many programs never read back their writes.)
 fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
     let [fsyncs, reads, writes] = counts.held;
     let fail = |share: f64, of: u64| (share > 0.0).then_some(share * of as f64);
-    // What fails or is refused need not wait before.
+    // Calls that fail or are refused are not necessarily delayed.
     let wait = |ms: f64, eio: f64, of: u64| (ms > 0.0).then_some((1.0 - eio) * of as f64);
     let let_in = counts.writes.saturating_sub(counts.refused);
-    // How many are expected at least, if it was asked for; of what; how many there were, of how many calls.
+    // Per effect: the expected minimum (if requested), the call, the outcome, the calls affected, and all calls.
     let effects = [
         (fail(profile.eio_fsync, counts.fsyncs), "fsync", "failed", counts.fsyncs_failed, counts.fsyncs),
         (fail(profile.eio_read, counts.reads), "read", "failed", counts.reads_failed, counts.reads),
@@ -275,7 +276,7 @@ fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
         ),
         (wait(profile.slow_read_ms, profile.eio_read, counts.reads), "read", "delayed", reads, counts.reads),
         (wait(profile.slow_write_ms, profile.eio_write, let_in), "write", "delayed", writes, counts.writes),
-        // Whatever overwrites needs no room.
+        // Expect no refusals, because overwrites need no free space.
         (profile.room_mib.map(|_| 0.0), "write", "refused", counts.refused, counts.writes),
     ];
     let (mut words, mut happened, mut failed) = (Vec::new(), false, false);
@@ -303,10 +304,10 @@ fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
         .with("delay_ms_mean", (mean_ms * 1000.0).round() / 1000.0)
 }
 
-/// The most files that the receipt of a power failure lists.
+/// The maximum number of files listed in the receipt of a power failure.
 const CHANGED_FILES_MAX: usize = 32;
 
-/// A power failure that found everything saved is one all the same.
+/// A power failure is confirmed even if there was no unsaved data to lose.
 fn lost_receipt(lost: &Lost) -> Receipt {
     let Lost { bytes, files, names, survived, ref changed } = *lost;
     let mut evidence = match (bytes, names) {

@@ -13,8 +13,8 @@ use crate::faults::settings;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Profile {
-    /// Share of fsyncs (and of writes to files opened with O_SYNC or O_DSYNC) that fail with EIO. What they should have
-    /// saved is not saved, and a later fsync that succeeds does not save it either.
+    /// Share of fsyncs (and of writes to files opened with O_SYNC or O_DSYNC) that fail with EIO. Their data is not
+    /// saved, not even by a later successful fsync.
     pub eio_fsync: f64,
     /// Share of reads that fail with EIO.
     pub eio_read: f64,
@@ -26,15 +26,15 @@ pub struct Profile {
     pub slow_read_ms: f64,
     /// How long a write takes.
     pub slow_write_ms: f64,
-    /// How much more fits on it, in MiB: what needs a new block beyond fails with ENOSPC.
+    /// The remaining free space, in MiB. Calls that need more blocks fail with ENOSPC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub room_mib: Option<f64>,
 }
 
-/// The longest that a call is held back: until it returns, its process cannot be killed.
+/// The maximum delay of a call. A process cannot be killed until its call returns.
 const SLOW_MAX_MS: f64 = 5_000.0;
 
-/// Settings by name, with what they mean: the names are those of [`Profile`]'s text.
+/// The setting names in the text form of a [`Profile`], each with the expected value.
 const SETTINGS: [Named; 7] = [
     ("eio-fsync", "a share, such as 5%"),
     ("eio-read", "a share"),
@@ -46,12 +46,12 @@ const SETTINGS: [Named; 7] = [
 ];
 
 impl Profile {
-    /// Whether it leaves the disk alone.
+    /// Whether the profile injects no fault.
     pub fn is_idle(&self) -> bool {
         *self == Profile::default()
     }
 
-    /// Whether it leaves everything but fsyncs alone.
+    /// Whether the profile affects only fsyncs.
     pub fn is_of_fsyncs(&self) -> bool {
         let Profile { eio_fsync, slow_fsync_ms, .. } = *self;
         *self == Profile { eio_fsync, slow_fsync_ms, ..Profile::default() }

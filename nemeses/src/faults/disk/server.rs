@@ -1,7 +1,7 @@
-//! The process that serves the file system of a node, and the agent's line to it.
+//! The process that serves a node's file system, and the agent's connection to it.
 //!
-//! A process of its own, since one that looks into a file system that it serves itself cannot be killed at the wrong
-//! moment: it would wait for its own answer.
+//! The server is a separate process. A process that accesses a file system that it serves itself can deadlock when it
+//! is killed, waiting for its own reply.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -30,33 +30,33 @@ use super::tree::Attributes;
 
 /// How long the server may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// Calls that it works on at a time.
+/// The number of calls that the server handles concurrently.
 const THREADS: usize = 2;
-/// The number of its device, by the kernel's list of them.
+/// The major and minor device numbers of `/dev/fuse`, from the kernel's device list.
 const FUSE: (u64, u64) = (10, 229);
 const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user open the device (sudo chmod 666 \
     /dev/fuse); in a container, start it with --device /dev/fuse --cap-add SYS_ADMIN";
 
-/// What the agent asks of the server.
+/// A request from the agent to the server.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Ask {
-    /// Show the file system here. The first.
+    /// Mount the file system at this path. Always the first request.
     Mount(PathBuf),
     /// Fail like this from now on.
     Set { profile: Profile, seed: u64 },
     /// The power is about to fail.
     Fade,
-    /// Lose what is not on disk; tear it by this seed, if there is one.
+    /// Discard unsaved data. With a seed, tear it instead.
     Lose { tearing: Option<u64> },
 }
 
-/// What the server answers.
+/// A reply from the server.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Answer {
     Mounted,
-    /// What happened under the profile before.
+    /// The counts under the previous profile.
     Was(Counts),
     Fades,
     Lost(Lost),
@@ -64,14 +64,14 @@ pub(super) enum Answer {
     Error(String),
 }
 
-/// The line to a server. Dropping it ends the server and takes the file system away.
+/// The connection to a server. Dropping it stops the server and unmounts the file system.
 pub(super) struct Server {
     child: Child,
     line: Option<BufReader<UnixStream>>,
 }
 
 impl Server {
-    /// Starts a server that shows an empty file system at `data`.
+    /// Starts a server that mounts an empty file system at `data`.
     pub(super) fn start(kind: &str, data: &Path) -> Result<Server> {
         let (own, its) = UnixStream::pair()?;
         own.set_read_timeout(Some(ANSWER_MAX))?;
@@ -102,7 +102,7 @@ impl Server {
         }
     }
 
-    /// Whether it still runs.
+    /// Whether the server is still running.
     pub(super) fn is_alive(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
@@ -110,13 +110,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // The end of its input is the end of it.
+        // The server exits when its input is closed.
         self.line = None;
         let _ = self.child.wait();
     }
 }
 
-/// What the server does: answers until its standard input ends, and then takes the file system away.
+/// The server's main loop: answers requests until standard input closes, and then unmounts the file system.
 pub(super) fn serve() -> Result<()> {
     let line = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut mounted: Option<Mounted> = None;
@@ -152,7 +152,7 @@ fn answer(mounted: &mut Option<Mounted>, ask: Ask) -> Result<Answer> {
     })
 }
 
-/// A file system in its place. Dropping it takes it away.
+/// A mounted file system, which is unmounted on drop.
 pub(super) struct Mounted {
     pub(super) disk: Disk,
     at: PathBuf,
@@ -160,8 +160,8 @@ pub(super) struct Mounted {
 }
 
 impl Mounted {
-    /// An empty file system over the directory `at`, which keeps its owner and its mode. The agent's own calls are
-    /// spared from faults.
+    /// Mounts an empty file system on the directory `at`, keeping its owner and mode. The agent's own calls are exempt
+    /// from faults.
     pub(super) fn new(at: &Path, agent: u32) -> Result<Mounted> {
         let root = fs::metadata(at).with_context(|| format!("looking at {}", at.display()))?;
         let attributes = Attributes::new((root.mode() & 0o7777) as u16, root.uid(), root.gid());
@@ -204,7 +204,7 @@ impl Mounted {
 
 impl Drop for Mounted {
     fn drop(&mut self) {
-        // Whoever still uses it gets errors.
+        // Processes that still use the file system get errors.
         let _ = umount2(&self.at, MntFlags::MNT_DETACH);
     }
 }

@@ -17,7 +17,7 @@ use super::profile::Profile;
 use super::tree::{Attributes, Tree};
 use super::waiting::Waiting;
 
-/// What the file system did since its profile was set.
+/// The calls that the file system has handled since its profile was set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Counts {
     pub(super) fsyncs: u64,
@@ -26,15 +26,15 @@ pub(super) struct Counts {
     pub(super) reads_failed: u64,
     pub(super) writes: u64,
     pub(super) writes_failed: u64,
-    /// For want of room.
+    /// Calls that failed with ENOSPC.
     pub(super) refused: u64,
-    /// How many calls were held back, by what they do.
+    /// The number of delayed calls, indexed by [`Deed`].
     pub(super) held: [u64; 3],
-    /// For how long altogether.
+    /// The total delay, in microseconds.
     pub(super) held_us: u64,
 }
 
-/// What a call does, as far as faults tell them apart.
+/// The kinds of call that faults distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deed {
     Fsync,
@@ -42,10 +42,10 @@ pub(super) enum Deed {
     Write,
 }
 
-/// An open directory: who was there when it was opened, so that reading on is not disturbed by removals.
+/// A snapshot of an open directory's entries, so that removals do not disturb a listing in progress.
 pub(super) type Listing = Arc<Vec<(u64, fuser::FileType, OsString)>>;
 
-/// Everything that the file system knows.
+/// The complete state of the file system.
 pub(super) struct State {
     pub(super) tree: Tree,
     pub(super) listings: HashMap<u64, Listing>,
@@ -54,29 +54,29 @@ pub(super) struct State {
     pub(super) waiting: Waiting,
     profile: Profile,
     rng: ChaCha8Rng,
-    /// Bytes that fit on it, and those that fit while it is healthy.
+    /// The current capacity in bytes. `capacity` is the capacity without a fault.
     limit: u64,
     capacity: u64,
     /// How often the power failed.
     failures: u64,
-    /// Since when the power is about to fail.
+    /// When the coming power failure was announced.
     fades: Option<Instant>,
 }
 
-/// If the power has not failed by then, it does not.
+/// An announced power failure is cancelled if it does not happen within this time.
 pub(super) const FADE_MAX: Duration = Duration::from_secs(2);
 
-/// A disk that fails when it is told to. Clones share it.
+/// A disk with injectable faults. Clones share the same disk.
 #[derive(Clone)]
 pub(super) struct Disk {
     state: Arc<Mutex<State>>,
-    /// When the profile changes or the power fails.
+    /// Notified when the profile changes or the power fails.
     changed: Arc<Condvar>,
 }
 
 impl State {
-    /// Whether a call fails, by chance. It is counted at once: one that is held back first may fail when this is
-    /// healed.
+    /// Decides at random whether a call fails. The failure is counted immediately, because a delayed call may return
+    /// only after the fault is healed.
     pub(super) fn fails(&mut self, deed: Deed) -> bool {
         let (share, failed) = match deed {
             Deed::Fsync => (self.profile.eio_fsync, &mut self.counts.fsyncs_failed),
@@ -88,7 +88,7 @@ impl State {
         fails
     }
 
-    /// For how long a call is held back.
+    /// The delay for this kind of call.
     pub(super) fn delay(&self, deed: Deed) -> Duration {
         let ms = match deed {
             Deed::Fsync => self.profile.slow_fsync_ms,
@@ -103,17 +103,17 @@ impl State {
         self.fades.is_some_and(|since| since.elapsed() < FADE_MAX)
     }
 
-    /// Whether so many more pages fit.
+    /// Whether `pages` more pages fit on the disk.
     pub(super) fn has_room(&self, pages: u64) -> bool {
         pages == 0 || self.tree.used() + pages * super::content::PAGE <= self.limit
     }
 
-    /// Bytes in all, and bytes free.
+    /// The total and the free bytes.
     pub(super) fn room(&self) -> (u64, u64) {
         (self.capacity, self.limit.saturating_sub(self.tree.used()))
     }
 
-    /// What is held back goes on.
+    /// Releases all delayed calls.
     fn release(&mut self) {
         self.counts.held_us += self.waiting.end_all().as_micros() as u64;
     }
@@ -130,7 +130,7 @@ impl State {
 }
 
 impl Disk {
-    /// An empty disk that holds so many bytes.
+    /// An empty disk of `capacity` bytes.
     pub(super) fn new(root: Attributes, capacity: u64) -> Disk {
         let (listings, last_listing, counts, waiting, profile, failures, fades) = Default::default();
         let (tree, rng) = (Tree::new(root), ChaCha8Rng::seed_from_u64(0));
@@ -156,7 +156,7 @@ impl Disk {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Fails from now on as this profile says, and tells what happened under the one before. What is held back goes on.
+    /// Switches to a new profile and releases delayed calls. Returns the counts under the previous profile.
     pub(super) fn set(&self, profile: Profile, seed: u64) -> Counts {
         let mut state = self.lock();
         state.profile = profile;
@@ -168,14 +168,14 @@ impl Disk {
         std::mem::take(&mut state.counts)
     }
 
-    /// The power is about to fail: no fsync ends until it has.
+    /// Announces a power failure: no fsync completes until the failure has happened.
     pub(super) fn fade(&self) {
         let mut state = self.lock();
         state.failures += 1;
         state.fades = Some(Instant::now());
     }
 
-    /// The power fails: see [`Tree::lose`]. Whoever uses the disk must be gone.
+    /// Simulates a power failure: see [`Tree::lose`]. All processes that use the disk must have exited.
     pub(super) fn lose(&self, tearing: Option<u64>) -> Lost {
         let mut state = self.lock();
         state.failures += 1;
@@ -186,9 +186,9 @@ impl Disk {
         state.tree.lose(tearing.map(ChaCha8Rng::seed_from_u64))
     }
 
-    /// Calls back after a delay, or at once if the profile changes meanwhile or no thread can be had; not under the
-    /// lock of the caller. Tells the callback whether the power failed in between, so that nothing must be saved any
-    /// more.
+    /// Calls `done` after a delay, without holding the lock while waiting. The wait ends early if the profile changes,
+    /// and is skipped if no thread can be spawned. The callback's flag is true if the power failed in the meantime, in
+    /// which case nothing may be saved.
     pub(super) fn after<F>(&self, mut state: MutexGuard<'_, State>, (deed, delay): (Deed, Duration), done: F)
     where
         F: FnOnce(&mut State, bool) + Send + 'static,
@@ -200,7 +200,7 @@ impl Disk {
         let number = state.waiting.begin();
         let (disk, (hand, handed)) = (self.clone(), mpsc::channel::<F>());
         let late = move || {
-            // Nothing if this thread could not be had.
+            // The callback is sent only after this thread has been spawned.
             let Ok(done) = handed.recv() else { return };
             let waits = |state: &mut State| state.waiting.has(number);
             let waited = disk.changed.wait_timeout_while(disk.lock(), delay, waits);
@@ -211,7 +211,7 @@ impl Disk {
             let failed = state.failures != failures;
             done(&mut state, failed);
         };
-        // As many threads as calls are held back, which are at most as many as the threads of the target.
+        // One thread per delayed call, so at most as many as the target has threads.
         match thread::Builder::new().name("held".into()).spawn(late) {
             Ok(_) => {
                 state.counts.held[deed as usize] += 1;

@@ -10,15 +10,15 @@ use rand_chacha::ChaCha8Rng;
 
 use super::content::{ChangedFile, Content, Lost, PAGE};
 
-/// The number of the root directory.
+/// The inode number of the root directory.
 pub(super) const ROOT: u64 = 1;
 
-/// What is in a file system: directories, files, and what of both is not on disk yet.
+/// The directories and files of a file system, and the changes to them that are not durable yet.
 ///
-/// Names and attributes are journaled, as on ext4 in its default mode: changes reach the disk in their order, each
-/// whole or not at all (a rename too), and every fsync of a file or a directory brings all earlier ones there. So an
-/// fsync of a new file saves its name as well, which POSIX does not promise and all common file systems do (Mohan et
-/// al., "Finding Crash-Consistency Bugs with Bounded Black-Box Crash Testing", OSDI 2018). Data is saved file by file.
+/// Names and attributes are journaled, as on ext4 in its default mode: changes reach the disk in order and atomically
+/// (including renames), and any fsync of a file or directory commits all earlier changes. So an fsync of a new file
+/// also saves its name, which POSIX does not guarantee but all common file systems do (Mohan et al., "Finding
+/// Crash-Consistency Bugs with Bounded Black-Box Crash Testing", OSDI 2018). Data is saved per file.
 #[derive(Debug)]
 pub(super) struct Tree {
     inodes: HashMap<u64, Inode>,
@@ -36,11 +36,11 @@ pub(super) struct Tree {
 pub(super) struct Inode {
     pub(super) attributes: Attributes,
     pub(super) body: Body,
-    /// How many names it has.
+    /// The number of hard links.
     pub(super) names: u32,
-    /// How often it is open.
+    /// The number of open handles.
     opens: u32,
-    /// How many changes in the journal would bring it back.
+    /// The number of uncommitted journal entries that would restore this inode if they were undone.
     journaled: u32,
 }
 
@@ -63,10 +63,10 @@ pub(super) enum Body {
     Socket,
 }
 
-/// How to undo what was done.
+/// An undo record in the journal.
 #[derive(Debug)]
 enum Change {
-    /// Names and whom they meant before; undone from the last to the first.
+    /// Directory entries and the inodes that they pointed to before. Undone in reverse order.
     Names(Vec<(u64, OsString, Option<u64>)>),
     Attributes(u64, Attributes),
 }
@@ -89,7 +89,7 @@ impl Attributes {
 }
 
 impl Tree {
-    /// An empty directory.
+    /// A tree with only an empty root directory.
     pub(super) fn new(root: Attributes) -> Tree {
         let body = Body::Directory { entries: BTreeMap::new(), parent: ROOT };
         let root = Inode { names: 1, ..Inode::new(root, body) };
@@ -129,7 +129,7 @@ impl Tree {
         }
     }
 
-    /// Makes something new and returns its number.
+    /// Creates an inode and returns its number.
     pub(super) fn create(
         &mut self,
         directory: u64,
@@ -152,7 +152,7 @@ impl Tree {
         Ok(self.last)
     }
 
-    /// One more name for a file.
+    /// Adds a hard link to a file.
     pub(super) fn link(&mut self, file: u64, directory: u64, name: &OsStr) -> Result<(), Errno> {
         if self.inode(file)?.is_directory() {
             return Err(Errno::EPERM);
@@ -164,7 +164,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Takes the name of a file, or of an empty directory, away.
+    /// Unlinks a file or removes an empty directory.
     pub(super) fn remove(&mut self, directory: u64, name: &OsStr, is_directory: bool) -> Result<(), Errno> {
         let number = self.lookup(directory, name)?;
         match (self.inode(number)?.is_directory(), is_directory) {
@@ -177,7 +177,7 @@ impl Tree {
         Ok(())
     }
 
-    /// rename(2): replaces what has the new name, if that may be; with `exchange` both swap their names.
+    /// rename(2). An existing destination is replaced if `replace` allows it. With `exchange`, the two are swapped.
     pub(super) fn rename(
         &mut self,
         from: (u64, &OsStr),
@@ -210,7 +210,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Gives names their new meanings, as one change of the journal.
+    /// Updates several directory entries as one journal entry.
     fn rename_all(&mut self, names: &[(u64, &OsStr, Option<u64>)]) {
         let mut change = Vec::new();
         for &(directory, name, number) in names {
@@ -223,7 +223,7 @@ impl Tree {
         self.journal.push(Change::Names(change));
     }
 
-    /// Gives a name its meaning, and returns the one it had.
+    /// Points a directory entry at an inode, or removes the entry. Returns the previous inode.
     fn set_name(&mut self, directory: u64, name: &OsStr, number: Option<u64>) -> Option<u64> {
         let now = SystemTime::now();
         let inode = self.inodes.get_mut(&directory)?;
@@ -260,7 +260,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Changes what is in a file, and notes when.
+    /// Changes a file's content and updates its timestamps.
     pub(super) fn change<T>(&mut self, file: u64, act: impl FnOnce(&mut Content) -> T) -> Result<T, Errno> {
         self.content(file)?;
         let inode = self.inodes.get_mut(&file).ok_or(Errno::ESTALE)?;
@@ -273,7 +273,7 @@ impl Tree {
         Ok(done)
     }
 
-    /// As [`change`](Tree::change), where the size changes by the journal and not by writing.
+    /// Like [`change`](Tree::change), for journaled size changes (truncation, allocation) rather than writes.
     pub(super) fn change_size(&mut self, file: u64, act: impl FnOnce(&mut Content)) -> Result<(), Errno> {
         self.resized.insert(file);
         self.change(file, act)
@@ -291,7 +291,7 @@ impl Tree {
         self.free(number);
     }
 
-    /// fsync of a file or a directory. Tells whether there was anything to do.
+    /// fsync of a file or a directory. Returns whether anything was unsaved.
     pub(super) fn save(&mut self, number: u64) -> bool {
         let mut busy = !self.journal.is_empty() || !self.resized.is_empty();
         if let Some(Inode { body: Body::File(content), .. }) = self.inodes.get_mut(&number) {
@@ -319,7 +319,7 @@ impl Tree {
         }
     }
 
-    /// What this change would have brought back need not be kept for it.
+    /// Releases the inodes that were kept so that this change could be undone.
     fn forget(&mut self, change: &Change) {
         let Change::Names(names) = change else { return };
         for &number in names.iter().filter_map(|(_, _, before)| before.as_ref()) {
@@ -330,7 +330,7 @@ impl Tree {
         }
     }
 
-    /// Removes what has no name any more, is not open and cannot come back.
+    /// Frees an inode if it has no links, is not open, and cannot be restored from the journal.
     fn free(&mut self, number: u64) {
         let Some(inode) = self.inodes.get(&number) else { return };
         if inode.names > 0 || inode.opens > 0 || inode.journaled > 0 {
@@ -342,8 +342,8 @@ impl Tree {
         self.inodes.remove(&number);
     }
 
-    /// The power fails: what is not on disk is gone, or, with `tearing`, some of it: see [`Content::lose`]. Of the
-    /// journal a beginning survives.
+    /// Simulates a power failure: all unsaved data is lost. With `tearing`, part of the data (see [`Content::lose`])
+    /// and a prefix of the journal survive.
     pub(super) fn lose(&mut self, mut tearing: Option<ChaCha8Rng>) -> Lost {
         let (mut lost, written) = (Lost::default(), self.paths());
         let kept = tearing.as_mut().map_or(0, |rng| rng.random_range(0..=self.journal.len()));
@@ -358,7 +358,7 @@ impl Tree {
         self.resized.clear();
         let on_disk = self.paths();
         let mut ranges = HashMap::new();
-        // In an order that a seed can repeat.
+        // Sort, so that the same seed gives the same result.
         let mut numbers: Vec<u64> = self.inodes.keys().copied().collect();
         numbers.sort_unstable();
         for number in numbers {

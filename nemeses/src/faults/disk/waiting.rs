@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The calls that are held back, by numbers of their own, and since when.
+/// The delayed calls, by id, with the time at which each began to wait.
 #[derive(Default)]
 pub(super) struct Waiting {
     since: BTreeMap<u64, Instant>,
@@ -11,24 +11,24 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// One more, and its number.
+    /// Registers a delayed call and returns its id.
     pub(super) fn begin(&mut self) -> u64 {
         self.last += 1;
         self.since.insert(self.last, Instant::now());
         self.last
     }
 
-    /// Whether it need not go on yet.
+    /// Whether the call is still waiting.
     pub(super) fn has(&self, number: u64) -> bool {
         self.since.contains_key(&number)
     }
 
-    /// It goes on, if it has not yet: for how long it was held.
+    /// Releases a call and returns how long it waited. `None` if it was already released.
     pub(super) fn end(&mut self, number: u64) -> Option<Duration> {
         self.since.remove(&number).map(|since| since.elapsed())
     }
 
-    /// All go on: for how long they were held altogether.
+    /// Releases all calls and returns their total waiting time.
     pub(super) fn end_all(&mut self) -> Duration {
         std::mem::take(&mut self.since).into_values().map(|since| since.elapsed()).sum()
     }

@@ -9,28 +9,28 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Named;
 use crate::faults::settings;
 
-/// What is done to a file, and to which. Text: `flip=8+file=wal*`.
+/// How to damage a file, and which files are eligible. Text: `flip=8+file=wal*`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Damage {
-    /// What is done.
+    /// The kind of damage.
     pub act: Act,
-    /// Which files may be chosen: a pattern of their path in the data directory, where `*` stands for anything.
+    /// The eligible files: a pattern for the path within the data directory, in which `*` matches anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
 }
 
-/// What is done to a file.
+/// A kind of damage to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Act {
-    /// Flips so many bits, anywhere before the zeros at the end of the file.
+    /// Flips this many bits, anywhere before the file's trailing zeros.
     Flip(u64),
-    /// Takes so many bytes away at the end.
+    /// Removes this many bytes from the end.
     Truncate(u64),
-    /// Overwrites so many bytes with others of the same file.
+    /// Overwrites this many bytes with bytes from elsewhere in the same file.
     Copy(u64),
-    /// Remembers a file of up to so many bytes, and puts it back when healed.
+    /// Takes a snapshot of a file of at most this many bytes, and rolls the file back when the fault is healed.
     Restore(u64),
 }
 

@@ -1,4 +1,4 @@
-//! Damage to the files of a node: flipped bits, lost ends, misplaced blocks, and files as they were before.
+//! Damages the files of a node: bit flips, truncation, misplaced blocks, and rollback to an earlier state.
 
 mod damage;
 
@@ -22,30 +22,30 @@ use squall_targets::agent::NodeFault;
 /// The kind of the fault.
 pub const FILES: &str = "files";
 
-/// How many places a receipt lists.
+/// The maximum number of offsets listed in a receipt.
 const PLACES_MAX: usize = 16;
 
 /// Files above this size are equally likely to be damaged.
 const LARGE: u64 = 1 << 20;
 
-/// What to damage, and how.
+/// The arguments of a file fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FilesArgs {
-    /// What is done.
+    /// The damage to inflict.
     pub damage: Damage,
-    /// Decides which file, and where in it.
+    /// Selects the file and the offsets.
     pub seed: u64,
 }
 
-/// Damages a file under the data directory of the node, at once and on disk. The damage stays when it is healed; only
-/// what was to be restored is done then.
+/// Damages a file in the node's data directory, immediately and durably. Healing does not repair the damage. For
+/// `restore`, healing is the moment when the file is rolled back.
 #[derive(Default)]
 pub struct Files {
     data: PathBuf,
     done: Option<Done>,
 }
 
-/// What was done last.
+/// The most recent injection.
 enum Done {
     Damaged { path: PathBuf, bytes: Vec<(u64, u8)>, size: u64 },
     Remembered { path: PathBuf, bytes: Vec<u8> },
@@ -101,8 +101,8 @@ impl NodeFault for Files {
 }
 
 impl Files {
-    /// A random file that is not empty, by its path in the data directory. Larger files are likelier, because they hold
-    /// the data: a chance in proportion to the size would never damage a small file of metadata.
+    /// Picks a random non-empty file and returns its path within the data directory. Larger files are likelier, because
+    /// they hold the data, but not in proportion to their size: small metadata files would never be picked.
     fn choose(&self, damage: &Damage, rng: &mut ChaCha8Rng) -> Result<Option<PathBuf>> {
         let most = if let Act::Restore(bytes) = damage.act { bytes } else { u64::MAX };
         let mut files = Vec::new();
@@ -120,7 +120,7 @@ impl Files {
 
     fn flip(&mut self, path: PathBuf, mut places: Vec<(u64, u8)>) -> Result<Receipt> {
         places.sort_unstable();
-        // Twice the same bit is none.
+        // Flipping the same bit twice would undo the flip.
         places.dedup();
         let file = open(&self.data.join(&path))?;
         let (mut was, mut is) = (Vec::new(), Vec::new());
@@ -204,7 +204,7 @@ impl Files {
         Ok(receipt.with("bytes", block).with("changed", changed))
     }
 
-    /// Damage stays, unless the target has written over it.
+    /// Reports how much of the damage remains. The target may have overwritten it.
     fn look_again(&self, path: &Path, bytes: &[(u64, u8)], size: u64) -> Result<Receipt> {
         let at = self.data.join(path);
         let file = match File::open(&at) {
@@ -239,7 +239,7 @@ impl Files {
             _ => Err(error),
         })?;
         let restore = || -> Result<Vec<u8>> {
-            // The same file, since the target may have it open.
+            // Overwrite in place, because the target may have the file open.
             let file = OpenOptions::new().write(true).create(true).truncate(false).open(&at)?;
             file.write_all_at(bytes, 0)?;
             file.set_len(bytes.len() as u64)?;
@@ -279,8 +279,8 @@ fn open(path: &Path) -> Result<File> {
     Ok(OpenOptions::new().read(true).write(true).open(path)?)
 }
 
-/// The size of a file without the zeros at its end, or the whole size if it has only zeros. Servers allocate their logs
-/// in advance, and nobody reads the unused part.
+/// The size of a file without its trailing zeros, or the whole size if it has only zeros. Servers preallocate their
+/// logs and never read the unused part.
 fn used_size(path: &Path) -> std::io::Result<u64> {
     const BLOCK: usize = 1 << 16;
     let file = File::open(path)?;
@@ -295,7 +295,7 @@ fn used_size(path: &Path) -> std::io::Result<u64> {
     Ok(size.max(1))
 }
 
-/// Regular files below a directory, with their sizes. What vanishes meanwhile is left out.
+/// Collects the regular files below a directory, with their sizes. Skips files that vanish during the walk.
 fn walk(directory: &Path, files: &mut Vec<(PathBuf, u64)>) -> std::io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

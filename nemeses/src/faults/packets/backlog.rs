@@ -9,17 +9,17 @@ use super::lines::{Entry, Line, Lines};
 use super::shaper::{Fate, Shaper};
 use super::{Flow, Profile};
 
-/// Decides the fate of the packets of each sender, and holds those that are delayed. `P` stands for a packet.
+/// Decides the fate of each sender's packets, and holds the delayed ones. `P` is the packet type.
 pub(in crate::faults) struct Backlog<P> {
     lines: Lines,
-    /// By the time at which each is due, and then by the order of arrival. Times are since the lines were made.
+    /// Ordered by due time and then by arrival. Times are relative to the creation of `lines`.
     held: BTreeMap<(Duration, u64), Held<P>>,
     serial: u64,
 }
 
 struct Held<P> {
     entry: Entry,
-    /// With its IP header.
+    /// The packet size, including the IP header.
     bytes: usize,
     packet: P,
 }
@@ -87,7 +87,8 @@ impl<P> Backlog<P> {
         Some(self.lines.get_mut(from)?.shaper.profile())
     }
 
-    /// Decides about an IP packet whose header has `header` bytes, and flips a bit of it if that is its fate.
+    /// Decides the fate of an IP packet with a header of `header` bytes. If it is to be corrupted, flips a bit in
+    /// place.
     pub(in crate::faults) fn decide(&mut self, from: IpAddr, packet: &mut [u8], header: usize) -> Decision {
         let (came, bytes) = (self.now(), packet.len());
         let Some(Line { shaper, counts, .. }) = self.lines.get_mut(from) else {

@@ -1,4 +1,4 @@
-//! Sends copies of packets to this very machine.
+//! Sends duplicates of packets to the local machine.
 
 use std::io;
 use std::net::{IpAddr, SocketAddrV4, SocketAddrV6};
@@ -10,8 +10,8 @@ use nix::sys::socket::{
 
 use super::packet::Packet;
 
-/// A raw socket for each IP version: what is sent has its own IP header, with the sender's address. It comes in by the
-/// loopback device, where the queue's rules do not look.
+/// A raw socket for each IP version. A duplicate keeps its IP header, including the original sender's address. It
+/// arrives on the loopback device, which the queue's rules ignore.
 pub(super) struct Copies {
     v4: OwnedFd,
     v6: OwnedFd,

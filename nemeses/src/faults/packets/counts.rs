@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::{AddAssign, Sub};
 
-/// What was done to the packets of each sender.
+/// The packet counters of each sender.
 pub(in crate::faults) type BySender = BTreeMap<IpAddr, Counts>;
 
-/// What was done to packets.
+/// Counts of the packets that were seen and affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::faults) struct Counts {
     pub(super) seen: u64,
     pub(super) lost: u64,
     pub(super) delayed: u64,
-    /// All time for which packets were held, where that is known, in parts: by what was in force when they came.
+    /// The total time that packets were held, if known, with one entry per configuration under which they arrived.
     pub(super) held_us: Vec<u64>,
     pub(super) doubled: u64,
     pub(super) corrupted: u64,
@@ -33,8 +33,8 @@ impl AddAssign for Counts {
 impl Sub for Counts {
     type Output = Counts;
 
-    /// What was added since. The kernel may forget what it counted, so nothing is less than none. Packets that came
-    /// before and were held still are not among those that were delayed since, so their time is not counted either.
+    /// The increase since `before`. Saturates at zero, because the kernel may reset its counters. Packets that were
+    /// already held at `before` do not count as delayed since then, so their holding time is excluded too.
     fn sub(self, before: Counts) -> Counts {
         Counts {
             seen: self.seen.saturating_sub(before.seen),

@@ -18,7 +18,7 @@ use super::queue::{Caught, Queue};
 /// How long the thread may sleep before it looks for changed flows or a request to stop.
 const NAP: Duration = Duration::from_millis(10);
 
-/// The thread and its queue. Dropping it lets everything go on at once.
+/// The thread and its queue. Dropping the engine releases all held packets immediately.
 pub(super) struct Engine {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<io::Result<()>>>,
@@ -52,17 +52,17 @@ impl Engine {
         self.shared.backlog().set(flows, seed)
     }
 
-    /// By sender.
+    /// The packet counters of each sender.
     pub(super) fn counts(&self) -> BySender {
         self.shared.backlog().counts()
     }
 
-    /// Whether it still answers.
+    /// Whether the thread is still running.
     pub(super) fn is_alive(&self) -> bool {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// Releases all held packets, and ends.
+    /// Releases all held packets and stops the thread.
     pub(super) fn stop(mut self) -> Result<BySender> {
         self.shared.stop.store(true, Ordering::Release);
         match self.thread.take().map(JoinHandle::join) {
@@ -106,7 +106,7 @@ impl Server {
         Ok(())
     }
 
-    /// Decides about the packets that have come. Packets that are due do not wait until all of those are read.
+    /// Processes the packets that have arrived. Releases due packets between reads, so that they do not wait longer.
     fn receive(&mut self) -> io::Result<()> {
         let shared = self.shared.clone();
         loop {
@@ -136,7 +136,7 @@ impl Server {
         }
         let Some(delay) = delay else { return self.queue.accept(&caught, corrupted) };
         if !corrupted {
-            // The kernel has the bytes.
+            // The kernel still has the packet, so our copy is not needed.
             caught.payload = Vec::new();
         }
         backlog.hold((caught, corrupted), delay);

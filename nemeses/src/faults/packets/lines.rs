@@ -7,36 +7,36 @@ use std::time::{Duration, Instant};
 use super::counts::{BySender, Counts};
 use super::shaper::Shaper;
 
-/// What happens to what each sender says, and what happened. Times are since it was made.
+/// The shaper and the counters of each sender. Times are relative to `start`.
 pub(super) struct Lines {
     start: Instant,
     by_sender: HashMap<IpAddr, Line>,
-    /// How often the flows were set.
+    /// The configuration number, which increases each time the flows are set.
     era: u64,
-    /// Whose profile is another, or none, since that was asked last.
+    /// The senders whose profile was changed or removed since the last call of `changed`.
     changed: HashSet<IpAddr>,
 }
 
-/// That of one sender.
+/// The state of one sender.
 pub(super) struct Line {
     pub(super) shaper: Shaper,
-    /// But for the time for which packets were held: see `held`.
+    /// All counters except the holding time, which is in `held`.
     pub(super) counts: Counts,
-    /// By the era in which they came.
+    /// The holding time, by the era in which the packets arrived.
     held: BTreeMap<u64, Tally>,
 }
 
-/// For how long some packets were held.
+/// The total holding time of a group of packets.
 #[derive(Clone, Copy, Default)]
 struct Tally {
-    /// Those that went on.
+    /// The holding time of the packets already released.
     gone: Duration,
-    /// How many are still held, and the sum of the times when they came.
+    /// The number of packets still held. `came` is the sum of their arrival times.
     waiting: u32,
     came: Duration,
 }
 
-/// What a held packet is entered as.
+/// The bookkeeping record of a held packet.
 #[derive(Clone, Copy)]
 pub(super) struct Entry {
     pub(super) from: IpAddr,
@@ -54,16 +54,15 @@ impl Lines {
         self.start
     }
 
-    /// From now on each sender's packets have what its shaper says, and those of others pass. Who has the same profile
-    /// as before keeps the shaper, with what it has drawn so far. What was counted stays; what that is at this moment
-    /// is told.
+    /// Installs a shaper for each listed sender; packets from other senders pass unchanged. A sender whose profile is
+    /// unchanged keeps its shaper and random state. Counters are kept. Returns their current values.
     pub(super) fn set(&mut self, shapers: impl IntoIterator<Item = (IpAddr, Shaper)>) -> BySender {
         let counts = self.counts(self.start.elapsed());
         let mut before = std::mem::take(&mut self.by_sender);
         self.era += 1;
         for (from, shaper) in shapers {
             let mut line = match before.remove(&from) {
-                // What is on its way still takes the line.
+                // Packets in flight still occupy the link.
                 Some(line) if line.shaper.profile() == shaper.profile() => line,
                 Some(line) => {
                     self.changed.insert(from);
@@ -78,7 +77,7 @@ impl Lines {
         counts
     }
 
-    /// By sender, with the time for which packets have been held until now.
+    /// The counters of each sender, including the holding time up to `now`.
     pub(super) fn counts(&self, now: Duration) -> BySender {
         let of = |line: &Line| Counts {
             held_us: line.held.values().map(|tally| tally.held(now).as_micros() as u64).collect(),
@@ -91,7 +90,7 @@ impl Lines {
         self.by_sender.get_mut(&from)
     }
 
-    /// A packet is held from now on.
+    /// Records that a packet is being held.
     pub(super) fn hold(&mut self, from: IpAddr, came: Duration) -> Entry {
         let era = self.era;
         if let Some(line) = self.by_sender.get_mut(&from) {
@@ -103,7 +102,7 @@ impl Lines {
         Entry { from, era, came }
     }
 
-    /// It goes on. (Nothing is counted any more for a sender that was left alone meanwhile.)
+    /// Records the release of a packet. Does nothing if the sender's flow has been removed in the meantime.
     pub(super) fn release(&mut self, entry: Entry, now: Duration) {
         let line = self.by_sender.get_mut(&entry.from);
         let Some(tally) = line.and_then(|line| line.held.get_mut(&entry.era)) else { return };
@@ -112,7 +111,7 @@ impl Lines {
         tally.gone += now.saturating_sub(entry.came);
     }
 
-    /// Whose held packets must be looked at again; they are told once.
+    /// The senders whose held packets must be rescheduled. Each change is returned only once.
     pub(super) fn changed(&mut self) -> HashSet<IpAddr> {
         std::mem::take(&mut self.changed)
     }

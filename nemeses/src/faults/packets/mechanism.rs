@@ -5,21 +5,21 @@ use anyhow::Result;
 use super::Flow;
 use super::counts::BySender;
 
-/// Holds back the packets that one node receives, by sender. Dropping it removes all that it made.
+/// Shapes the packets that one node receives, per sender. Dropping the mechanism removes everything that it set up.
 pub(in crate::faults) trait Mechanism: Send {
-    /// As it stands in receipts.
+    /// The name shown in receipts.
     fn name(&self) -> &'static str;
 
-    /// Whether it can flip bits so that the kernel notices.
+    /// Whether the mechanism can flip bits such that the kernel's checksum test detects them.
     fn can_corrupt(&self) -> bool;
 
-    /// These flows and no others are touched from now on; what was counted for those that stay is kept. Tells what was
-    /// done to each flow before.
+    /// Replaces the set of shaped flows. Flows that remain keep their counters. Returns the counters of each flow
+    /// before the change.
     fn set(&mut self, flows: &[Flow], seed: u64) -> Result<BySender>;
 
-    /// What was done to each flow that is in force, as the kernel sees it.
+    /// The counters of each flow that is active in the kernel.
     fn read(&mut self) -> Result<BySender>;
 
-    /// Ends it, and tells what was done until the end.
+    /// Stops shaping and returns the final counters.
     fn close(self: Box<Self>) -> Result<BySender>;
 }

@@ -37,45 +37,45 @@ use squall_history::text::{count, thousands};
 use squall_targets::agent::NodeFault;
 use wire::Wire;
 
-/// The argument of a probe for faults that flip bits; without it, any fault will do.
+/// The probe argument that requires support for bit flips. Without it, any mechanism is accepted.
 pub(crate) const CORRUPT: &str = "corrupt";
 
-/// What [`Packets`] takes. JSON: `{"seed": 7, "flows": [{"from": "10.0.0.1", "profile": {"delay_ms": 50}}]}`.
+/// The arguments of [`Packets`]. JSON: `{"seed": 7, "flows": [{"from": "10.0.0.1", "profile": {"delay_ms": 50}}]}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PacketArgs {
-    /// Decides the fate of each packet, where that is in our hands.
+    /// Seeds the random decisions about packets, except with netem, where the kernel makes them.
     pub seed: u64,
-    /// By sender.
+    /// One flow per sender.
     pub flows: Vec<Flow>,
 }
 
-/// What a node receives from one address.
+/// The packets that a node receives from one address.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Flow {
     /// The sender.
     pub from: IpAddr,
-    /// What happens to its packets.
+    /// The faults applied to the sender's packets.
     pub profile: Profile,
 }
 
-/// Makes what a node receives from others late, rare, double, disordered, damaged or slow: by `tc netem` where the
-/// kernel has it, else, and to damage them, by a netfilter queue.
+/// Delays, drops, duplicates, reorders, corrupts or rate-limits the packets that a node receives. Uses `tc netem` if
+/// the kernel has it. Otherwise, and always for corruption, uses a netfilter queue.
 ///
-/// There are two of them on a node, which may act at once: `packets`, and `regions`, for distances that last for a run.
+/// A node has two instances, which can be active at once: `packets`, and `regions` for latencies that last a whole run.
 pub struct Packets {
     kind: &'static str,
     wire: Arc<Mutex<Wire>>,
-    /// What had been done to our flows before they were ours.
+    /// The counters of our flows at the time of injection.
     before: BySender,
 }
 
 impl Packets {
-    /// `packets` and `regions` of a node.
+    /// The `packets` and `regions` faults of a node.
     pub fn both() -> [Packets; 2] {
         Packets::on(Wire::default())
     }
 
-    /// The same, made only by the mechanism that `open` gives.
+    /// Like `both`, but uses only the mechanism that `open` returns.
     pub(super) fn both_by(open: impl Fn() -> Box<dyn Mechanism> + Send + 'static) -> [Packets; 2] {
         Packets::on(Wire::by(Box::new(open)))
     }
@@ -140,11 +140,11 @@ impl NodeFault for Packets {
     }
 }
 
-/// Something that packets meet.
+/// An effect that a fault has on packets.
 struct Effect {
     word: &'static str,
     is_asked: fn(&Profile) -> bool,
-    /// The share of the packets that meet it, and no fewer.
+    /// A lower bound on the share of packets that are affected.
     share: fn(&Profile) -> f64,
     number: fn(&Counts) -> u64,
 }
@@ -178,8 +178,8 @@ const EFFECTS: [Effect; 4] = [
     },
 ];
 
-/// Confirmed if anything that was asked for happened, and nothing failed to that surely should have. (What is rare may
-/// not happen to few packets.)
+/// The receipt is confirmed if at least one requested effect occurred, and no effect that was almost certain is
+/// missing. (A rare effect may not occur among few packets.)
 fn told(done: &[(Profile, Counts)]) -> Receipt {
     let mut counts = Counts::default();
     done.iter().for_each(|(_, flow)| counts += flow.clone());

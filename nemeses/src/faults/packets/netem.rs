@@ -11,36 +11,36 @@ use super::counts::{BySender, Counts};
 use super::mechanism::Mechanism;
 use super::profile::{Gilbert, Profile, Spread};
 
-/// Packets that wait at most: more than any profile lets pile up on such machines.
+/// The queue limit in packets: more than any profile accumulates on the machines that we test on.
 const LIMIT: u32 = 100_000;
-/// Bytes of the link's header, which netem counts with a packet and we do not.
+/// The size of the link-layer header, which netem counts as part of a packet and we do not.
 const LINK_HEADER: i32 = 14;
-/// Where our filters stand among others at a device's ingress: one for each sender, and two before them.
+/// The base priority of our ingress filters. Two filters come before it, and one per sender comes after.
 const PREF: usize = 9_300;
 
-/// In the kernel: what comes from a sender is redirected, at the ingress of the device by which it comes, to an
-/// intermediate device (`ifb`) of its own, whose queue is `tc netem`. As on the other way, packets are held on the
-/// receiving node, where a loss looks like one.
+/// Shapes packets in the kernel. An ingress filter redirects each sender's packets to a separate intermediate device
+/// (`ifb`) with a `tc netem` queue. As with the netfilter queue, packets are shaped on the receiving node, so that the
+/// sender cannot tell a dropped packet from a real loss.
 ///
-/// Filters and devices go when it is dropped, and by a [sweep](Netem::sweep) when the agent was killed. What netem
-/// holds then is lost.
+/// The filters and devices are removed on drop, or by a [sweep](Netem::sweep) if the agent was killed. Packets that
+/// netem holds at that moment are lost.
 pub(super) struct Netem {
     lines: BTreeMap<IpAddr, Line>,
     flows: Vec<Flow>,
-    /// Devices with an ingress queue, and whether that is ours.
+    /// The devices that have an ingress queue, and whether we created it.
     ready: BTreeMap<String, bool>,
     made: usize,
 }
 
-/// What a sender's packets go through.
+/// The path of one sender's packets.
 struct Line {
-    /// The device by which they come in.
+    /// The device on which the packets arrive.
     by: String,
-    /// Of the intermediate device.
+    /// The number of the intermediate device.
     number: usize,
-    /// What was counted under earlier profiles.
+    /// The counts under earlier profiles.
     before: Counts,
-    /// What the filter had seen then.
+    /// The filter's packet count at the last change of profile.
     seen_before: u64,
 }
 
@@ -49,7 +49,7 @@ fn ifb(number: usize) -> String {
 }
 
 impl Netem {
-    /// Whether the kernel has netem and what leads packets to it, found out by making one of each.
+    /// Checks that the kernel supports netem, `ifb` and redirecting filters, by creating one of each.
     pub(super) fn probe() -> Result<()> {
         let line = ifb(0);
         make(&line)?;
@@ -65,12 +65,12 @@ impl Netem {
         tried
     }
 
-    /// Nothing, so far.
+    /// Starts without any flows.
     pub(super) fn new() -> Result<Netem> {
         Ok(Netem { lines: BTreeMap::new(), flows: Vec::new(), ready: BTreeMap::new(), made: 0 })
     }
 
-    /// Leads what comes from this sender to a device of its own.
+    /// Redirects a sender's packets to a new intermediate device.
     fn add(&mut self, flow: &Flow) -> Result<()> {
         let Flow { from, profile } = flow;
         let by = device_to(*from)?;
@@ -100,7 +100,7 @@ impl Netem {
         gone
     }
 
-    /// Makes an ingress queue where neighbour discovery passes, as ARP does.
+    /// Creates an ingress queue that lets neighbour discovery pass, like ARP.
     fn prepare(&mut self, device: &str) -> Result<()> {
         if self.ready.contains_key(device) {
             return Ok(());
@@ -108,12 +108,12 @@ impl Netem {
         let prefs = [PREF - 2, PREF - 1];
         let made = match tc(&[format!("qdisc add dev {device} ingress")]) {
             Ok(()) => true,
-            // Somebody else's, or a clsact, which has one too.
+            // The device already has an ingress queue, or a clsact queue, which includes one.
             Err(error) if format!("{error:#}").contains("xclusivity flag on") => false,
             Err(error) => return Err(error),
         };
         self.ready.insert(device.to_owned(), made);
-        // Neighbour solicitation and advertisement are matched, with no action: they go on.
+        // Match neighbour solicitations and advertisements without an action, so that they pass.
         tc(&prefs
             .into_iter()
             .zip([135, 136])
@@ -127,8 +127,8 @@ impl Netem {
         Ok(())
     }
 
-    /// A new queue, since an old one keeps settings that are not in a new profile. What it holds is lost. Returns what
-    /// was counted under the old profile.
+    /// Replaces the queue, because an existing queue would keep settings that the new profile omits. Queued packets are
+    /// lost. Returns the counts under the old profile.
     fn change(&mut self, old: &Flow, profile: &Profile) -> Result<Counts> {
         let line = ifb(self.line(old)?.number);
         let (counts, seen) = self.counts(
@@ -147,9 +147,10 @@ impl Netem {
         self.lines.get(&flow.from).context("a flow that was never set")
     }
 
-    /// What was done to a flow, and what its filter has seen in all. These commands come next.
+    /// Returns a flow's counters and the total number of packets that its filter has seen, and then runs `next`.
     ///
-    /// All by one process: what comes between two is counted by the filter and not by the queue.
+    /// All commands run in one `tc` process: a packet that arrives between two of them is counted by the filter but not
+    /// by the queue.
     fn counts(&self, flow: &Flow, next: &[String]) -> Result<(Counts, u64)> {
         let Line { by, number, before, seen_before } = self.line(flow)?;
         let line = ifb(*number);
@@ -161,7 +162,7 @@ impl Netem {
         let passed = packets + qlen;
         let Profile { delay_ms, rate_kbit, duplicate, .. } = flow.profile;
         let since = seen.saturating_sub(*seen_before);
-        // Copies are delayed as well, and are no packets that came.
+        // Duplicates are delayed too, but do not count as received packets.
         let doubled = if duplicate > 0.0 { (passed + drops).saturating_sub(since) } else { 0 };
         let mut counts = before.clone();
         counts += Counts {
@@ -176,7 +177,7 @@ impl Netem {
 }
 
 impl Netem {
-    /// Removes what an agent that was killed left, and tells whether there was anything.
+    /// Removes the filters and devices that a killed agent left behind. Returns whether there were any.
     pub(super) fn sweep() -> bool {
         let listing = run("ip", &["-o", "link", "show"], "").unwrap_or_default();
         // `5: sqifb1: <…`, `2: eth0@if3: <…`
@@ -199,7 +200,7 @@ impl Netem {
     }
 }
 
-/// Those of ours among the filters that `tc filter show` prints.
+/// The priorities of our filters in the output of `tc filter show`.
 fn prefs(listing: &str) -> BTreeSet<usize> {
     let words: Vec<&str> = listing.split_whitespace().collect();
     let named = words.windows(2).filter(|pair| pair[0] == "pref").filter_map(|pair| pair[1].parse().ok());
@@ -210,7 +211,7 @@ impl Drop for Netem {
     fn drop(&mut self) {
         let senders: Vec<IpAddr> = self.lines.keys().copied().collect();
         for from in senders {
-            // What was made in part goes in part.
+            // Ignore errors: the line may have been set up only in part.
             let _ = self.remove(&from);
         }
         for (device, made) in &self.ready {
@@ -230,8 +231,8 @@ impl Mechanism for Netem {
         "netem"
     }
 
-    /// It acts before the kernel looks at checksums, but after a network card did, or the kernel where it joins packets
-    /// (GRO): programs would get the damage.
+    /// netem corrupts a packet after the network card or GRO may already have verified its checksum, so programs would
+    /// receive the corrupted data.
     fn can_corrupt(&self) -> bool {
         false
     }
@@ -267,18 +268,18 @@ impl Mechanism for Netem {
     }
 }
 
-/// What netem has counted.
+/// The counters of a netem queue.
 #[derive(Debug, PartialEq)]
 struct Queue {
-    /// Those that have left it.
+    /// Packets that have left the queue.
     packets: u64,
     drops: u64,
-    /// Those that wait.
+    /// Packets that are still queued.
     qlen: u64,
 }
 
 impl Queue {
-    /// In what `tc -s qdisc show` prints.
+    /// Parses the output of `tc -s qdisc show`.
     fn of(listing: &str) -> Option<Queue> {
         let (_, rest) = listing.split_once("qdisc netem ")?;
         let words: Vec<&str> = rest.split_whitespace().collect();
@@ -295,26 +296,26 @@ fn tc(commands: &[String]) -> Result<()> {
     tc_prints(commands).map(drop)
 }
 
-/// Returns what they print.
+/// Like `tc`, but returns the output.
 fn tc_prints(commands: &[String]) -> Result<String> {
     run("tc", &["-s", "-batch", "-"], &(commands.join("\n") + "\n"))
 }
 
-/// Runs commands of `ip`, a line each, up to the first that fails.
+/// Runs `ip` commands, one per line, up to the first that fails.
 fn ip(commands: &str) -> Result<()> {
     run("ip", &["-batch", "-"], &format!("{commands}\n")).map(drop)
 }
 
-/// Makes an intermediate device, up.
+/// Creates an intermediate device and brings it up.
 fn make(device: &str) -> Result<()> {
     ip(&format!("link add {device} type ifb"))?;
-    // Without an address it says nothing of its own, which its queue would count. A kernel without IPv6 knows no such
-    // mode.
+    // Without an address, the device sends no packets itself, which its queue would count. A kernel without IPv6 does
+    // not support this mode.
     let _ = ip(&format!("link set {device} addrgenmode none"));
     ip(&format!("link set {device} up"))
 }
 
-/// The device by which packets of this address come, as far as the routes tell.
+/// The device on which packets from this address arrive, according to the routing table.
 fn device_to(address: IpAddr) -> Result<String> {
     let route = run("ip", &["-o", "route", "get", &address.to_string()], "")?;
     let mut words = route.split_whitespace().skip_while(|word| *word != "dev");
@@ -323,7 +324,7 @@ fn device_to(address: IpAddr) -> Result<String> {
     Ok(device.to_owned())
 }
 
-/// The packets that the filter which leads to a device has seen, in what `tc -s filter show` prints.
+/// The packet count of the filter that redirects to `device`, from the output of `tc -s filter show`.
 fn redirected(listing: &str, device: &str) -> Option<u64> {
     let (_, rest) = listing.split_once(&format!("to device {device})"))?;
     let sent = rest.lines().map(str::trim).find(|line| line.starts_with("Sent "))?;
@@ -348,7 +349,7 @@ fn arguments(profile: &Profile) -> String {
         }
     }
     let share = |name: &str, share: f64| (share > 0.0).then(|| format!("{name} {}", percent(share)));
-    // Its own correlation changes the share of losses; two states that share a packet's fate with the next do not.
+    // netem's loss correlation distorts the loss rate. An equivalent two-state model does not.
     let c = profile.loss_correlation;
     let bursts = (c > 0.0).then_some(Gilbert {
         enter: (1.0 - c) * profile.loss,

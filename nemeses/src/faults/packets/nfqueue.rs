@@ -8,15 +8,15 @@ use super::engine::Engine;
 use super::mechanism::Mechanism;
 use super::rules::Rules;
 
-/// The netfilter queue. A network namespace has its own.
+/// The netfilter queue number. Each network namespace has separate queues.
 const QUEUE: u16 = 9218;
 
-/// In user space: packets that come in go to a netfilter queue (`iptables -j NFQUEUE`), and a thread of the agent
-/// answers for each when it is due. When the agent dies, so does the queue, and packets pass as if nothing were there.
+/// Shapes packets in user space. Incoming packets go to a netfilter queue (`iptables -j NFQUEUE`), and a thread of the
+/// agent issues each verdict when the packet is due. If the agent dies, the queue disappears and packets pass freely.
 ///
-/// Its draws are a function of the seed that a profile came with, unlike netem's.
+/// Unlike netem's, the random decisions are determined by the seed that came with the profile.
 pub(super) struct NfQueue {
-    // Rules go before the engine does: what it holds then is let go, and nothing more comes.
+    // The rules are dropped before the engine, so that no packets arrive after it has released those it holds.
     rules: Rules,
     engine: Engine,
 }
@@ -33,7 +33,7 @@ impl Mechanism for NfQueue {
         "NFQUEUE"
     }
 
-    /// The kernel looks at the checksum of a packet that was changed, even if it had done so before.
+    /// The kernel verifies the checksum of a modified packet, even if it has done so before.
     fn can_corrupt(&self) -> bool {
         true
     }

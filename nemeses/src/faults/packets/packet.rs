@@ -1,8 +1,8 @@
-//! As much of an IP packet as an engine needs.
+//! Parses the few IP header fields that packet shaping needs.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Where a packet is from, and where its payload begins.
+/// The addresses of a packet, and the offset of its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::faults) struct Packet {
     pub(in crate::faults) source: IpAddr,
@@ -12,7 +12,7 @@ pub(in crate::faults) struct Packet {
 }
 
 impl Packet {
-    /// `None` if it is no whole IP packet.
+    /// Returns `None` unless the bytes begin with a complete IP header.
     pub(in crate::faults) fn parse(bytes: &[u8]) -> Option<Packet> {
         match bytes.first()? >> 4 {
             4 => {

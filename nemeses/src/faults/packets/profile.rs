@@ -1,4 +1,4 @@
-//! What happens to packets.
+//! The settings of a packet fault.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,42 +9,42 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Named;
 use crate::faults::settings;
 
-/// What happens to the packets of a flow, in the terms of `tc netem`. Text: `delay=100ms+jitter=20ms+loss=5%`.
+/// The faults applied to a flow's packets, in the terms of `tc netem`. Text: `delay=100ms+jitter=20ms+loss=5%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Profile {
     /// Mean delay.
     pub delay_ms: f64,
-    /// How far a delay strays from the mean: at most this where it is uniform, the standard deviation where it is
-    /// normal.
+    /// The variation of the delay: the maximum deviation for a uniform distribution, the standard deviation for a
+    /// normal one.
     pub jitter_ms: f64,
-    /// How delays are spread.
+    /// The distribution of the delays.
     pub spread: Spread,
     /// Share of packets that are lost, 0 to 1.
     pub loss: f64,
     /// How much the loss of a packet depends on that of the one before, 0 to 1: losses come in bursts.
     pub loss_correlation: f64,
-    /// Losses by a model of two states instead.
+    /// A two-state loss model, used instead of `loss`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gilbert: Option<Gilbert>,
     /// Share of packets that arrive twice.
     pub duplicate: f64,
-    /// Share of packets that overtake: they are not delayed.
+    /// Share of packets that skip the delay and so overtake others.
     pub reorder: f64,
     /// Share of packets in which a bit is flipped.
     pub corrupt: f64,
-    /// Kilobits a second that pass, or 0 for no limit.
+    /// The rate limit in kilobits per second, or 0 for no limit.
     pub rate_kbit: f64,
 }
 
-/// How delays are spread around the mean.
+/// The distribution of delays around the mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spread {
-    /// All between mean - jitter and mean + jitter are equally likely.
+    /// Uniform between mean - jitter and mean + jitter.
     #[default]
     Uniform,
-    /// A bell around the mean.
+    /// A normal distribution around the mean.
     Normal,
     /// Mostly a little less than the mean, with a long tail (Pareto, shape 3).
     Pareto,
@@ -65,23 +65,23 @@ impl Spread {
     }
 }
 
-/// A line that is good or bad by turns, packet by packet (Gilbert 1960, Elliott 1963). All are shares, 0 to 1. As text:
-/// `1%/20%`, or with the losses in the bad and in the good state `1%/20%/90%/0.1%`.
+/// A link that switches between a good and a bad state, packet by packet (Gilbert 1960, Elliott 1963). All fields are
+/// probabilities, 0 to 1. As text: `1%/20%`, or with the loss rates of the bad and the good state, `1%/20%/90%/0.1%`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Gilbert {
-    /// How often a good line turns bad.
+    /// The probability of switching from the good to the bad state.
     pub enter: f64,
-    /// How often a bad line turns good.
+    /// The probability of switching from the bad to the good state.
     pub leave: f64,
-    /// Losses while it is bad.
+    /// The loss rate in the bad state.
     pub bad: f64,
-    /// Losses while it is good.
+    /// The loss rate in the good state.
     pub good: f64,
 }
 
 impl Gilbert {
-    /// The share of packets that it loses in the long run.
+    /// The long-run loss rate.
     pub fn loss(&self) -> f64 {
         (self.enter * self.bad + self.leave * self.good) / (self.enter + self.leave)
     }
@@ -111,7 +111,7 @@ fn percent(share: f64) -> String {
     format!("{}%", settings::round(share * 100.0))
 }
 
-/// Settings by name, with what they mean: the names are those of [`Profile`]'s text.
+/// The setting names in the text form of a [`Profile`], each with the expected value.
 const SETTINGS: [Named; 12] = [
     ("delay", "a time, such as 100ms"),
     ("jitter", "a time, such as 20ms"),
@@ -128,7 +128,7 @@ const SETTINGS: [Named; 12] = [
 ];
 
 impl Profile {
-    /// Whether it leaves packets alone.
+    /// Whether the profile injects no fault.
     pub fn is_idle(&self) -> bool {
         *self == Profile::default()
     }
@@ -157,7 +157,7 @@ impl Profile {
         self.loss > 0.0 || self.gilbert.is_some()
     }
 
-    /// The share of packets with which losses begin, or less: how many a correlation leaves is not known.
+    /// A lower bound on the share of packets that start a burst of losses. 0 with a correlation, where it is unknown.
     pub(super) fn losses_begin(&self) -> f64 {
         match &self.gilbert {
             Some(Gilbert { enter, leave, bad, .. }) => bad * enter * leave / (enter + leave),
@@ -171,8 +171,8 @@ impl Profile {
         1.0 - self.gilbert.map_or(self.loss, |gilbert| gilbert.loss())
     }
 
-    /// Both, one after the other, as one profile: delays add up and the narrower line decides. Of two models of loss
-    /// with a memory, or of two ways to overtake, the first's is kept.
+    /// Combines two profiles as if applied in sequence: delays add up and the lower rate limit applies. If both have a
+    /// stateful loss model, or both reorder, the setting of `self` is kept.
     pub(super) fn and(self, other: Profile) -> Profile {
         let either = |a: f64, b: f64| 1.0 - (1.0 - a) * (1.0 - b);
         let narrower = if self.rate_kbit == 0.0 || other.rate_kbit == 0.0 { f64::max } else { f64::min };

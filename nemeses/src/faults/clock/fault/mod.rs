@@ -25,33 +25,33 @@ use squall_targets::Unavailable;
 use squall_targets::agent::calls::{Answers, Calls};
 use squall_targets::agent::{NodeFault, target_pids};
 
-/// A skewed clock is right again this long after the agent last said otherwise: a fault must not outlive it.
+/// A skew expires this long after the agent last renewed it, so that a fault cannot outlive the agent.
 const LEASE: Duration = Duration::from_secs(10);
 
-/// How often the agent says so.
+/// How often the agent renews the lease.
 const RENEWAL: Duration = Duration::from_secs(3);
 
-/// How often it looks for processes that were started by others: an `exec` brings a genuine clock.
+/// How often the agent looks for processes that it did not start itself: `exec` gives a process an unskewed clock.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// How often it looks whether a clock is wrong by now.
+/// How often the agent checks whether the skew has become visible.
 const SIGHT: Duration = Duration::from_millis(150);
 
-/// How far what is read back may be from what was asked, besides the time that reading takes.
+/// How far the measured offset may differ from the requested one, in addition to the time that the read takes.
 const TOLERANCE: Duration = Duration::from_millis(2);
 
-/// Skews clocks process by process: the kernel's code for reading clocks, which every process has a copy of, is
-/// replaced in the processes of the target. Other nodes and the machine itself keep their time. x86-64 only.
+/// Skews clocks per process, by patching the vDSO (the kernel's clock-reading code, mapped into every process) in the
+/// target's processes. Other nodes and the machine itself keep their time. x86-64 only.
 ///
-/// That covers what reads the clock through the vDSO: C, Go, Rust, Java and others. For [system calls](RawCalls) that a
-/// program makes itself, and for waits until a given time, it asks the kernel to let it answer, in runs that asked for
-/// this fault. Timers of the kernel run true.
+/// This covers every program that reads the clock through the vDSO: C, Go, Rust, Java and others. In runs that request
+/// this fault, the agent also intercepts direct [system calls](RawCalls) and waits with an absolute deadline. Kernel
+/// timers are not skewed.
 #[derive(Default)]
 pub struct Clock {
     acting: Option<Acting>,
-    /// System calls that are answered, if the run asked for it.
+    /// The handler for intercepted system calls, if the run requested this fault.
     calls: Option<Arc<RawCalls>>,
-    /// Or why they are not.
+    /// The reason why system calls cannot be intercepted, if they cannot.
     uncovered: Option<String>,
 }
 
@@ -62,16 +62,16 @@ struct Acting {
     is_healed: bool,
 }
 
-/// The state that the fault and its keeper share.
+/// The state shared between the fault and the keeper thread, which renews the lease.
 struct Shared {
     vdso: Vdso,
     skews: Skews,
     /// The clock that shows whether the fault works: 0 for the real-time clock, 1 for the monotonic one.
     shown_by: usize,
-    /// When it began, by the true clocks.
+    /// The start time of the skew, on the true clocks.
     since: [i64; 2],
     stop: AtomicBool,
-    /// Whether a process was seen to have a wrong time, and that which it shall have.
+    /// Whether a process was observed with a skewed clock that matches the request.
     bit: AtomicBool,
     /// Processes that were skewed.
     skewed: Mutex<BTreeSet<i32>>,
@@ -80,7 +80,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// Skews those of these processes that are there, and tells which.
+    /// Skews the processes in `pids` that still exist, and returns their ids.
     fn skew(&self, pids: &[i32], stands: bool) -> Result<Vec<i32>> {
         let lease_ns = LEASE.as_nanos() as i64;
         let until = now().map(|now| now + lease_ns);
@@ -97,7 +97,7 @@ impl Shared {
         Ok(done)
     }
 
-    /// Renews the lease, and skews what was started meanwhile.
+    /// Renews the lease and skews newly started processes, until stopped.
     fn keep(&self) {
         let (mut renewed, mut looked) = (Instant::now(), Instant::now());
         while !self.stop.load(Ordering::Acquire) {
@@ -112,7 +112,7 @@ impl Shared {
             if let Err(error) = self.skew(&pids, false) {
                 eprintln!("skewing clocks: {error:#}");
             }
-            // One that drifts or jumps is wrong later, and may be right again at the end.
+            // A drifting or strobing clock becomes wrong only later, and may be right again when the fault ends.
             if !self.bit.load(Ordering::Acquire) && looked.elapsed() > SIGHT {
                 looked = Instant::now();
                 let _ = target_pids().first().map(|&pid| self.read_back(pid));
@@ -120,16 +120,16 @@ impl Shared {
         }
     }
 
-    /// How far a process' clock is from the true one, by what it sees itself, and how far it should be.
+    /// The clock offset that the process observes, and the offset that it should have.
     fn read_back(&self, pid: i32) -> Result<(i64, i64)> {
         let (clock, skew) = (self.shown_by, self.skews[self.shown_by].unwrap_or_default());
         let _turn = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let (error_ns, true_ns, took) = read::offset(pid, &self.vdso, clock)?;
         let asked_ns = skew.error_ns(true_ns - self.since[clock]);
-        // A strobe may have changed sides meanwhile.
+        // A strobe may have flipped during the read.
         let (off_ns, strobe_ns) = (error_ns.abs_diff(asked_ns), skew.strobe_ns.unsigned_abs());
         let is_asked = off_ns.min(off_ns.abs_diff(strobe_ns)) <= (TOLERANCE + took).as_nanos() as u64;
-        // Less than it takes to read says nothing.
+        // An offset smaller than the duration of the read proves nothing.
         if is_asked && u128::from(error_ns.unsigned_abs()) > took.as_nanos() {
             self.bit.store(true, Ordering::Release);
         }
@@ -156,7 +156,7 @@ impl NodeFault for Clock {
         self.calls.clone().map(|calls| calls as Arc<dyn Answers>)
     }
 
-    /// On a process of its own.
+    /// Tries the fault on a scratch process.
     fn probe(&mut self, args: &Value) -> Result<()> {
         if args == super::CALLS {
             return Calls::probe();
@@ -214,8 +214,8 @@ impl NodeFault for Clock {
         })
     }
 
-    /// How far the two clocks of the first process are ahead, that of its machine included:
-    /// `{"pid", "offset_ns", "monotonic_ns"}`.
+    /// The offsets of the first process's two clocks, including any skew of the machine's clock: `{"pid", "offset_ns",
+    /// "monotonic_ns"}`.
     fn observe(&mut self, pids: &[i32]) -> Result<Value> {
         let vdso = Vdso::own().map_err(|error| unavailable(&error))?;
         for &pid in pids {
@@ -298,7 +298,7 @@ impl Clock {
         Ok(Some(shared))
     }
 
-    /// Gives every process its clock back, and tells how many that were.
+    /// Restores the clock of every process, and returns the number of processes restored.
     fn restore(&self, shared: &Shared) -> Result<usize> {
         if let Some(calls) = &self.calls {
             calls.skew(None);
