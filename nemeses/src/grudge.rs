@@ -1,4 +1,4 @@
-//! Grudges: who does not hear whom, and the shapes that partitions commonly have.
+//! Grudges (Jepsen's term for the set of links that a partition cuts), and common partition shapes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,16 +17,16 @@ use crate::nodes::{
 };
 use crate::words;
 
-/// For each node the nodes that it does not hear, as in Jepsen: `{"n1": ["n2"]}` drops what n2 sends to n1.
+/// For each node, the nodes whose packets it drops, as in Jepsen: `{"n1": ["n2"]}` drops the packets from n2 to n1.
 ///
-/// It reads as `{n1} | {n2,n3}` if it splits the nodes into groups, else as who is deaf to whom. It is written as
-/// `{n1|n2,n3}`, or direction by direction: `{n1>n2,n3;n2<>n3}`.
+/// A grudge is displayed as `{n1} | {n2,n3}` if it splits the nodes into groups, and otherwise as a list of "deaf to"
+/// phrases. It is parsed from `{n1|n2,n3}`, or from individual directions: `{n1>n2,n3;n2<>n3}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Grudge(BTreeMap<String, BTreeSet<String>>);
 
 impl Grudge {
-    /// Nobody hears a node of another group.
+    /// Cuts all links between different groups.
     pub fn split(groups: &[Vec<String>]) -> Grudge {
         let mut grudge = Grudge::default();
         for (i, group) in groups.iter().enumerate() {
@@ -37,7 +37,7 @@ impl Grudge {
         grudge
     }
 
-    /// Nobody hears those who are not linked to it.
+    /// Cuts all links except those in `links`.
     fn linked(nodes: &[String], links: &BTreeSet<(usize, usize)>) -> Grudge {
         let mut grudge = Grudge::default();
         for (i, a) in nodes.iter().enumerate() {
@@ -50,7 +50,7 @@ impl Grudge {
         grudge
     }
 
-    /// The receivers no longer hear the senders.
+    /// Cuts the directions from each of the senders to each of the receivers.
     pub fn deafen<'a>(
         &mut self,
         receivers: impl IntoIterator<Item = &'a String>,
@@ -66,12 +66,12 @@ impl Grudge {
         self.0.iter().flat_map(|(to, froms)| froms.iter().map(move |from| (from.as_str(), to.as_str())))
     }
 
-    /// Whether the receiver does not hear the sender.
+    /// Whether packets from `from` to `to` are dropped.
     pub fn cuts(&self, from: &str, to: &str) -> bool {
         self.0.get(to).is_some_and(|froms| froms.contains(from))
     }
 
-    /// The nodes that it touches, as senders or receivers.
+    /// The affected nodes, both senders and receivers.
     pub fn nodes(&self) -> BTreeSet<&str> {
         let mut nodes = BTreeSet::new();
         // Most receivers of a partition are deaf to the same senders.
@@ -85,7 +85,7 @@ impl Grudge {
         nodes
     }
 
-    /// The groups, if it splits its nodes into groups that hear each other and nobody else; the smallest first.
+    /// The groups, smallest first, if the grudge splits its nodes into fully connected, mutually isolated groups.
     fn groups(&self) -> Option<Vec<Vec<&str>>> {
         let mut groups: Vec<Vec<&str>> = Vec::new();
         let mut nodes = Vec::from_iter(self.nodes());
@@ -171,27 +171,27 @@ fn first_of(mut phrases: Vec<String>, plural: &str) -> Vec<String> {
 pub enum Shape {
     /// Two random halves.
     Halves,
-    /// A random node alone.
+    /// One random node, isolated from the rest.
     One,
-    /// Every node sees a majority, but no two see the same.
+    /// Every node sees a majority, but no two nodes see the same one.
     MajoritiesRing,
-    /// Two halves, and one node that hears and is heard by both.
+    /// Two halves, and one node that is connected to both.
     Bridge,
-    /// A random part does not hear the rest, which hears it.
+    /// Packets between a random subset and the rest are dropped in one direction only.
     OneWay,
-    /// Each node that believes that it leads is alone; a random node if none is known.
+    /// Isolates each node that reports itself as leader, or a random node if no leader is known.
     Primaries,
     /// A random minority, of any size, against the rest.
     Minority,
-    /// Every node alone.
+    /// Isolates every node.
     Isolate,
     /// These nodes against the rest: `n1+n3`.
     Nodes(Vec<String>),
-    /// This and no other, as it was written: `{n1,n2|n3}`.
+    /// An explicit grudge: `{n1,n2|n3}`.
     Given {
-        /// What was written.
+        /// The original text.
         text: String,
-        /// What it means.
+        /// The parsed grudge.
         grudge: Grudge,
     },
 }
@@ -208,7 +208,7 @@ pub(crate) const SHAPES: [(&str, &str); 8] = [
     ("isolate", "every node alone: nobody hears anybody"),
 ];
 
-/// The shapes of these names.
+/// The shapes that correspond to [`SHAPES`], in the same order.
 const NAMED: [Shape; 8] = [
     Shape::Halves,
     Shape::One,
@@ -221,10 +221,10 @@ const NAMED: [Shape; 8] = [
 ];
 
 impl Shape {
-    /// A grudge of this shape, and words for it.
+    /// Draws a grudge of this shape, and returns it with a description.
     ///
     /// # Errors
-    /// If there are too few nodes for it, or a node that it names does not exist.
+    /// Fails if there are too few nodes for the shape, or if the shape names a node that does not exist.
     pub fn draw(
         &self,
         names: &[String],
@@ -234,8 +234,8 @@ impl Shape {
         self.draw_live(names, names, primaries, rng)
     }
 
-    /// The same. A side of random nodes, or the node that joins two halves, is chosen among those that are `live`: to
-    /// cut off others has no effect. If none is, it is any.
+    /// Like `draw`, but picks a random side, or the bridge node, from the `live` nodes, because cutting off a dead node
+    /// has no effect. If no node is live, picks from all nodes.
     pub(crate) fn draw_live(
         &self,
         live: &[String],
@@ -279,11 +279,11 @@ impl Shape {
         Ok((grudge, what))
     }
 
-    /// A grudge around chosen nodes, and words for it: they are one side of the shape, or join its halves. Without a
-    /// shape they are cut off from the rest.
+    /// Returns a grudge and its description, with `nodes` as one side of the shape or as its bridge. Without a shape,
+    /// `nodes` are cut off from the rest.
     ///
     /// # Errors
-    /// If the shape chooses its nodes by itself.
+    /// Fails if the shape does not accept a choice of nodes.
     pub(crate) fn around(
         shape: Option<&Shape>,
         nodes: &[String],
@@ -317,7 +317,7 @@ impl Shape {
         }
     }
 
-    /// The smallest cluster in which it cuts anything.
+    /// The smallest cluster in which the shape cuts a link.
     fn nodes_min(&self) -> usize {
         match self {
             Shape::MajoritiesRing | Shape::Bridge | Shape::Minority => 3,
@@ -338,10 +338,10 @@ impl Shape {
     }
 }
 
-/// A ring in this order. Each node is linked with its nearest neighbours on both sides, as many as make a majority with
-/// itself. Where that number is odd, some are linked across the ring as well: all with their opposite if `n` is even;
-/// if it is odd one node gets a link too many, which cannot be helped. Unlike the windows of Jepsen's exact solution,
-/// links are symmetric for every `n`, so that TCP works wherever packets do.
+/// A majorities ring of the nodes in the given order. Each node is linked to enough nearest neighbours on both sides to
+/// form a majority with them. If that number is odd, nodes are also linked across the ring: each to its opposite if `n`
+/// is even; if `n` is odd, one node unavoidably gets an extra link. Unlike the windows of Jepsen's exact solution,
+/// links are symmetric for every `n`, so that TCP works wherever packets pass.
 fn majorities_ring(nodes: &[String]) -> (Grudge, String) {
     let n = nodes.len();
     let degree = majority(n) - 1;
@@ -364,7 +364,7 @@ fn majorities_ring(nodes: &[String]) -> (Grudge, String) {
     (Grudge::linked(nodes, &links), what)
 }
 
-/// A node joins the halves of the others.
+/// Splits `rest` into two halves, which both stay connected to `middle`.
 fn bridge(middle: &str, rest: &[String]) -> (Grudge, String) {
     let (left, right) = rest.split_at(rest.len() / 2);
     let grudge = Grudge::split(&[left.to_vec(), right.to_vec()]);
@@ -372,7 +372,7 @@ fn bridge(middle: &str, rest: &[String]) -> (Grudge, String) {
     (grudge, what)
 }
 
-/// Some nodes either do not hear the others or are not heard by them.
+/// Cuts one randomly chosen direction between `part` and `rest`.
 fn one_way(part: &[String], rest: &[String], rng: &mut ChaCha8Rng) -> (Grudge, String) {
     let (deaf, to) = *[(part, rest), (rest, part)].choose(rng).expect("two");
     let mut grudge = Grudge::default();
@@ -382,7 +382,7 @@ fn one_way(part: &[String], rest: &[String], rng: &mut ChaCha8Rng) -> (Grudge, S
     (grudge, what)
 }
 
-/// Each of these nodes alone, and the others together.
+/// Isolates each of `nodes`. The other nodes stay connected to each other.
 fn alone(nodes: &[String], names: &[String]) -> Grudge {
     let mut groups: Vec<Vec<String>> = nodes.iter().map(|name| vec![name.clone()]).collect();
     groups.push(others(nodes, names));

@@ -1,4 +1,4 @@
-//! The fault journal, `faults.jsonl`: what was about to be done, what was done, and what was undone.
+//! The fault journal, `faults.jsonl`, which records the intent, the injection and the healing of each fault.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -11,8 +11,8 @@ use squall_history::{FaultEvent, Phase, Receipt};
 
 use crate::nemesis::Plan;
 
-/// Appends to a journal. A line is in the kernel's hands when a method returns, so the death of this process loses
-/// none.
+/// Appends to a journal. Each line is written to the kernel before the method returns, so a crash of this process loses
+/// no line.
 #[derive(Debug)]
 pub struct Journal {
     file: File,
@@ -30,7 +30,7 @@ impl Journal {
         Ok(Journal { file, path: path.to_owned(), start, events: Vec::new(), ids: 0 })
     }
 
-    /// Writes down what is about to be done, under a new id.
+    /// Records the intent to inject a fault, under a new id.
     pub(crate) fn intent(&mut self, fault: &str, plan: &Plan) -> Result<FaultEvent> {
         let event = FaultEvent {
             id: self.ids + 1,
@@ -45,12 +45,12 @@ impl Journal {
         Ok(event)
     }
 
-    /// Writes down that the fault of this intent is in force.
+    /// Records that the fault of this intent was injected.
     pub(crate) fn injected(&mut self, intent: &FaultEvent, receipt: Receipt) -> Result<()> {
         self.append(FaultEvent { phase: Phase::Injected, receipt: Some(receipt), ..intent.clone() })
     }
 
-    /// Writes down that the fault of this intent is over, by a healing that began at `began_ns`.
+    /// Records that the fault of this intent has ended. The healing began at `began_ns`.
     pub(crate) fn over(
         &mut self,
         intent: &FaultEvent,
@@ -78,7 +78,7 @@ impl Journal {
         Ok(())
     }
 
-    /// What was written so far.
+    /// The events written so far.
     pub fn events(&self) -> &[FaultEvent] {
         &self.events
     }
@@ -98,8 +98,8 @@ pub fn read(path: &Path) -> Result<Vec<FaultEvent>> {
     Ok(events)
 }
 
-/// The last event of each fault in a journal that was begun and neither failed nor was healed, oldest first. None where
-/// there is no journal: that run ended before it could break anything.
+/// The last event of each fault that was begun but has neither failed nor been healed, oldest first. Empty if there is
+/// no journal: such a run ended before it could inject anything.
 pub fn open_faults(path: &Path) -> Result<Vec<FaultEvent>> {
     if !path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
         return Ok(Vec::new());
@@ -111,12 +111,12 @@ pub fn open_faults(path: &Path) -> Result<Vec<FaultEvent>> {
     Ok(last.into_values().filter(|event| matches!(event.phase, Phase::Intent | Phase::Injected)).collect())
 }
 
-/// Writes faults down as healed that vanished with their cluster, because nobody lived to do it then. A last line that
-/// a crash cut short is removed.
+/// Records as healed the faults that vanished with their cluster, when no process survived to record that. Removes a
+/// last line that a crash cut short.
 pub fn close_faults(path: &Path, open: &[FaultEvent]) -> Result<()> {
     let close = || -> Result<()> {
         let text = fs::read(path)?;
-        // When they vanished nobody knows; not before the last that was written down.
+        // The time at which the faults vanished is unknown, but is no earlier than the last event.
         let time_ns = read(path)?.iter().map(|event| event.time_ns).max().unwrap_or(0);
         let whole = text.iter().rposition(|&byte| byte == b'\n').map_or(0, |last| last + 1);
         let mut file = OpenOptions::new().append(true).open(path)?;

@@ -1,4 +1,4 @@
-//! The processes of a node: their states, and who holds them stopped.
+//! The processes of a node: their states, and which faults keep them stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,7 +10,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{self, Signal as Sig};
 use nix::unistd::Pid;
 
-/// Which faults hold which process: it goes on when the last one lets it.
+/// The faults that keep each process stopped. A process resumes when the last of them releases it.
 static HOLDS: Mutex<BTreeMap<i32, BTreeSet<&'static str>>> = Mutex::new(BTreeMap::new());
 
 /// Stops a process on behalf of a fault.
@@ -20,7 +20,7 @@ pub(super) fn hold(pid: i32, fault: &'static str) -> Result<()> {
     send(pid, Sig::SIGSTOP)
 }
 
-/// The fault has no more need for it to stand. It goes on unless another one has.
+/// Releases a fault's hold on a process. The process resumes unless another fault also holds it.
 pub(super) fn release(pid: i32, fault: &'static str) -> Result<()> {
     let mut holds = HOLDS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(by) = holds.get_mut(&pid) {
@@ -33,13 +33,13 @@ pub(super) fn release(pid: i32, fault: &'static str) -> Result<()> {
     send(pid, Sig::SIGCONT)
 }
 
-/// Whether another fault than this one has it stopped.
+/// Whether any other fault keeps the process stopped.
 pub(super) fn is_held_by_another(pid: i32, fault: &str) -> bool {
     let holds = HOLDS.lock().unwrap_or_else(PoisonError::into_inner);
     holds.get(&pid).is_some_and(|by| by.iter().any(|other| *other != fault))
 }
 
-/// Tries something on a process that is there for nothing else.
+/// Runs `act` on a scratch process.
 pub(super) fn on_a_process(act: impl FnOnce(i32) -> Result<()>) -> Result<()> {
     let mut process = Command::new("sleep").arg("60").spawn().context("starting a process to try it on")?;
     let tried = act(process.id() as i32);
@@ -48,7 +48,7 @@ pub(super) fn on_a_process(act: impl FnOnce(i32) -> Result<()>) -> Result<()> {
     tried
 }
 
-/// A process that is gone needs no signal.
+/// Sends a signal. It is not an error if the process has exited.
 fn send(pid: i32, signal: Sig) -> Result<()> {
     match signal::kill(Pid::from_raw(pid), signal) {
         Ok(()) | Err(Errno::ESRCH) => Ok(()),
@@ -56,12 +56,12 @@ fn send(pid: i32, signal: Sig) -> Result<()> {
     }
 }
 
-/// The state letter of a process, from `/proc/PID/stat`; `None` when it is gone or only waits to be reaped.
+/// The state letter of a process, from `/proc/PID/stat`. `None` if it has exited or is a zombie.
 pub(super) fn state(pid: i32) -> Option<char> {
     stat(pid).map(|(state, _)| state).filter(|state| !matches!(state, 'Z' | 'X'))
 }
 
-/// State and parent. The name before them is in parentheses and may hold anything, parentheses too.
+/// The state and the parent pid. The preceding name is in parentheses and may itself contain parentheses.
 pub(super) fn stat(pid: i32) -> Option<(char, i32)> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let mut fields = stat[stat.rfind(')')? + 1..].split_whitespace();

@@ -1,16 +1,16 @@
-//! Faults as text: settings by name, such as `delay=50ms+loss=5%`, and values with units.
+//! Parses fault settings, such as `delay=50ms+loss=5%`, and values with units.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use squall_history::Unknown;
 
 use crate::entry::Named;
 
-/// Hands the name and the value of each setting in a text to `set`. `known` are the names that there are, each with
-/// what its value means.
+/// Calls `set` with the name and the value of each setting in `text`. `known` lists the valid names, each with a
+/// description of its value.
 ///
 /// # Errors
-/// Those of `set`, and about what is no `NAME=VALUE`, has an unknown name or is there twice; each with the setting that
-/// is wrong.
+/// Fails if `set` fails, or if a setting is not of the form `NAME=VALUE`, has an unknown name, or is repeated. The
+/// error names the offending setting.
 pub(crate) fn each(
     text: &str,
     known: &[Named],
@@ -29,7 +29,7 @@ pub(crate) fn each(
     Ok(())
 }
 
-/// A number with one of these units, in terms of the unit whose factor is 1.
+/// Parses a number with one of `units`, and converts it to the unit whose factor is 1.
 pub(crate) fn quantity(text: &str, units: &[(&str, f64)]) -> Result<f64> {
     let unit = units.iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)));
     let names = || units.iter().map(|(unit, _)| *unit).collect::<Vec<_>>().join(", ");
@@ -41,7 +41,7 @@ pub(crate) fn quantity(text: &str, units: &[(&str, f64)]) -> Result<f64> {
 
 /// A time in nanoseconds, which may be negative.
 pub(crate) fn nanos(text: &str) -> Result<f64> {
-    // `s` is the end of the three before it.
+    // `s` must come after `ns`, `us` and `ms`, which end with it.
     quantity(text, &[("ns", 1.0), ("us", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 60e9), ("h", 3600e9)])
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn kbit(text: &str) -> Result<f64> {
     positive(quantity(text, &[("kbit", 1.0), ("mbit", 1_000.0), ("gbit", 1_000_000.0)])?, text)
 }
 
-/// To what a person would write.
+/// Rounds to six decimal places, to hide floating-point noise.
 pub(crate) fn round(value: f64) -> f64 {
     (value * 1e6).round() / 1e6
 }

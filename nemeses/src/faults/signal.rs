@@ -36,7 +36,7 @@ impl NodeFault for Signal {
     fn inject(&mut self, _args: &Value, pids: &[i32]) -> Result<Receipt> {
         let asked = Instant::now();
         let before = self.stopped.len();
-        // What a process forked just before it stopped is found in the next round.
+        // A child that was forked just before its parent stopped is found in the next round.
         let mut all: BTreeSet<i32> = pids.iter().copied().collect();
         loop {
             for &pid in all.difference(&self.stopped.clone()) {
@@ -56,16 +56,16 @@ impl NodeFault for Signal {
         Ok(receipt.with("us", asked.elapsed().as_micros() as u64))
     }
 
-    /// Whether there is anything to stop that clients talk to.
+    /// Reports whether any of the processes is listening for clients.
     fn observe(&mut self, pids: &[i32]) -> Result<Value> {
         Ok(listening::observe(pids))
     }
 
     fn heal(&mut self, pids: &[i32]) -> Result<Receipt> {
         let stopped = std::mem::take(&mut self.stopped);
-        // Those that it stopped and, in case it does not remember, all that live.
+        // Resume the processes that this fault stopped and, in case it has lost track of some, all live ones.
         let all: BTreeSet<i32> = stopped.iter().chain(pids).copied().collect();
-        // Who was killed meanwhile was stopped to its end.
+        // A process that was killed in the meantime counts as paused until its end.
         let gone = stopped.iter().filter(|&&pid| state(pid).is_none()).count();
         let lasted = gone + stopped.iter().filter(|&&pid| state(pid) == Some('T')).count();
         for &pid in &all {
@@ -90,7 +90,7 @@ impl Drop for Signal {
     }
 }
 
-/// Stops a process of its own.
+/// Checks that a scratch process can be stopped.
 pub(super) fn try_to_stop() -> Result<()> {
     on_a_process(|pid| {
         hold(pid, KIND)?;
@@ -102,7 +102,7 @@ pub(super) fn try_to_stop() -> Result<()> {
     })
 }
 
-/// Waits, within a bound, until the state of each process that lives is as wished.
+/// Waits, with a time-out, until the state of every live process satisfies `wished`.
 fn settle(pids: &BTreeSet<i32>, wished: impl Fn(char) -> bool) {
     let deadline = Instant::now() + SETTLE;
     while !pids.iter().filter_map(|&pid| state(pid)).all(&wished) && Instant::now() < deadline {
@@ -110,7 +110,7 @@ fn settle(pids: &BTreeSet<i32>, wished: impl Fn(char) -> bool) {
     }
 }
 
-/// A receipt for the processes whose state is as wished, out of those that live.
+/// A receipt that counts how many of the live processes have a state that satisfies `wished`.
 fn describe(pids: &BTreeSet<i32>, done: &str, wished: impl Fn(char) -> bool) -> Receipt {
     let states: Vec<(i32, char)> = pids.iter().filter_map(|&pid| Some((pid, state(pid)?))).collect();
     let as_wished = states.iter().filter(|(_, state)| wished(*state)).count();

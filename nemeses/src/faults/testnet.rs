@@ -17,22 +17,22 @@ pub(crate) use squall_testkit::again::{in_guest, is_guest};
 use super::switch::Switch;
 use super::{Cut, Packets};
 
-/// Runs a test again, by its full name, in namespaces of its own: in a user namespace, as an ordinary user would, or
-/// (if this is root) without one too.
+/// Re-runs a test, given its full name, in new namespaces: with a user namespace, as for an ordinary user, and also
+/// without one if we are root.
 pub(crate) fn in_namespaces(test: &str, body: impl FnOnce()) {
     let user: &[&str] = &["--user", "--map-root-user"];
     let ways: &[&[&str]] = if nix::unistd::geteuid().is_root() { &[user, &[]] } else { &[user] };
     again::in_namespaces(test, ways, body);
 }
 
-/// The same for a test of netfilter and tc, which is skipped where their programs are missing.
+/// Like `in_namespaces`, for a test of netfilter and tc. Skips the test if their programs are missing.
 pub(crate) fn with_netfilter(test: &str, body: impl FnOnce()) {
     if squall_testkit::has(&["ip", "tc", "ss", "nft", "iptables"]) {
         in_namespaces(test, body);
     }
 }
 
-/// The same for a test of the switch, which needs `ip` only to build its network.
+/// Like `in_namespaces`, for a test of the switch, which needs `ip` only to build its network.
 pub(crate) fn with_switch(test: &str, body: impl FnOnce()) {
     if squall_testkit::has(&["ip"]) {
         in_namespaces(test, body);
@@ -70,8 +70,8 @@ macro_rules! by_both {
 }
 pub(crate) use by_both;
 
-/// Measures until what is measured is as it should be, and panics with the last reason why not. Other tests keep the
-/// machine busy, and then one measurement tells little; a fault that is wrong is wrong each time.
+/// Retries a measurement until it succeeds, or panics with the last error. Other tests keep the machine busy, so a
+/// single failure proves little, whereas a broken fault fails every time.
 pub(crate) fn measured(mut measure: impl FnMut() -> Result<(), String>) {
     const TRIES: u32 = 6;
     for n in 1.. {
@@ -97,19 +97,19 @@ impl TestNet {
         net
     }
 
-    /// A cut as the agent between the nodes has it.
+    /// A cut like that of the agent between the nodes.
     pub(crate) fn cut(&self) -> Cut {
         self.switch.as_ref().map_or_else(Cut::default, Switch::cut)
     }
 
-    /// `packets` and `regions` for what a node receives.
+    /// The `packets` and `regions` faults for the packets that a node receives.
     pub(crate) fn packets(&self, node: usize) -> [Packets; 2] {
         self.switch
             .as_ref()
             .map_or_else(Packets::both, |switch| switch.packets_of(&format!("n{node}")).unwrap())
     }
 
-    /// With the bridge forwarding. Ports and addresses are those of a local cluster.
+    /// A network in which the bridge forwards. Ports and addresses are those of a local cluster.
     pub(crate) fn new(n: usize) -> TestNet {
         // Each core queues the packets that are sent on it, so packets can overtake each other between cores.
         let mut one_core = CpuSet::new();
@@ -152,7 +152,7 @@ impl TestNet {
         self.reaches_port(from, to, version, 0)
     }
 
-    /// The same, at a port; 0 is any.
+    /// Like `reaches`, for a given port; 0 is any.
     pub(crate) fn reaches_port(&self, from: usize, to: usize, version: u8, port: u16) -> bool {
         let (sender, receiver) = (self.udp(from, version, 0), self.udp(to, version, port));
         receiver.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
@@ -173,7 +173,7 @@ impl TestNet {
     }
 }
 
-/// So that a test may have one after the other.
+/// Removes the network, so that a test can create another one.
 impl Drop for TestNet {
     fn drop(&mut self) {
         self.switch = None;

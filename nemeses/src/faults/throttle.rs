@@ -1,4 +1,4 @@
-//! Nodes that get too little time: their processes are stopped and let go many times a second.
+//! Throttles nodes by stopping and resuming their processes many times a second.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,11 +21,12 @@ use super::signal::try_to_stop;
 
 /// One cycle: short enough to look like a slow machine rather than a paused one.
 const PERIOD: Duration = Duration::from_millis(100);
-/// How often the time that was used is looked at, unless the argument `look_ms` says otherwise.
+/// How often CPU usage is sampled, unless the argument `look_ms` overrides it.
 const LOOK: Duration = Duration::from_millis(2);
-/// For how many periods at most a processor stays away from who used too much: a stop of a second is no slow machine.
+/// The maximum number of periods for which a node is stopped to pay back excess CPU time. A longer stop would look like
+/// a pause rather than a slow machine.
 const AT_MOST: u32 = 10;
-/// How long it is watched before the first receipt.
+/// How long the throttle is measured before the first receipt.
 const FIRST: Duration = Duration::from_millis(500);
 
 /// How much of the time processes may run, in percent. Text: `10%`.
@@ -61,11 +62,11 @@ impl fmt::Display for Share {
 /// When a process is stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
-    /// For the rest of each period, whatever it does: everything takes longer.
+    /// For the rest of each period, regardless of CPU usage, so that everything takes longer.
     Always,
-    /// When all of the node together have used their share of one processor in this period, until the next begins, and
-    /// for as many more as pay for what they used beyond it: as the kernel's own quota does (cgroup `cpu.max`), and
-    /// without rights to it.
+    /// Once the node's processes have together used their share of one CPU in this period. They stay stopped until the
+    /// next period, and for further periods to pay back any excess. This imitates the kernel's quota (cgroup `cpu.max`)
+    /// without needing the privileges for it.
     Used,
 }
 
@@ -76,7 +77,7 @@ pub struct Throttle {
     acting: Option<(Arc<Shared>, JoinHandle<()>)>,
 }
 
-/// What the fault and its keeper share.
+/// The state shared between the fault and the keeper thread, which stops and resumes the processes.
 struct Shared {
     kind: &'static str,
     when: When,
@@ -86,32 +87,32 @@ struct Shared {
     seen: Mutex<Seen>,
 }
 
-/// What the keeper measured.
+/// The measurements of the keeper thread.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     lasted: Duration,
-    /// How long were the periods beside, in which another fault was first to stop something: they prove nothing of this
-    /// one.
+    /// The total length of the periods in which another fault had already stopped a process. They are excluded from
+    /// `lasted`, because they prove nothing about this fault.
     others: Duration,
-    /// How long processes stood, by their state.
+    /// How long the processes were stopped, as confirmed by their state.
     stood: Duration,
-    /// Processor time that all of them got.
+    /// The total CPU time of the processes.
     used: Duration,
     stops: u64,
 }
 
 impl Throttle {
-    /// Processes run for a share of the time only.
+    /// Lets processes run for only a share of the wall-clock time.
     pub fn slow() -> Throttle {
         Throttle { kind: "slow", when: When::Always, acting: None }
     }
 
-    /// Processes get a share of one processor only.
+    /// Limits processes to a share of one CPU.
     pub fn cpu() -> Throttle {
         Throttle { kind: "cpu", when: When::Used, acting: None }
     }
 
-    /// Ends the keeper, which lets everything go.
+    /// Stops the keeper thread, which resumes all processes.
     fn end(&mut self) -> Result<Option<Arc<Shared>>> {
         let Some((shared, keeper)) = self.acting.take() else { return Ok(None) };
         shared.stop.store(true, Ordering::Release);
@@ -123,7 +124,7 @@ impl Throttle {
 }
 
 impl Shared {
-    /// Works until it is told to stop.
+    /// Runs throttling cycles until `stop` is set.
     fn keep(&self) {
         let (mut usage, mut owed) = Default::default();
         while !self.stop.load(Ordering::Acquire) {
@@ -134,7 +135,7 @@ impl Shared {
         }
     }
 
-    /// One cycle, and the time that was used beyond the share so far.
+    /// Runs one cycle. `owed` is the CPU time used beyond the share so far.
     fn period(&self, usage: &mut Usage, owed: &mut Duration) -> Result<()> {
         let began = Instant::now();
         let (share, mut used) = (self.share.of(PERIOD), Duration::ZERO);
@@ -178,7 +179,7 @@ impl Shared {
         let seen = *self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let percent = |time: Duration| 100.0 * time.as_secs_f64() / seen.lasted.as_secs_f64().max(1e-9);
         let (stood, used) = (percent(seen.stood), percent(seen.used));
-        // At least half of what was asked for: a busy machine measures badly.
+        // Require only half of the requested effect, because measurements on a busy machine are imprecise.
         let bit = match self.when {
             When::Always => stood > (100.0 - self.share.percent) / 2.0,
             When::Used => seen.stops > 0 && used < 2.0 * self.share.percent + 2.0,
@@ -200,7 +201,7 @@ impl Shared {
     }
 }
 
-/// Processes that stand for a fault. Dropping it lets them go.
+/// Processes that a fault has stopped. They are released on drop.
 struct Held {
     fault: &'static str,
     pids: Vec<i32>,
@@ -212,7 +213,7 @@ impl Held {
         hold(pid, self.fault)
     }
 
-    /// Lets all of them go, whatever becomes of one.
+    /// Releases all processes, even if releasing one of them fails.
     fn release(&mut self) -> Result<()> {
         let done: Vec<Result<()>> = self.pids.drain(..).map(|pid| release(pid, self.fault)).collect();
         done.into_iter().collect()
@@ -225,7 +226,7 @@ impl Drop for Held {
     }
 }
 
-/// The processor time of the node's processes, since the last look.
+/// The CPU time of each of the node's processes at the last sample.
 #[derive(Default)]
 struct Usage(Vec<(i32, Duration)>);
 
@@ -237,7 +238,7 @@ impl Usage {
         };
         let now: Vec<(i32, Duration)> = target_pids().into_iter().filter_map(read).collect();
         let before = |pid: i32| self.0.iter().find(|(known, _)| *known == pid).map(|(_, time)| *time);
-        // What a process used before it was first seen is not counted.
+        // CPU time that a process used before its first sample is not counted.
         let more = now.iter().map(|&(pid, time)| time.saturating_sub(before(pid).unwrap_or(time))).sum();
         self.0 = now;
         more
@@ -266,7 +267,7 @@ impl NodeFault for Throttle {
         self.acting = Some((shared.clone(), keeper));
         thread::sleep(FIRST);
         let receipt = shared.receipt(pids);
-        // That it was never stopped may mean that it had nothing to do so far: the last receipt tells.
+        // A process that was never stopped may just have been idle so far. The receipt of the healing decides.
         Ok(Receipt { pending: !receipt.confirmed && self.when == When::Used && !pids.is_empty(), ..receipt })
     }
 

@@ -8,17 +8,17 @@ use serde_json::Value;
 
 use crate::nodes::{NodeChoice, SPECS, unknown};
 
-/// What an injection does, and to which nodes. As text it follows the name of a nemesis in a list or a schedule, and is
-/// the value of the operation that injects: `loss=5%@one`. Without settings the `@` may be missing too: `one`.
+/// The settings and the nodes of an injection. Its text form, such as `loss=5%@one`, follows the name of a nemesis in a
+/// list or a schedule, and is the value of the injecting operation. Without settings, the `@` is optional: `one`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Injection<S, N = NodeChoice> {
-    /// `None` lets the nemesis choose, as with the nodes.
+    /// `None` lets the nemesis choose. The same holds for `nodes`.
     pub(crate) settings: Option<S>,
     pub(crate) nodes: Option<N>,
 }
 
 impl<S, N: FromStr<Err = Error>> Injection<S, N> {
-    /// Parses a text, the part before the `@` with `settings`.
+    /// Parses `text`, using `settings` for the part before the `@`.
     pub(crate) fn parse(text: &str, settings: impl FnOnce(&str) -> Result<S>) -> Result<Injection<S, N>> {
         if let Some((before, nodes)) = text.split_once('@') {
             let settings = if before.is_empty() { None } else { Some(settings(before)?) };
@@ -26,7 +26,7 @@ impl<S, N: FromStr<Err = Error>> Injection<S, N> {
         }
         match (settings(text), text.parse()) {
             (Ok(settings), _) => Ok(Injection { settings: Some(settings), nodes: None }),
-            // The name of a node has no `=`, so that is a mistake in the settings.
+            // Node names contain no `=`, so text with a `=` is a mistake in the settings.
             (Err(_), Ok(nodes)) if !text.contains('=') => {
                 Ok(Injection { settings: None, nodes: Some(nodes) })
             }
@@ -57,12 +57,12 @@ impl<S> Injection<S> {
     }
 }
 
-/// An injection with these settings, or with none if they are empty, on these nodes.
+/// Formats an injection as text. Empty settings are omitted.
 pub(crate) fn text(settings: &str, nodes: &str) -> String {
     if settings.is_empty() { nodes.to_owned() } else { format!("{settings}@{nodes}") }
 }
 
-/// The settings of a nemesis that takes nodes alone: there are none.
+/// The settings parser for a nemesis that takes only nodes. Always fails.
 pub(crate) fn nothing(text: &str) -> Result<Infallible> {
     Err(unknown("choice of nodes", text, &SPECS).into())
 }

@@ -14,7 +14,7 @@ use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::CHOICES;
 use crate::presets::Presets;
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "clock",
     about: "Skews the clocks that the target's processes see on some nodes. Takes one of these skews, or settings of \
@@ -42,7 +42,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package { prepare, ..package }))
 }
 
-/// Skews by name. Each is a skew's text.
+/// The named skews, each with its settings as text.
 pub(crate) const PRESETS: Presets = Presets {
     noun: "skew",
     known: &[
@@ -60,18 +60,18 @@ pub(crate) const PRESETS: Presets = Presets {
 
 /// Skews the clocks of some nodes.
 ///
-/// `start-clock` takes a preset or a [`Skew`] as text, for random nodes or, as in `offset=1h@one`, those of a
-/// [`NodeChoice`](crate::NodeChoice). Nothing is a random preset. The clocks are those that the target sees, or, with
-/// `offset=1h+machine`, those of the machines.
+/// `start-clock` takes a preset or a [`Skew`] as text, optionally with a [`NodeChoice`](crate::NodeChoice), as in
+/// `offset=1h@one`. The defaults are a random preset and random nodes. The skew applies to the target's processes, or,
+/// with `offset=1h+machine`, to the whole machine.
 #[derive(Clone, Debug, Default)]
 pub struct Clock {
     skewed: Vec<String>,
-    /// Whether it was made for clocks of machines.
+    /// Whether this nemesis skews machine clocks.
     machines: bool,
 }
 
 impl Clock {
-    /// One that is going to skew the clocks of machines too.
+    /// A nemesis that also skews machine clocks if `machines` is set.
     pub(crate) fn of_machines(machines: bool) -> Clock {
         Clock { machines, ..Clock::default() }
     }
@@ -103,7 +103,7 @@ impl Nemesis for Clock {
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        // Nodes without a process too: what starts there is skewed as well.
+        // Include nodes without a running process: processes that start there later are skewed too.
         self.skewed.clone_from(&plan.nodes);
         let skew = Skew::deserialize(&plan.args).context("the skew of a clock")?;
         let (kind, args) = match skew.machine {

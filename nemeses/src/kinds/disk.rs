@@ -18,7 +18,7 @@ use crate::presets::Presets;
 use crate::start::{start_ended, with_started};
 use crate::streams::seed_of;
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "disk",
     about: "Makes the disks of some nodes fail, slow or full. Takes one of these, or settings of one's own such as \
@@ -39,7 +39,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package { prepare: &[faults::DISK], ..package }))
 }
 
-/// Profiles by name. Each is a profile's text.
+/// The named profiles, each with its settings as text.
 pub(crate) const PRESETS: Presets = Presets {
     noun: "disk fault",
     known: &[
@@ -53,41 +53,41 @@ pub(crate) const PRESETS: Presets = Presets {
     such_as: "slow-fsync=50ms+eio-fsync=5%",
 };
 
-/// Those that take no file system.
+/// The presets that work without FUSE.
 const FSYNC_PRESETS: [&str; 2] = ["eio-fsync", "slow-fsync"];
 
 /// Makes the disks of some nodes fail.
 ///
-/// `start-disk` takes a preset or a [`DiskProfile`] as text, for random nodes or, as in `slow-fsync=50ms@one`, those of
-/// a [`NodeChoice`](crate::NodeChoice). Nothing is a random preset. `stop-disk` makes disks healthy again and starts
-/// the target where it ended because of its disk, as a supervisor would.
+/// `start-disk` takes a preset or a [`DiskProfile`] as text, optionally with a [`NodeChoice`](crate::NodeChoice), as in
+/// `slow-fsync=50ms@one`. The defaults are a random preset and random nodes. `stop-disk` heals the disks and, like a
+/// supervisor, restarts the target wherever the fault made it exit.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     faulty: Vec<String>,
-    /// What it was made for: nothing is any of the presets.
+    /// The requested profile. `None` allows any preset.
     asked: Option<DiskProfile>,
-    /// Whether only fsyncs can fail here, for want of a file system.
+    /// Whether only fsyncs can fail, because FUSE is unavailable.
     fsyncs_only: bool,
 }
 
 impl Disk {
-    /// One that is going to make disks fail like this.
+    /// A nemesis for the requested profile.
     pub(crate) fn asked(asked: Option<DiskProfile>) -> Disk {
         Disk { asked, ..Disk::default() }
     }
 }
 
-/// A random preset, of those that bite a target that only runs: few read what they have just written.
+/// A random preset other than `eio-read`, which rarely has an effect: few running targets read back their writes.
 pub(crate) fn random(rng: &mut ChaCha8Rng) -> &'static str {
     let biting: Vec<_> = PRESETS.known.iter().filter(|(name, _)| *name != "eio-read").collect();
     biting.choose(rng).map_or("slow-fsync", |(name, _)| name)
 }
 
-/// What a disk fault is to do.
+/// The arguments in the plan of a disk fault.
 #[derive(Serialize, Deserialize)]
 struct Planned {
     profile: DiskProfile,
-    /// That of each node is made of it.
+    /// Each node's seed is derived from this one.
     seed: u64,
 }
 
@@ -107,7 +107,7 @@ impl Nemesis for Disk {
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let Injection { settings, nodes } = Injection::of(value, |profile| PRESETS.parse(profile))?;
         let mut profile: DiskProfile = settings.map_or_else(|| PRESETS.parse(random(rng)), Ok)?;
-        // The probe has refused whatever was asked for in so many words, so this was chosen at random: so is another.
+        // The probe rejects an explicitly requested profile that cannot work, so this one was random: draw another.
         if self.fsyncs_only && !profile.is_of_fsyncs() {
             profile = PRESETS.parse(FSYNC_PRESETS.choose(rng).copied().unwrap_or_default())?;
         }

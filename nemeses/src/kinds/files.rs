@@ -1,4 +1,4 @@
-//! Damage to files: a bit flips, the end is missing, a block is in the wrong place, an old state is back.
+//! File damage: bit flips, truncation, misplaced blocks, and rollback to an earlier state.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::nodes::{NodeChoice, known, minority, random_minority, sample};
 use crate::presets::Presets;
 use crate::streams::seed_of;
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "files",
     about: "Damages a file on some nodes, at most a minority and always the same unless more are asked for. \
@@ -41,7 +41,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Files::default(), setting.interval, draw)))
 }
 
-/// Damages by name. Each is a damage's text.
+/// The named kinds of damage, each with its settings as text.
 pub(crate) const PRESETS: Presets = Presets {
     noun: "damage to files",
     known: &[
@@ -53,23 +53,23 @@ pub(crate) const PRESETS: Presets = Presets {
     such_as: "flip=1+file=wal*",
 };
 
-/// A random preset, of those that leave traces. A node that silently forgets what it had saved breaks any system that
-/// counts on a majority, which would be the nemesis' fault.
+/// A random preset whose damage is detectable. A node that silently loses saved data breaks any majority-based system,
+/// so the resulting anomalies would not be the target's fault.
 fn random(rng: &mut ChaCha8Rng) -> &'static str {
     let honest: Vec<_> = PRESETS.known.iter().filter(|(name, _)| !FORGETTING.contains(name)).collect();
     honest.choose(rng).map_or("bitflip", |(name, _)| name)
 }
 
-/// Presets that look as if the last of what was saved had never been.
+/// The presets whose damage looks as if the latest writes had never happened.
 const FORGETTING: [&str; 2] = ["truncate", "restore"];
 
 /// Damages a file on some nodes, whether or not the target has it open.
 ///
-/// `start-files` takes a preset or a [`Damage`] as text, and perhaps a [`NodeChoice`], as in `flip=1+file=wal*@all`.
-/// Unless more are asked for it keeps to a minority of the nodes, and of those that are members now, and in all its
-/// injections to the same: otherwise each node would be damaged in the end, which no system bears. `stop-files` puts
-/// back what was to be restored; all other damage stays, as with Jepsen's bitflip and truncate nemeses. A target that
-/// finds it when it starts may refuse to.
+/// `start-files` takes a preset or a [`Damage`] as text, optionally with a [`NodeChoice`], as in
+/// `flip=1+file=wal*@all`. Unless more nodes are requested, all injections stay within one fixed set of nodes, which is
+/// a minority both of the cluster and of its current members. Otherwise every node would eventually be damaged, which
+/// no system tolerates. `stop-files` performs the rollback of `restore`; all other damage stays, as with Jepsen's
+/// bitflip and truncate nemeses. A target that detects the damage at startup may refuse to start.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     victims: BTreeSet<String>,
@@ -77,7 +77,7 @@ pub struct Files {
 }
 
 impl Files {
-    /// A minority of all and of the members, the same every time.
+    /// Picks nodes from a set that persists between injections and is a minority of all nodes and of the members.
     fn few(
         &mut self,
         spec: Option<&NodeChoice>,

@@ -16,7 +16,7 @@ use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::NodeChoice;
 use crate::start::{answers, held_down_by};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "flags",
     about: "Restarts the target on some nodes with other flags, and later as it was. Takes flags such as \
@@ -36,9 +36,9 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Flags::default(), setting.interval, constant(text))))
 }
 
-/// Restarts some nodes with other flags, for targets that can be: `--heartbeat-ms=350@one`, several with `+` between
-/// them. Nothing is a random choice of the target's own. Until it is healed, whoever starts these nodes starts
-/// them with these flags.
+/// Restarts some nodes with different flags, if the target supports that: `--heartbeat-ms=350@one`, with `+` between
+/// several flags. The default is a random choice from the flags that the target suggests. Until the fault is healed,
+/// every restart of these nodes uses the flags.
 #[derive(Clone, Debug, Default)]
 pub struct Flags {
     changed: BTreeSet<String>,
@@ -116,7 +116,8 @@ impl Nemesis for Flags {
     }
 }
 
-/// A receipt for a node whose processes have these flags, by their command lines in /proc; or, as `wanted` says, any.
+/// A receipt that is confirmed if a process on the node has all `flags` on its command line in /proc. `wanted` is false
+/// when healing, where `flags` is empty and any process will do.
 async fn has_flags(node: &NodeHandle, flags: &[String], wanted: bool, says: &str) -> Result<Receipt> {
     let commands = node.commands().await?;
     let found = commands.iter().find(|(_, command)| flags.iter().all(|flag| command.contains(flag)));

@@ -1,4 +1,4 @@
-//! Kills: the processes of a node end at once, and are started again later.
+//! The kill fault: kills the processes of a node with SIGKILL, and restarts them later.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "kill",
     about: "Kills every process of the target on some nodes with SIGKILL, and starts it again there.",
@@ -28,8 +28,8 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Kill::default(), setting.interval, draw)))
 }
 
-/// `kill` takes a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one, and kills everything of the
-/// target there with SIGKILL; `start` starts the target again where it was killed.
+/// `kill` takes a [`NodeChoice`](crate::NodeChoice) as text (random by default) and kills all of the target's processes
+/// on those nodes with SIGKILL. `start` restarts the target on them.
 #[derive(Clone, Debug, Default)]
 pub struct Kill {
     killed: BTreeSet<String>,

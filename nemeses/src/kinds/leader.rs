@@ -1,4 +1,4 @@
-//! Leadership transfers: the one that leads hands over while everything works.
+//! Leadership transfers: the leader hands over to another node while the cluster is healthy.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{NodeChoice, live_or_any, others, with_remark};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "leader",
     about: "Has the one that leads hand over to another node while everything works. For targets that can.",
@@ -35,11 +35,11 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Leader, setting.interval, constant(text.unwrap_or("transfer")))))
 }
 
-/// How long the other one may take to lead.
+/// How long the successor may take to become leader.
 const TAKES_OVER: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(10);
 
-/// What can be done to a leader that is not simply a fault on the primaries.
+/// The parameters of this nemesis. Other faults reach the leader with the node choice `primaries`.
 pub(crate) static ACTS: [Named; 2] = [
     (
         "transfer",
@@ -53,12 +53,12 @@ pub(crate) static ACTS: [Named; 2] = [
     ),
 ];
 
-/// `transfer-leader` asks the one that leads to let another one lead, for targets that can. Takes `transfer` or `ask`,
-/// also with `@n2`. Nothing has to be healed: `await-leader` tells who leads.
+/// `transfer-leader` asks the leader to hand over to another node, if the target supports that. Takes `transfer` or
+/// `ask`, optionally with `@n2`. There is nothing to heal: `await-leader` only reports the current leader.
 #[derive(Clone, Debug, Default)]
 pub struct Leader;
 
-/// Whether this act waits until the other node leads.
+/// Parses the parameter. Returns whether to wait until the successor is leader.
 fn transfer(text: &str) -> Result<bool> {
     ensure!(matches!(text, "transfer" | "ask"), "there are transfer and ask, also with @n2, but not {text}");
     Ok(text == "transfer")
@@ -78,7 +78,7 @@ impl Nemesis for Leader {
         let Injection { nodes: to, settings: waits }: Injection<bool, NodeChoice> =
             Injection::of(value, transfer)?;
         let leaders = on.primaries().await;
-        // Of several the last elected is not known; whoever does not lead refuses, and the receipt says so.
+        // If several nodes claim to lead, the current one is unknown. A stale leader refuses, as the receipt reports.
         let from = leaders.choose(rng).cloned().unwrap_or_default();
         let names = on.cluster.names();
         let (to, remark) = match to {

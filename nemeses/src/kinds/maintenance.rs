@@ -39,7 +39,7 @@ pub(crate) const ENTRY: Entry = Entry {
 /// How long healing waits for operations that are still running. All other faults wait meanwhile.
 const COLLECT_MAX: Duration = Duration::from_secs(1);
 
-/// The most results that the evidence of a receipt lists.
+/// The maximum number of results listed in the evidence of a receipt.
 const LISTED_MAX: usize = 5;
 
 /// The builder does not know the target, so [`check`] validates the name of the operation later.

@@ -19,7 +19,7 @@ use crate::nodes::{self, NodeChoice};
 use crate::start::start_ended;
 use crate::words;
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "membership",
     about: "Removes nodes from the cluster's members, all at once and each through another node, and adds \
@@ -32,7 +32,7 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-/// The choices of nodes that can leave: not all.
+/// The node choices that are valid for leaving, which exclude the choices of all nodes.
 pub(crate) const LEAVERS: &[Named] = nodes::SPECS.split_at(6).0;
 
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
@@ -40,7 +40,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Membership::default(), setting.interval, draw)))
 }
 
-/// Draws the nodes that leave. Not all can.
+/// Draws the nodes that leave. Rejects a choice of all nodes.
 pub(crate) fn draw_leaving(
     text: Option<&str>,
     among: &'static [NodeChoice],
@@ -53,23 +53,24 @@ pub(crate) fn draw_leaving(
     entry::nodes(text, among, setting)
 }
 
-/// How long a change may take. Other nemeses wait meanwhile, and one of them may be what it waits for; what has not
-/// joined by then is tried again with the next healing.
+/// The time-out of a membership change. Other nemeses wait meanwhile, and one of their faults may be blocking the
+/// change. Nodes that have not joined in time are retried at the next healing.
 pub(crate) const SETTLE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
-/// How long a node may take to list the members where another may be asked instead.
+/// How long to wait for a node's member list when another node can be asked instead.
 const ANSWERS_MAX: Duration = Duration::from_millis(250);
 
-/// `leave` takes a [`NodeChoice`] as text, or nothing for a random one, and removes those nodes at once, each by asking
-/// another of those that stay: two changes at a time are what a membership protocol must be careful about. `join` adds
-/// back in the same way whatever is missing. A node's processes are left alone, but
+/// `leave` takes a [`NodeChoice`] as text (random by default) and removes those nodes concurrently, each through a
+/// different remaining node, because concurrent changes are the hard case for a membership protocol. `join` adds the
+/// missing nodes back in the same way. A node's processes are not touched, but are restarted if they exited because the
+/// node was removed.
 /// started again where they ended because it had left.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     asked: BTreeSet<String>,
 }
 
-/// What a change without parameter chooses from.
+/// The node choices to draw from if no parameter is given.
 pub(crate) const CHOICES: [NodeChoice; 2] = [NodeChoice::One, NodeChoice::Minority];
 
 #[async_trait]
@@ -95,7 +96,7 @@ impl Nemesis for Membership {
         self.asked.extend(plan.nodes.iter().cloned());
         let leaving: Vec<&NodeHandle> = self.asked.iter().filter_map(|name| on.cluster.node(name)).collect();
         let mut via = others(on, &leaving);
-        // A leader is asked first: it runs, and takes the change even when it is cut off.
+        // Ask a leader first: it is running, and accepts the change even when it is cut off.
         let leaders = timeout(on.scaled(ANSWERS_MAX), on.primaries()).await.unwrap_or_default();
         via.sort_by_key(|node| !leaders.iter().any(|leader| leader == node.name()));
         let changes = plan.nodes.iter().filter_map(|name| on.cluster.node(name)).zip(via.iter().cycle());
@@ -135,10 +136,10 @@ impl Nemesis for Membership {
         let mut deadline = Instant::now() + limit;
         let (mut refused, mut fewest_missing) = (None, usize::MAX);
         loop {
-            // A node that was cut off may take another for gone that never was.
+            // A node that was cut off may wrongly believe that another node was removed.
             let seen = match most_see(members, on).await {
                 Ok(seen) => seen,
-                // Whoever could tell may be down or cut off for now.
+                // The nodes that could answer may be temporarily down or cut off.
                 Err(error) if Instant::now() > deadline => return Err(error),
                 Err(_) => {
                     sleep(POLL).await;
@@ -149,7 +150,7 @@ impl Nemesis for Membership {
                 asked.iter().copied().filter(|node| !seen.iter().any(|name| name == node.name())).collect();
             if missing.is_empty() {
                 let names: Vec<String> = self.asked.iter().cloned().collect();
-                // Some systems end on a node that has left.
+                // Some systems exit when their node is removed.
                 start_ended(&names, on).await?;
                 self.asked.clear();
                 return Ok(Receipt::confirmed(format!(
@@ -176,7 +177,7 @@ impl Nemesis for Membership {
                 let each = missing.iter().copied().zip(&mut outcomes).collect();
                 retry_in_turn(each, |node| members.add(via[0], node)).await;
             }
-            // Another one is asked the next time: this one may be dead or cut off.
+            // Ask a different node next time: this one may be dead or cut off.
             via.rotate_left(1);
             refused = outcomes.into_iter().filter_map(Result::err).next().or(refused);
             sleep(POLL).await;
@@ -184,7 +185,7 @@ impl Nemesis for Membership {
     }
 }
 
-/// The nodes that shall leave: not all of them.
+/// Chooses the nodes that leave. Fails if that would be all nodes.
 pub(crate) async fn leaving(
     value: &Value,
     choices: &[NodeChoice],
@@ -203,7 +204,7 @@ pub(crate) fn capability<'a>(on: &Scene<'a>) -> Result<&'a dyn targets::Membersh
     on.target.membership().context("this target cannot add and remove nodes")
 }
 
-/// The nodes that stay; all, if none does: some of those that were told to leave may never have left.
+/// The nodes that stay, or all nodes if none stays: some nodes that were asked to leave may still be members.
 pub(crate) fn others<'a>(on: &Scene<'a>, leaving: &[&NodeHandle]) -> Vec<&'a NodeHandle> {
     let stays = |node: &&NodeHandle| leaving.iter().all(|other| other.name() != node.name());
     let staying: Vec<&NodeHandle> = on.cluster.nodes.iter().filter(stays).collect();
@@ -226,7 +227,7 @@ async fn retry_in_turn<'a, F: Future<Output = Result<()>>>(
     }
 }
 
-/// The members as most nodes see them that answer.
+/// The most common member list among the nodes that answer.
 async fn most_see(members: &dyn targets::Membership, on: &Scene<'_>) -> Result<Vec<String>> {
     let asked = on.cluster.nodes.iter().map(|node| timeout(on.scaled(ANSWERS_MAX), members.members(node)));
     let mut views: BTreeMap<Vec<String>, usize> = BTreeMap::new();
@@ -250,8 +251,8 @@ pub(crate) async fn list(members: &dyn targets::Membership, via: &[&NodeHandle])
     Err(error)
 }
 
-/// The members now, as the first of them says that answers soon; nothing if the target or nobody there can tell. A node
-/// that has left may not know what came after.
+/// The current members, according to the first node that answers promptly and lists itself: a node that has left may
+/// have a stale list. `None` if the target has no membership support or no such node answers.
 pub(crate) async fn members(on: &Scene<'_>) -> Option<Vec<String>> {
     let members = on.target.membership()?;
     for node in &on.cluster.nodes {
@@ -264,7 +265,7 @@ pub(crate) async fn members(on: &Scene<'_>) -> Option<Vec<String>> {
     None
 }
 
-/// Lists the members until they are as wished, or for as long as that may take, and returns the last list.
+/// Polls the member list until it satisfies `wished` or the time-out expires, and returns the last list.
 pub(crate) async fn settled(
     members: &dyn targets::Membership,
     via: &[&NodeHandle],

@@ -9,7 +9,7 @@ use squall_history::Receipt;
 use crate::entry::Entry;
 use crate::nemesis::{Nemesis, Plan, Scene};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "none",
     about: "Breaks nothing.",

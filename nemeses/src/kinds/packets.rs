@@ -1,4 +1,4 @@
-//! Packet faults between nodes: late, lost, double, overtaken, damaged or slow packets.
+//! Packet faults between nodes: delay, loss, duplication, reordering, corruption and rate limits.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,7 +20,7 @@ use crate::nodes::{CHOICES, NodeChoice};
 use crate::presets::Presets;
 use crate::{network, words};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "packets",
     about: "Makes packets between some nodes and the others late, lost, double, overtaken, damaged or \
@@ -48,7 +48,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Packets { must_corrupt, ..Packets::default() }, setting.interval, draw)))
 }
 
-/// Profiles by name. Each is a profile's text.
+/// The named profiles, each with its settings as text.
 pub(crate) const PRESETS: Presets = Presets {
     noun: "profile",
     known: &[
@@ -65,22 +65,23 @@ pub(crate) const PRESETS: Presets = Presets {
     such_as: "delay=50ms+loss=5%",
 };
 
-/// Makes what some nodes say to the others, and hear from them, late, rare, double, disordered, damaged or slow. What
-/// clients and the controller say to nodes is left alone.
+/// Delays, drops, duplicates, reorders, corrupts or rate-limits the packets between some nodes and the others. Traffic
+/// from clients and the controller is not affected.
 ///
-/// `start-packets` takes a preset or a [`Profile`] as text, for random nodes or, as in `loss=5%@one`, those of a
-/// [`NodeChoice`](crate::NodeChoice); `loss=5%@n1>n2+n3` is one direction between two choices of nodes, `@one<>rest`
-/// both. Or it takes an object, `{"flows": {"n2": {"n1": "delay=80ms"}}}`, by receiver and sender. Nothing is a random
-/// preset.
+/// `start-packets` takes a preset or a [`Profile`] as text, optionally with a [`NodeChoice`](crate::NodeChoice), as in
+/// `loss=5%@one`. `loss=5%@n1>n2+n3` selects one direction between two choices of nodes, and `@one<>rest` both. It also
+/// takes an object keyed by receiver and sender: `{"flows": {"n2": {"n1": "delay=80ms"}}}`. The defaults are a random
+/// preset and random nodes.
 ///
-/// It bit if something happened to what each of the nodes received that it is around, or else each of the receivers.
+/// The fault is confirmed if it affected the incoming packets of every chosen node or, for explicit directions, of
+/// every receiver.
 #[derive(Clone, Debug, Default)]
 pub struct Packets {
-    /// Those.
+    /// The nodes on which the fault must have an effect to be confirmed.
     asked: Vec<String>,
-    /// Whether it was made to flip bits.
+    /// Whether corruption was explicitly requested.
     must_corrupt: bool,
-    /// Whether no bits can be flipped here.
+    /// Whether corruption is unavailable in this environment.
     never_corrupts: bool,
 }
 
@@ -91,12 +92,12 @@ fn profile(text: &str) -> Result<Profile> {
     PRESETS.parse(text)
 }
 
-/// The packets that a fault is on, as text: `one`, `n1>n2+n3`, `one<>rest`.
+/// The packets that a fault applies to. As text: `one`, `n1>n2+n3`, `one<>rest`.
 #[derive(Clone, Debug, PartialEq)]
 enum Between {
-    /// Those between these nodes and all others, in both directions.
+    /// Packets between these nodes and all others, in both directions.
     Around(NodeChoice),
-    /// Those from the first to the second, or to all others; `both` is also the other way.
+    /// Packets from `from` to `to`, or to all other nodes if `to` is `None`. `both` adds the reverse direction.
     Two { from: NodeChoice, to: Option<NodeChoice>, both: bool },
 }
 
@@ -115,7 +116,7 @@ impl FromStr for Between {
 }
 
 impl Between {
-    /// Whether there are such packets in a cluster of `n`.
+    /// Checks that the choice selects some packets in a cluster of `n` nodes.
     fn check(self, n: usize) -> Result<()> {
         let (from, to) = match self {
             Between::Around(nodes) => (nodes.checked(n)?, None),
@@ -129,7 +130,7 @@ impl Between {
     }
 }
 
-/// The flows of a profile from some nodes to others, and words for them.
+/// The flows of a profile from some nodes to others, with a description.
 async fn directed(
     profile: Profile,
     (from, to, both): (NodeChoice, Option<NodeChoice>, bool),
@@ -156,14 +157,14 @@ async fn directed(
     Ok((flows, format!("{profile}, {}{sign}{}", words::set(&senders), words::set(&receivers))))
 }
 
-/// What is asked for, as an object.
+/// The object form of an injection's value.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Matrix {
     flows: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-/// What a plan holds.
+/// The arguments in the plan of a packet fault.
 #[derive(Serialize, Deserialize)]
 struct Planned {
     seed: u64,
@@ -209,7 +210,7 @@ impl Nemesis for Packets {
         }
         let Injection { settings, nodes } = Injection::of(value, profile)?;
         let mut profile = settings.map_or_else(|| self::profile(PRESETS.random(rng)), Ok)?;
-        // The probe has refused what was asked for in so many words, so this was chosen at random: so is another.
+        // The probe rejects an explicitly requested profile that cannot work, so this one was random: draw another.
         while self.never_corrupts && profile.corrupt > 0.0 {
             profile = self::profile(PRESETS.random(rng))?;
         }
@@ -250,7 +251,7 @@ pub(crate) fn planned(
     Ok(Plan { what, nodes, args: serde_json::to_value(Planned { seed: rng.random(), flows, around })? })
 }
 
-/// Carries out a plan by the fault of this kind on each receiver. `asked` is then where it must bite.
+/// Injects the fault `kind` on each receiver in the plan. Sets `asked` to the nodes on which it must have an effect.
 pub(crate) async fn inject(
     kind: &str,
     plan: &Plan,
@@ -279,7 +280,7 @@ pub(crate) async fn inject(
 
 /// Heals the fault of this kind.
 pub(crate) async fn heal(kind: &str, asked: &mut Vec<String>, on: &Scene<'_>) -> Result<Receipt> {
-    // All nodes: nobody knows how far an injection came that failed.
+    // Heal all nodes, because a failed injection may have reached any of them.
     let names = on.cluster.names();
     let healed = match network::switch(on.cluster).await {
         Some(switch) => SwitchPackets::by_node(&switch.heal(&SwitchPackets::kind_for(kind)).await?, &names)?,

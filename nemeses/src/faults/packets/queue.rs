@@ -1,6 +1,6 @@
 //! A netfilter queue: packets that the kernel holds until user space has decided about each.
 //!
-//! `linux/netfilter/nfnetlink_queue.h`; numbers there are big-endian, those of netlink itself are not.
+//! The protocol is in `linux/netfilter/nfnetlink_queue.h`. Its numbers are big-endian; netlink's are native-endian.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
@@ -15,12 +15,11 @@ use nix::sys::socket::{
 };
 use nix::sys::time::TimeSpec;
 
-/// Packets that wait in the kernel at most; further ones pass untouched, rather than being lost.
+/// The maximum number of packets queued in the kernel. Further packets pass unchanged rather than being dropped.
 const WAITING_MAX: u32 = 65_535;
-/// What the kernel may have told and we not read yet, in bytes. What is beyond passes untouched, so this is many
-/// packets.
+/// The size of the socket's receive buffer, in bytes. Packets that do not fit pass unchanged, so it is large.
 const UNREAD_MAX: usize = 64 << 20;
-/// One packet with all that is told about it.
+/// The maximum size of a message: one packet and its metadata.
 const MESSAGE_MAX: usize = (64 << 10) + 4096;
 
 const HEADER: usize = 16;
@@ -46,8 +45,8 @@ const PACKET_HEADER: u16 = 1;
 const VERDICT_HEADER: u16 = 2;
 const PAYLOAD: u16 = 10;
 
-/// The queue of one number in the network namespace in which it was opened. It goes when this is dropped, or when the
-/// process ends: children do not inherit it.
+/// A numbered queue in the network namespace in which it was opened. It is removed on drop or when the process exits;
+/// child processes do not inherit it.
 pub(super) struct Queue {
     socket: OwnedFd,
     number: u16,
@@ -57,7 +56,7 @@ pub(super) struct Queue {
 /// A packet that the kernel holds.
 pub(super) struct Caught {
     id: u32,
-    /// From the IP header on.
+    /// The packet, starting at the IP header.
     pub(super) payload: Vec<u8>,
 }
 
@@ -68,8 +67,8 @@ impl Queue {
         let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)
             .context("opening a netfilter socket")?;
         bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0)).context("binding a netfilter socket")?;
-        // Only root outside of namespaces may have so much. The most that others may have is some hundred packets: of a
-        // burst that comes while the machine is too busy to read them, the rest passes.
+        // Only real root may force such a large buffer. The limit for other users is a few hundred packets, so part of
+        // a burst passes unchanged if the machine is too busy to read it in time.
         if setsockopt(&socket, sockopt::RcvBufForce, &UNREAD_MAX).is_err() {
             setsockopt(&socket, sockopt::RcvBuf, &UNREAD_MAX).context("asking for room for packets")?;
         }
@@ -91,7 +90,7 @@ impl Queue {
         self.ask(message)
     }
 
-    /// Sends a message and waits for its acknowledgement. No packet comes before the rules lead some here.
+    /// Sends a message and waits for its acknowledgement. No packets arrive until the rules are installed.
     fn ask(&mut self, message: Message) -> Result<()> {
         self.send(message)?;
         if !self.wait(Duration::from_secs(5))? {
@@ -113,7 +112,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Waits until a packet comes, at most for so long; whether one came.
+    /// Waits up to `at_most` for a packet. Returns whether one arrived.
     pub(super) fn wait(&self, at_most: Duration) -> io::Result<bool> {
         let mut ends = [PollFd::new(self.socket.as_fd(), PollFlags::POLLIN)];
         match ppoll(&mut ends, Some(TimeSpec::from_duration(at_most)), None) {
@@ -133,19 +132,19 @@ impl Queue {
                     }
                 }
                 Err(Errno::EAGAIN) => return Ok(None),
-                // Packets that were too many have passed.
+                // ENOBUFS: the buffer overflowed, and the excess packets passed unchanged.
                 Err(Errno::EINTR | Errno::ENOBUFS) => {}
                 Err(errno) => return Err(errno.into()),
             }
         }
     }
 
-    /// Lets a packet go on, with another payload if it was changed.
+    /// Accepts a packet, and passes its new content to the kernel if it was changed.
     pub(super) fn accept(&self, caught: &Caught, is_changed: bool) -> io::Result<()> {
         self.decide(caught, 1, is_changed)
     }
 
-    /// Ends a packet.
+    /// Drops a packet.
     pub(super) fn drop_it(&self, caught: &Caught) -> io::Result<()> {
         self.decide(caught, 0, false)
     }
@@ -157,14 +156,14 @@ impl Queue {
             message.attribute(PAYLOAD, &caught.payload);
         }
         match self.send(message) {
-            // The device by which it came has gone, and the packet with it.
+            // The packet's input device was removed, and the packet with it.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             other => other,
         }
     }
 }
 
-/// The packet in a message.
+/// Parses the packet in a netlink message.
 fn caught(message: &[u8]) -> Option<Caught> {
     if u16::from_ne_bytes(message.get(4..6)?.try_into().ok()?) != PACKET {
         return None;

@@ -1,4 +1,4 @@
-//! The rules that send what a node receives from some others to a queue.
+//! The iptables rules that send the packets from selected senders to a netfilter queue.
 
 use std::net::IpAddr;
 
@@ -6,15 +6,15 @@ use anyhow::Result;
 
 use super::super::chain::Chain;
 
-/// Rules in a chain of our own. They let packets pass when nobody serves the queue.
+/// Rules in a custom chain. They let packets pass if no process serves the queue.
 pub(super) struct Rules(Chain);
 
 const CHAIN: &str = "squall-packets";
-/// Where packets come in that were copied: those are not queued again.
+/// Excludes the loopback device, on which duplicates arrive, so that they are not queued again.
 const HOOK: &[&str] = &["INPUT", "!", "-i", "lo"];
 
 impl Rules {
-    /// Removes what an agent that was killed left, and tells whether there was anything.
+    /// Removes the rules that a killed agent left behind. Returns whether there were any.
     pub(super) fn sweep() -> bool {
         Chain::sweep(CHAIN, HOOK)
     }
@@ -26,7 +26,7 @@ impl Rules {
         Ok(Rules(chain))
     }
 
-    /// Sends what comes from these addresses, and no others, to the queue of this number.
+    /// Sends the packets from exactly these addresses to the given queue.
     pub(super) fn set(&self, queue: u16, sources: &[IpAddr]) -> Result<()> {
         self.0.set(|v4| {
             let of_version = sources.iter().filter(|source| source.is_ipv4() == v4);

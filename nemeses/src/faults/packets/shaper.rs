@@ -1,4 +1,4 @@
-//! Which packet arrives when.
+//! Decides whether and when each packet arrives.
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -6,28 +6,28 @@ use rand_chacha::rand_core::SeedableRng as _;
 
 use super::profile::{Gilbert, Profile, Spread};
 
-/// The fate of the packets of one flow: a pure function of its profile, its seed and the packets, after `tc netem`
-/// (Hemminger, *Network Emulation with NetEm*, 2005).
+/// Decides the fate of one flow's packets, as a pure function of the profile, the seed and the packets. Modelled on `tc
+/// netem` (Hemminger, *Network Emulation with NetEm*, 2005).
 #[derive(Debug)]
 pub(super) struct Shaper {
     profile: Profile,
     rng: ChaCha8Rng,
-    /// The last draw for a loss, on which the next depends.
+    /// The last random number drawn for a loss decision, which a correlated decision reuses.
     last_loss: f64,
-    /// Whether the line is bad, in the model of two states.
+    /// Whether the two-state loss model is in its bad state.
     is_bad: bool,
-    /// When the line is free again, in nanoseconds.
+    /// The time at which the rate-limited link is free again, in nanoseconds.
     free_ns: u64,
 }
 
-/// What happens to one packet.
+/// The decision about one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is lost.
+    /// The packet is dropped.
     Lost,
-    /// It arrives.
+    /// The packet is delivered.
     Arrives {
-        /// When.
+        /// The arrival time.
         at_ns: u64,
         /// The bit to flip, counted from where the payload of the IP packet begins.
         flipped: Option<u32>,
@@ -46,8 +46,8 @@ impl Shaper {
         &self.profile
     }
 
-    /// When a packet arrives that is held at `now_ns`, until `at_ns` by what was in force when it came: no later than
-    /// if it came now and strayed as far as the jitter says. Packets keep their order if they are asked for in it.
+    /// Reschedules a held packet that was due at `at_ns` under the previous profile. It arrives no later than a packet
+    /// that came at `now_ns` and got the full jitter. Packets keep their order if they are rescheduled in order.
     pub(super) fn sooner(&mut self, at_ns: u64, now_ns: u64, bytes: usize) -> u64 {
         let delay_ns = ((self.profile.delay_ms + self.profile.jitter_ms) * 1e6) as u64;
         if at_ns <= now_ns + delay_ns {
@@ -74,7 +74,7 @@ impl Shaper {
         share > 0.0 && self.rng.random::<f64>() < share
     }
 
-    /// Correlation makes bursts and leaves the share of losses as it was.
+    /// Decides whether to drop the next packet. Correlation creates bursts without changing the loss rate.
     fn loses(&mut self) -> bool {
         let Profile { loss, loss_correlation, gilbert, .. } = self.profile;
         if let Some(Gilbert { enter, leave, bad, good }) = gilbert {
@@ -92,7 +92,7 @@ impl Shaper {
         self.last_loss < loss
     }
 
-    /// When the packet has left a line of the given rate.
+    /// The time at which the packet has been transmitted over the rate-limited link.
     fn passes_line(&mut self, now_ns: u64, bytes: usize) -> u64 {
         if self.profile.rate_kbit == 0.0 {
             return now_ns;
@@ -125,13 +125,13 @@ impl Shaper {
     }
 }
 
-/// Where a share of a Pareto distribution of shape 3 is above, moved to the mean 0 and cut off at 4, as in the table
-/// `pareto.dist` of iproute2.
+/// The value exceeded with probability `above` in a Pareto distribution of shape 3, shifted to mean 0 and capped at 4,
+/// as in iproute2's table `pareto.dist`.
 fn pareto(above: f64) -> f64 {
     ((above.powf(-1.0 / 3.0) - 1.5) * 4.0 / 3.0).min(4.0)
 }
 
-/// The share of a standard normal distribution that is above this, to 1e-7 (Abramowitz and Stegun, 7.1.26).
+/// The probability that a standard normal variable exceeds `z`, to 1e-7 (Abramowitz and Stegun, 7.1.26).
 fn share_above(z: f64) -> f64 {
     let x = z.abs() / std::f64::consts::SQRT_2;
     let t = 1.0 / (1.0 + 0.327_591_1 * x);

@@ -12,18 +12,18 @@ use super::mechanism::Mechanism;
 use super::netem::Netem;
 use super::nfqueue::NfQueue;
 
-/// What a node's packets go through on their way in: the flows of several faults as one, and what carries them out.
+/// The path of a node's incoming packets: the merged flows of several faults, and the mechanism that shapes them.
 #[derive(Default)]
 pub(super) struct Wire {
     layers: BTreeMap<&'static str, Vec<Flow>>,
     acting: Option<Box<dyn Mechanism>>,
-    /// Whether there is netem, once that was tried.
+    /// Whether netem is available. `None` until it has been probed.
     has_netem: Option<bool>,
-    /// Counts of the mechanisms that acted before the present one.
+    /// The counters of earlier mechanisms.
     earlier: BySender,
     /// Opens the only mechanism to use, if the kernel's are not to be tried.
     only: Option<Opener>,
-    /// The network of the container in which it acts; `None` for the agent's own.
+    /// The network namespace of the target's container; `None` for the agent's own.
     network: Option<Network>,
 }
 
@@ -36,7 +36,7 @@ impl Wire {
         wire
     }
 
-    /// A wire that need not choose.
+    /// A wire with a fixed mechanism.
     #[cfg(test)]
     pub(super) fn of(mechanism: Box<dyn Mechanism>) -> Wire {
         let mut wire = Wire::default();
@@ -64,7 +64,7 @@ impl Wire {
         }
     }
 
-    /// Tries whether there is anything that can carry out a fault here, or flip bits.
+    /// Checks that a mechanism is available, which must support bit flips if `corrupts` is set.
     pub(super) fn probe(&mut self, corrupts: bool) -> Result<()> {
         match &self.acting {
             Some(acting) if acting.can_corrupt() || !corrupts => Ok(()),
@@ -101,12 +101,12 @@ impl Wire {
         }
     }
 
-    /// What carries it out.
+    /// The name of the active mechanism.
     pub(super) fn name(&self) -> &'static str {
         self.acting.as_ref().map_or("nothing", |mechanism| mechanism.name())
     }
 
-    /// Replaces the flows of one fault, and tells what was done to each flow before. An error leaves none of any.
+    /// Replaces the flows of one fault, and returns each flow's counters so far. After an error, no fault is active.
     pub(super) fn set(&mut self, layer: &'static str, flows: Vec<Flow>, seed: u64) -> Result<BySender> {
         self.layers.insert(layer, flows);
         let flows = self.merged();
@@ -126,7 +126,7 @@ impl Wire {
         Ok(self.in_all(before))
     }
 
-    /// With what was done earlier.
+    /// Adds the counters of earlier mechanisms.
     fn in_all(&self, counts: BySender) -> BySender {
         let mut all = self.earlier.clone();
         counts.into_iter().for_each(|(from, counts)| *all.entry(from).or_default() += counts);
@@ -138,7 +138,7 @@ impl Wire {
         self.acting.as_mut().map_or_else(|| Ok(BTreeMap::new()), |mechanism| mechanism.read())
     }
 
-    /// Removes the flows of one fault: returns them, and what was done to each flow, or nothing if there were none.
+    /// Removes the flows of one fault, and returns them with each flow's counters. `None` if the fault had no flows.
     pub(super) fn remove(&mut self, layer: &'static str) -> Result<Option<(Vec<Flow>, BySender)>> {
         let Some(flows) = self.layers.remove(layer) else { return Ok(None) };
         let Some(mut mechanism) = self.acting.take() else {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::frame::{ACK, FIN, Headers, RST, SYN, Tcp};
 
-/// The most directions that are tracked. A connection whose last packets were lost is never seen to end.
+/// The maximum number of tracked directions. A connection whose last packets were lost is never seen to end.
 const TRACKED_MAX: usize = 1 << 18;
 
 /// One direction of a connection. Nodes are indices of the switch's ports.

@@ -1,4 +1,4 @@
-//! The faults that the switch makes: it stands in for netfilter under a cut, and for netem under packet faults.
+//! The faults that the switch injects. It replaces netfilter for cuts, and netem for packet faults.
 
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
@@ -126,7 +126,7 @@ impl SwitchPackets {
         [0, 1].map(|layer| SwitchPackets { switch: switch.clone(), layer, nodes: Arc::clone(&nodes) })
     }
 
-    /// The kind that makes the node fault of this kind on the switch.
+    /// The kind of the switch fault that corresponds to the node fault `kind`.
     pub(crate) fn kind_for(kind: &str) -> String {
         format!("{SWITCH}-{kind}")
     }
@@ -195,7 +195,7 @@ pub(crate) struct Tracing(pub(in crate::faults) Switch);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TraceArgs {
-    /// The most records that are kept between two calls of `observe`.
+    /// The maximum number of records kept between two calls of `observe`.
     packets: usize,
 }
 

@@ -17,7 +17,7 @@ use crate::faults::cut::Pair;
 use crate::faults::packets::{Backlog, BySender, Decision, Flow};
 use crate::sys::PacketRing;
 
-/// The most packets that are held for one receiver. Further ones are dropped.
+/// The maximum number of packets held for one receiver. Further packets are dropped.
 const HELD_MAX: usize = 65_535;
 
 /// The state of the switch. Nodes are indices into `ports`.
@@ -29,12 +29,12 @@ pub(super) struct Forwarding {
     pub(super) traffic: Option<Traffic>,
     /// Frames that were sent to nodes.
     pub(super) sent: u64,
-    /// By receiver.
+    /// The held packets of each receiver.
     backlogs: Vec<Backlog<Vec<u8>>>,
     /// No held packet is due before this time.
     next_due: Option<Instant>,
     connections: Connections,
-    /// Frames that were dropped after the ring, for lack of room.
+    /// Frames that were read from the ring and then dropped because a buffer was full.
     overflowed: u64,
     buffer: Vec<u8>,
 }
@@ -85,7 +85,7 @@ impl Forwarding {
         self.next_due
     }
 
-    /// The number of frames that were lost for lack of room, and not by a fault.
+    /// The number of frames that were lost because a buffer was full, rather than by a fault.
     pub(super) fn overflowed(&mut self) -> u64 {
         self.overflowed + self.ring.overflowed()
     }
@@ -131,10 +131,10 @@ impl Forwarding {
         let Some(headers) = Headers::parse(frame).filter(|headers| !headers.is_link_control(frame)) else {
             return self.deliver(nodes, frame, Fate::Forwarded);
         };
-        // Faults name nodes by their addresses, and apply whichever addresses the packet itself has.
+        // Faults identify nodes by address, but apply to all packets between those nodes, whatever their addresses.
         let pair @ (sender, _) = pair(&self.ports, nodes, headers.ip.source.is_ipv4());
         let tcp = headers.tcp(frame);
-        // Resets pass a cut that makes resets, as those of the switch itself do.
+        // A cut with `reset` lets resets pass, just like those that the switch sends itself.
         let is_exempt =
             self.cuts.is_suspended || self.cuts.how.reset && tcp.is_some_and(|tcp| tcp.flags & RST != 0);
         if !is_exempt

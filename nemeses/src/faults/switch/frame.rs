@@ -70,8 +70,8 @@ impl Headers {
         Some(Headers { ip, protocol, transport: is_first.then_some(at) })
     }
 
-    /// Whether this is neighbour discovery or multicast membership. Like ARP these pass every fault, or else a cut in
-    /// one direction would soon be a cut in both.
+    /// Whether this is neighbour discovery or multicast membership. Like ARP, these are exempt from all faults;
+    /// otherwise a one-way cut would soon affect both directions.
     pub(super) fn is_link_control(&self, frame: &[u8]) -> bool {
         let kind = || self.transport.and_then(|at| frame.get(at));
         self.protocol == IGMP || self.protocol == ICMP6 && matches!(kind(), Some(130..=137 | 143))

@@ -1,8 +1,9 @@
 //! The switch of a local cluster: a thread of the agent `switch` that forwards the frames between nodes in user space.
 //!
-//! Partitions, packet faults and regions need no netfilter, no tc and no program this way. The kernel's bridge forwards
-//! until the first of them is probed or injected, so runs without network faults pay nothing. Then the bridge's ports
-//! are isolated from each other, and only the traffic of clients and the controller stays in the kernel.
+//! With this switch, partitions, packet faults and regions need no netfilter, tc or external program. The kernel's
+//! bridge forwards until the first such fault is probed or injected, so runs without network faults have no overhead.
+//! From then on the bridge's ports are isolated from each other, and only the traffic of clients and the controller
+//! stays in the kernel.
 
 mod connections;
 mod faults;
@@ -38,7 +39,7 @@ pub(crate) const KERNEL: &str = "kernel";
 const REMEDY: &str =
     "allow packet sockets (CONFIG_PACKET, and CAP_NET_RAW in a container), or use --network kernel";
 
-/// The switch, as the faults of one agent share it.
+/// A handle to the switch, shared by the faults of one agent.
 ///
 /// As a [`NodeFault`], a probe starts it, `observe` returns its counters, and the injection `"kernel"` keeps it from
 /// starting, so that nftables, iptables and tc make the faults.
@@ -50,7 +51,7 @@ enum State {
     #[default]
     Idle,
     Running(Arc<Running>),
-    /// With the reason.
+    /// Disabled, with the reason.
     Off(String),
 }
 

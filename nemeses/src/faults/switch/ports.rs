@@ -8,7 +8,7 @@ use squall_targets::cluster::local::Port;
 use super::frame::{ETHERNET, IP};
 use crate::sys::PacketRing;
 
-/// Slots of the ring for each node, and at least. A slot takes 2 kB.
+/// The number of ring slots per node; `SLOTS_MIN` is the minimum in total. A slot takes 2 kB.
 const SLOTS_PER_NODE: usize = 256;
 const SLOTS_MIN: usize = 2048;
 

@@ -17,10 +17,10 @@ use squall_targets::cluster::local::Port;
 
 use super::forwarding::Forwarding;
 
-/// Frames that the thread handles before it lets a request of the agent in.
+/// The number of frames that the thread handles before it yields to a request from the agent.
 const BATCH: usize = 64;
 
-/// A switch that forwards. Dropping it gives the work back to the bridge.
+/// A running switch. Dropping it returns the forwarding to the bridge.
 pub(super) struct Running {
     pub(super) ports: Vec<Port>,
     shared: Arc<Shared>,
@@ -33,7 +33,7 @@ pub(super) struct Running {
 
 struct Shared {
     state: Mutex<Forwarding>,
-    /// Held while waiting for the state. Without it a busy thread would take the state again before a request wakes.
+    /// Held while waiting for `state`. Otherwise a busy thread would lock `state` again before a waiting request wakes.
     turnstile: Mutex<()>,
 }
 
@@ -54,13 +54,13 @@ impl Running {
         let shared = Arc::new(Shared { state: Mutex::new(forwarding), turnstile: Mutex::new(()) });
         let (wake, woken) = UnixStream::pair()?;
         wake.set_nonblocking(true)?;
-        // Where the scheduler groups by session, the agent's session competes with one for each node. Only root may do
-        // this, and a switch without it is just slower on a busy machine.
+        // With scheduler autogroups, the agent's session competes with one session per node, so raise its priority.
+        // Only root may do this; without it the switch is just slower on a busy machine.
         if getsid(None) == Ok(getpid()) {
             let _ = std::fs::write("/proc/self/autogroup", "-15");
         }
         let (own, isolated) = (shared.clone(), Isolated::new(ports.clone()).context("isolating the ports")?);
-        // The thread is in the network namespace of its parent, where it also ends the isolation, whatever stops it.
+        // The thread inherits this network namespace, and ends the isolation there however it exits.
         let thread = Builder::new().name("switch".into()).spawn(move || {
             let _isolated = isolated;
             crate::sys::prefer_this_thread();
@@ -86,8 +86,8 @@ impl Running {
         Ok(result)
     }
 
-    /// Handles the waiting frames once for all the calls that `act` makes.
-    /// An overloaded switch would have a full ring at each.
+    /// Handles the waiting frames once, instead of at each call of `with` in `act`. An overloaded switch would have a
+    /// full ring to process at every call.
     pub(super) fn batch<T>(&self, act: impl FnOnce() -> Result<T>) -> Result<T> {
         self.with(|_| ())?;
         self.is_in_batch.store(true, Ordering::Relaxed);

@@ -56,7 +56,7 @@ struct Record {
     fate: Fate,
     delay: Duration,
     bytes: usize,
-    /// With the offload header.
+    /// The start of the frame, including the offload header.
     head: Vec<u8>,
 }
 
@@ -86,7 +86,7 @@ impl Trace {
         self.total += 1;
     }
 
-    /// Moves the records into a trace of their own, which can be encoded without stopping the switch.
+    /// Moves the records into a separate trace, which can be encoded without stopping the switch.
     pub(super) fn take(&mut self) -> Trace {
         Trace {
             records: std::mem::take(&mut self.records),

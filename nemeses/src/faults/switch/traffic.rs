@@ -1,6 +1,7 @@
 //! Counts the packets on each link between nodes over time, and writes them to a capture file on request.
 //!
-//! A switch that forwards counts what it handles. Otherwise a tap counts a copy of what the kernel forwards.
+//! If the user-space switch is running, it counts the frames that it handles. Otherwise a tap counts copies of the
+//! frames that the kernel forwards.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd as _;
@@ -135,7 +136,7 @@ pub(crate) struct Counting {
     switch: Switch,
     traffic: Option<Traffic>,
     tap: Option<Tap>,
-    /// Whether the switch counts. A tap does not see what the kernel's filters drop.
+    /// Whether the switch does the counting. A tap cannot see which packets the kernel's filters drop.
     sees_drops: bool,
 }
 
