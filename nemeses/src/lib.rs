@@ -1,8 +1,8 @@
-//! How squall breaks things: faults as they act on one node, nemeses that choose nodes and moments, and the journal
-//! that makes sure that every fault is healed.
+//! Fault injection for squall: the faults that run on one node, the nemeses that choose nodes and times, and the
+//! journal that ensures that every fault is healed.
 //!
-//! A [`Schedule`] is made of what `-n partition,kill` names, or of a file. It is composed into nemeses and generators,
-//! [`Chaos`] carries out the operations of those generators, and writes what happens to a [`Journal`].
+//! A [`Schedule`] comes from a list such as `-n partition,kill`, or from a file. It is composed into nemeses and
+//! generators. [`Chaos`] executes the operations of those generators and records them in a [`Journal`].
 
 mod compat;
 mod damage;

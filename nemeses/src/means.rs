@@ -1,19 +1,19 @@
-//! Kernel features that faults are made by.
+//! The kernel features that faults depend on.
 
 use crate::faults;
 
-/// A means of the kernel that some faults are made by.
+/// A kernel feature that some faults depend on.
 #[derive(Clone, Copy, Debug)]
 pub struct Means {
     /// Its name.
     pub name: &'static str,
-    /// The kind of the node fault that tries it, and what it is told for that (nothing if empty).
+    /// The kind of node fault that probes the feature, and the probe's argument (none if empty).
     pub probe: (&'static str, &'static str),
-    /// What cannot be done without it.
+    /// The faults that are unavailable without the feature.
     pub lost: &'static str,
 }
 
-/// Those that are tried by themselves, since a fault may do without or be made in another way.
+/// The features that are probed separately, because a fault may work without one or have a fallback.
 pub static MEANS: [Means; 4] = [
     Means {
         name: "FUSE",

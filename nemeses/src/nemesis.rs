@@ -19,25 +19,25 @@ use crate::injection::{Injection, nothing};
 use crate::nodes::{CHOICES, NodeChoice, with_remark};
 use crate::words;
 
-/// How long a node may take to say whether it answers clients, before an injection and after healing.
+/// The time-out of a node's health check, which runs before an injection and after healing.
 const HEALTH_MAX: Duration = Duration::from_millis(250);
 
-/// In the receipt of more nodes than its evidence can name, `measured` holds the evidence of each under this name.
+/// The key in `measured` for each node's evidence, if there are too many nodes to list in the receipt's text.
 const EVIDENCE_BY_NODE: &str = "evidence_by_node";
 
-/// What a receipt says of a node where there was nothing to break.
+/// The evidence for a node on which no process was running.
 pub(crate) const NOBODY: &str = "no process lived there";
 
 tokio::task_local! {
-    /// The nodes that faults pause, for a nemesis that plans. A [`Scene`] cannot hold them: it is made of its two
-    /// public fields.
+    /// The nodes that are paused by faults, available while a nemesis plans. [`Scene`] cannot gain a field for them,
+    /// because callers construct it from its two public fields.
     pub(crate) static PAUSED: BTreeSet<String>;
 }
 
 /// Injects and heals one kind of fault across a cluster.
 ///
-/// It decides and acts in two steps, so that [`Chaos`](crate::Chaos) can write the decision to the fault journal before
-/// anything is touched. Whatever goes wrong in a step, its [`heal`](Nemesis::heal) is called afterwards.
+/// Planning and injecting are separate steps, so that [`Chaos`](crate::Chaos) can write the plan to the fault journal
+/// before anything is changed. [`heal`](Nemesis::heal) is called afterwards even if a step fails.
 ///
 /// ```
 /// use async_trait::async_trait;
@@ -65,22 +65,22 @@ pub trait Nemesis: Send {
     /// The kind of its fault: `partition`, `kill`, `pause`.
     fn fault(&self) -> &str;
 
-    /// The operations that it answers: `start-FAULT` and `stop-FAULT`, unless it says otherwise.
+    /// The operations that the nemesis handles. The defaults are `start-FAULT` and `stop-FAULT`.
     fn ops(&self) -> Ops {
         Ops::new(format!("start-{}", self.fault()), format!("stop-{}", self.fault()))
     }
 
-    /// Whether an injection adds to the one before, as a second kill does. Otherwise the first is healed before.
+    /// Whether an injection adds to the previous one, as a second kill does. If not, the previous one is healed first.
     fn stacks(&self) -> bool {
         false
     }
 
-    /// Whether its nodes stand still while it is in force, so that other faults would have no effect there.
+    /// Whether the fault pauses its nodes, so that other faults would have no effect on them.
     fn pauses(&self) -> bool {
         false
     }
 
-    /// Tries whether it can be done here at all, before the run begins. Touches nothing.
+    /// Checks, before the run begins, that the fault can be injected here. Changes nothing.
     ///
     /// # Errors
     /// [`Unavailable`](squall_targets::Unavailable) if a machine lacks something.
@@ -88,24 +88,25 @@ pub trait Nemesis: Send {
         Ok(())
     }
 
-    /// Decides what an injection with this value does, and to which nodes. Touches nothing. All randomness is `rng`'s.
+    /// Decides what an injection with this value does, and to which nodes. Changes nothing. All randomness must come
+    /// from `rng`.
     ///
-    /// Unless it says otherwise, the value is a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one.
+    /// By default, the value is a [`NodeChoice`](crate::NodeChoice) as text, or null for a random choice.
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         nodes_of(value, &CHOICES, on, rng).await
     }
 
-    /// What a list of nemeses says after the colon for such a plan, without its nodes: `full`, `offset=1h+machine`.
-    /// Nothing where every plan needs the same of a machine.
+    /// The parameter after the colon that corresponds to this plan, without the nodes: `full`, `offset=1h+machine`.
+    /// `None` if all plans have the same requirements on a machine.
     fn parameter(&self, _plan: &Plan) -> Option<String> {
         None
     }
 
-    /// Does it, and measures that it took effect.
+    /// Injects the fault, and measures whether it took effect.
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt>;
 
-    /// Undoes everything that it may have done, in whatever state that is, and reports what was measured while it
-    /// lasted. Idempotent.
+    /// Undoes all injections, including partial ones, and reports the measurements taken while they were in force.
+    /// Idempotent.
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt>;
 }
 
@@ -151,9 +152,9 @@ impl Nemesis for Box<dyn Nemesis> {
 /// The names of a nemesis' two operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ops {
-    /// Its value says what to inject.
+    /// The operation that injects. Its value describes the fault.
     pub inject: String,
-    /// Heals all of this kind.
+    /// The operation that heals all faults of this kind.
     pub heal: String,
 }
 
@@ -164,15 +165,15 @@ impl Ops {
     }
 }
 
-/// What an injection is going to do. It goes into the journal whole, from which a run can be repeated: an injection
-/// depends on nothing else.
+/// A planned injection. The whole plan is written to the journal, and the injection depends on nothing else, so a run
+/// can be replayed from its journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// For a person: `{n1} | {n2,n3}`, `n2`.
+    /// A readable description: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
-    /// The nodes that it touches.
+    /// The affected nodes.
     pub nodes: Vec<String>,
-    /// What else the nemesis needs to know to do it.
+    /// Further arguments that the nemesis needs for the injection.
     pub args: Value,
 }
 
@@ -183,12 +184,12 @@ impl Plan {
     }
 }
 
-/// Where a nemesis acts.
+/// The cluster and the target that a nemesis acts on.
 #[derive(Clone, Copy)]
 pub struct Scene<'a> {
     /// The nodes.
     pub cluster: &'a Cluster,
-    /// What runs on them: restarted after a kill, asked for its primaries.
+    /// The system under test, used to restart nodes after a kill and to find the primaries.
     pub target: &'a dyn Target,
 }
 
@@ -203,7 +204,7 @@ impl<'a> Scene<'a> {
         if self.is_large() { limit * (1 + self.cluster.nodes.len().div_ceil(50) as u32) } else { limit }
     }
 
-    /// The plan of a fault on these nodes, or on those of a random one of these choices.
+    /// Plans a fault on `nodes`, or else on a random choice from `choices`.
     pub(crate) async fn choose(
         &self,
         nodes: Option<NodeChoice>,
@@ -215,7 +216,7 @@ impl<'a> Scene<'a> {
         Ok(Plan { what: with_remark(plan.what, remark), ..plan })
     }
 
-    /// These nodes, or those of a random one of these choices, and a remark if they are not quite what was asked for.
+    /// Resolves `nodes`, or else a random choice from `choices`. Also returns a remark if a fallback was used.
     pub(crate) async fn pick(
         &self,
         nodes: Option<NodeChoice>,
@@ -241,8 +242,8 @@ impl<'a> Scene<'a> {
         join_all(live).await.into_iter().flatten().collect()
     }
 
-    /// Does something on these nodes at once, and joins their receipts: it is confirmed if it bit on each. An error on
-    /// one does not keep the others from ending.
+    /// Runs `act` on these nodes concurrently and joins the receipts. The result is confirmed if it is confirmed on
+    /// every node. An error on one node does not cancel the others.
     pub async fn each<F>(&self, names: &[String], act: impl Fn(&'a NodeHandle) -> F) -> Result<Receipt>
     where
         F: Future<Output = Result<Receipt>>,
@@ -250,8 +251,8 @@ impl<'a> Scene<'a> {
         Ok(joined(self.receipts(names, act).await?))
     }
 
-    /// The same where a process lives; there is nothing to break on the others, so it did not bite there. `touched` has
-    /// those where one does before anything is done.
+    /// Like `each`, but acts only on nodes with a running process; the others get an unconfirmed receipt. Adds the live
+    /// nodes to `touched` before acting.
     pub(crate) async fn each_live<F>(
         &self,
         names: &[String],
@@ -264,7 +265,7 @@ impl<'a> Scene<'a> {
         Ok(joined(self.live_receipts(names, touched, act).await?))
     }
 
-    /// The same, and tells each one's receipt.
+    /// Like `each_live`, but returns each node's receipt.
     pub(crate) async fn live_receipts<F>(
         &self,
         names: &[String],
@@ -284,7 +285,7 @@ impl<'a> Scene<'a> {
         Ok(names.iter().map(of).collect())
     }
 
-    /// Does something on these nodes at once, and tells each one's receipt.
+    /// Runs `act` on these nodes concurrently, and returns each node's receipt.
     pub(crate) async fn receipts<F>(
         &self,
         names: &[String],
@@ -301,7 +302,7 @@ impl<'a> Scene<'a> {
         names.iter().cloned().zip(done).map(|(name, receipt)| Ok((name, receipt?))).collect()
     }
 
-    /// Whether each node can do what a fault of this kind with these arguments does there.
+    /// Checks that every node supports this kind of fault with these arguments.
     pub async fn probe(&self, fault: &str, args: &Value) -> Result<()> {
         join_all(self.cluster.nodes.iter().map(|node| node.probe(fault, args.clone())))
             .await
@@ -309,7 +310,7 @@ impl<'a> Scene<'a> {
             .collect()
     }
 
-    /// Those of the nodes where a process lives. There is nothing to break on the others.
+    /// The nodes among `names` that have a running process. A fault has no effect on the others.
     pub async fn live(&self, names: &[String]) -> Result<Vec<String>> {
         let asked = names.iter().map(async |name| {
             let node = self.cluster.node(name).with_context(|| format!("there is no node {name}"))?;
@@ -341,12 +342,12 @@ impl<'a> Scene<'a> {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The nodes that believe that they lead, in the cluster's order: none if the target cannot tell.
+    /// The nodes that report themselves as leader, in cluster order. Empty if the target cannot report leaders.
     pub async fn primaries(&self) -> Vec<String> {
         let Some(capability) = self.target.primaries() else {
             return Vec::new();
         };
-        // A paused node would only let the question time out.
+        // Skip paused nodes: a request to them would only time out.
         let (paused, mut awake) = (PAUSED.try_with(Clone::clone).unwrap_or_default(), self.cluster.clone());
         awake.nodes.retain(|node| !paused.contains(node.name()));
         let primaries = capability.primaries(&awake).await;
@@ -354,7 +355,7 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// The plan of a fault that takes nodes alone.
+/// Plans a fault whose only parameter is a choice of nodes.
 pub(crate) async fn nodes_of(
     value: &Value,
     choices: &[NodeChoice],
@@ -364,17 +365,17 @@ pub(crate) async fn nodes_of(
     on.choose(Injection::of(value, nothing)?.nodes, choices, rng).await
 }
 
-/// The receipts of nodes as one: `n1: pid 17 gone; n2: pid 12 gone`; measurements are kept by node.
+/// Joins the receipts of several nodes: `n1: pid 17 gone; n2: pid 12 gone`. Measurements are kept per node.
 ///
-/// The rule for all faults: one that was asked for on several nodes is confirmed if it bit on every one of them. If it
-/// did on some only, the others are named first. It is pending if some do not know yet and none has failed to.
+/// A fault on several nodes is confirmed if it took effect on all of them. If it took effect on only some, the others
+/// are named first. It is pending if some receipts are pending and none has failed.
 ///
-/// Of more than a few nodes the evidence is a summary, and that of each is in `measured`.
+/// For more than a few nodes the evidence is a summary, and each node's evidence is in `measured`.
 pub(crate) fn joined(receipts: Vec<(String, Receipt)>) -> Receipt {
     joined_with(receipts, Vec::new())
 }
 
-/// The same, followed by the receipts of `others`, which do not decide whether it is confirmed.
+/// Like `joined`, but appends the receipts of `others`, which do not affect whether the result is confirmed.
 pub(crate) fn joined_with(
     mut receipts: Vec<(String, Receipt)>,
     mut others: Vec<(String, Receipt)>,
@@ -413,8 +414,8 @@ pub(crate) fn joined_with(
     Receipt { confirmed: sure && !pending, pending, evidence: evidence.join("; "), measured }
 }
 
-/// The evidence of many nodes in `most` phrases. Nodes with equal evidence share one, and those where the fault had no
-/// effect come first.
+/// Summarizes the evidence of many nodes in at most `most` phrases. Nodes with equal evidence share a phrase, and nodes
+/// where the fault had no effect come first.
 fn summary(receipts: &[(String, Receipt)], most: usize) -> Vec<String> {
     let mut groups: Vec<(&Receipt, Vec<&str>)> = Vec::new();
     for (name, receipt) in receipts {

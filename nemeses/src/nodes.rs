@@ -1,4 +1,4 @@
-//! Which nodes a fault touches.
+//! Chooses the nodes that a fault affects.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,15 +16,15 @@ use squall_history::{Unknown, node_names};
 pub enum NodeChoice {
     /// A random node.
     One,
-    /// As many random nodes as leave a majority: 2 of 5.
+    /// The largest minority, chosen at random: 2 of 5.
     Minority,
     /// The smallest majority of random nodes: 3 of 5.
     Majority,
-    /// As many random nodes as are fewer than a third, what Byzantine systems bear: 1 of 5.
+    /// The most random nodes that are fewer than a third, which Byzantine systems tolerate: 1 of 5.
     MinorityThird,
-    /// The nodes that believe that they lead; a random node if none is known.
+    /// The nodes that report themselves as leader; a random node if no leader is known.
     Primaries,
-    /// All but one node that believes that it leads; all but a random one if none is known.
+    /// All nodes except one that reports itself as leader, or except a random one if no leader is known.
     Followers,
     /// All nodes.
     All,
@@ -34,7 +34,7 @@ pub enum NodeChoice {
     Nodes(Vec<String>),
 }
 
-/// The choices of a nemesis that is not told which nodes to strike.
+/// The node choices to draw from if a nemesis is given none.
 pub(crate) const CHOICES: [NodeChoice; 5] =
     [NodeChoice::One, NodeChoice::Minority, NodeChoice::Majority, NodeChoice::Primaries, NodeChoice::Live];
 
@@ -50,7 +50,7 @@ pub(crate) static SPECS: [(&str, &str); 8] = [
     ("live", "all nodes where the target runs and that no fault pauses"),
 ];
 
-/// The specs of these names.
+/// The choices that correspond to [`SPECS`], in the same order.
 const NAMED: [NodeChoice; 8] = [
     NodeChoice::One,
     NodeChoice::Minority,
@@ -62,7 +62,7 @@ const NAMED: [NodeChoice; 8] = [
     NodeChoice::Live,
 ];
 
-/// The name of a value in a list that has its names in the same order.
+/// Looks up the name of `value` in the parallel lists `values` and `names`.
 pub(crate) fn name_of<'a, T: PartialEq>(value: &T, values: &[T], names: &[(&'a str, &str)]) -> &'a str {
     values.iter().position(|known| known == value).map_or("", |at| names[at].0)
 }
@@ -72,7 +72,7 @@ pub(crate) fn names(n: usize) -> Vec<String> {
     (1..=n).map(|i| format!("n{i}")).collect()
 }
 
-/// The nodes that are not among these.
+/// The `names` that are not in `nodes`.
 pub(crate) fn others(nodes: &[String], names: &[String]) -> Vec<String> {
     names.iter().filter(|name| !nodes.contains(name)).cloned().collect()
 }
@@ -88,10 +88,10 @@ pub(crate) fn minority(n: usize) -> usize {
 }
 
 impl NodeChoice {
-    /// The nodes, in the cluster's order, and a remark if they are not quite what was asked for.
+    /// Returns the chosen nodes in cluster order, and a remark if a fallback was used.
     ///
     /// # Errors
-    /// If the spec means no node at all (no minority of two nodes), or names one that does not exist.
+    /// Fails if the choice is empty (such as a minority of two nodes), or names a node that does not exist.
     pub fn choose(
         &self,
         names: &[String],
@@ -101,7 +101,7 @@ impl NodeChoice {
         self.choose_live(names, names, primaries, rng)
     }
 
-    /// The same, with random nodes chosen among those that are `live`. If none is, it is any.
+    /// Like `choose`, but picks random nodes from the `live` ones, or from all nodes if none is live.
     pub(crate) fn choose_live(
         &self,
         live: &[String],
@@ -133,13 +133,13 @@ impl NodeChoice {
         Ok((chosen, remark))
     }
 
-    /// The same, if it means some node in a cluster of `n`, whose nodes are called `n1` and so on.
+    /// Returns `self` if it selects at least one node in a cluster of `n` nodes named `n1`, `n2` and so on.
     pub(crate) fn checked(self, n: usize) -> Result<NodeChoice> {
         self.choose(&names(n), &[], &mut ChaCha8Rng::seed_from_u64(0))?;
         Ok(self)
     }
 
-    /// A random spec among those that mean some node in a cluster of `n`; primaries only where they can be known.
+    /// A random choice from `among` that is not empty in a cluster of `n`. Picks `Primaries` only if they can be known.
     pub(crate) fn random(
         among: &[NodeChoice],
         n: usize,
@@ -159,7 +159,7 @@ impl NodeChoice {
     }
 }
 
-/// Words for what was chosen, and a remark if there is one.
+/// Appends the remark, if any, to the description of a choice.
 pub(crate) fn with_remark(what: String, remark: Option<&str>) -> String {
     match remark {
         Some(remark) => format!("{what} ({remark})"),
@@ -203,7 +203,7 @@ pub(crate) fn shuffled(names: &[String], rng: &mut ChaCha8Rng) -> Vec<String> {
     names
 }
 
-/// 1 to the greatest minority, at random; 0 if there is none.
+/// A random size from 1 to the largest minority; 0 if there is no minority.
 pub(crate) fn random_minority(n: usize, rng: &mut ChaCha8Rng) -> usize {
     match minority(n) {
         0 => 0,

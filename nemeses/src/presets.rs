@@ -1,4 +1,4 @@
-//! Faults with settings, some of which have names.
+//! Presets: named settings of faults.
 
 use std::str::FromStr;
 
@@ -9,9 +9,9 @@ use squall_history::Unknown;
 
 use crate::entry::Named;
 
-/// The names of some settings of a kind of fault.
+/// The presets of one kind of fault.
 pub(crate) struct Presets {
-    /// What one is, as in "there is no skew `x`".
+    /// The noun for a preset in error messages, as in "there is no skew `x`".
     pub(crate) noun: &'static str,
     /// Names, each with the settings that it stands for.
     pub(crate) known: &'static [Named],
@@ -20,7 +20,7 @@ pub(crate) struct Presets {
 }
 
 impl Presets {
-    /// What a text means: a name, a name and more settings after a `+`, or settings.
+    /// Parses a preset name, a preset name followed by `+` and more settings, or plain settings.
     pub(crate) fn parse<T: FromStr<Err = Error>>(&self, text: &str) -> Result<T> {
         let (name, more) = text.split_once('+').map_or((text, None), |(name, more)| (name, Some(more)));
         if let Some((_, settings)) = self.known.iter().find(|(known, _)| *known == name) {

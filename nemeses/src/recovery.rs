@@ -1,4 +1,4 @@
-//! Whether a cluster answers again, and since when.
+//! Measures whether and when a cluster answers again.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,24 +9,24 @@ use squall_history::Recovery;
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::sync::Semaphore;
 
-/// The operation of the nemesis that waits until every node answers again. Its value says how long at most, as
-/// `{"within_s": 30}`, and has `"settled": true` if the cluster must also settle and take a write. The value of its
-/// completion is a [`Recovery`].
+/// The nemesis operation that waits until every node answers again. Its value holds the time-out, as `{"within_s":
+/// 30}`, and has `"settled": true` if the cluster must also settle and accept a write. The value of its completion is a
+/// [`Recovery`].
 pub const RECOVER: &str = "recover";
 
-/// How long a node may take to reply before it is asked again: what was sent to it may be lost for good.
+/// The time-out of one readiness probe, after which it is retried: the request may have been lost.
 const REPLY_MAX: Duration = Duration::from_secs(5);
 
-/// How often a node is asked whether it answers.
+/// The interval between readiness probes.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-/// So many nodes are awaited at a time. A busy controller that asks 100 at once lets all its requests time out.
+/// The number of nodes probed concurrently. If a busy controller probes 100 at once, all its requests time out.
 const AWAITED_MAX: usize = 16;
 
-/// The least time that a node is given if its turn comes late.
+/// The minimum time that a node gets if its turn comes late.
 const TURN_MIN: Duration = Duration::from_secs(1);
 
-/// Asks a node until it answers, at most this long. The error is that of the last request that had its full time.
+/// Probes a node until it is ready, for at most `max`. The error is that of the last probe that was not cut short.
 pub async fn await_ready(target: &dyn Target, node: &NodeHandle, max: Duration) -> Result<()> {
     let deadline = Instant::now() + max;
     let mut earlier = None;
@@ -43,7 +43,7 @@ pub async fn await_ready(target: &dyn Target, node: &NodeHandle, max: Duration) 
     }
 }
 
-/// Returns when no process of the target lives on the node any more, and does not come back within a second.
+/// Returns once the node has had no target process for one second.
 pub async fn ended(node: &NodeHandle) {
     let mut since: Option<Instant> = None;
     while since.is_none_or(|since| since.elapsed() < Duration::from_secs(1)) {
@@ -53,7 +53,7 @@ pub async fn ended(node: &NodeHandle) {
     }
 }
 
-/// Waits until every node answers or has ended for good, at most this long, and tells how long each took.
+/// Waits up to `within` until every node answers or has exited for good, and reports how long each took.
 pub async fn recovery(target: &dyn Target, cluster: &Cluster, within: Duration) -> Recovery {
     let start = Instant::now();
     let turns = Semaphore::new(AWAITED_MAX);

@@ -1,4 +1,4 @@
-//! The list of all nemeses: what `-n` parses, and what `squall list nemeses` and `squall explain` show.
+//! The registry of all nemeses, used by `-n`, `squall list nemeses` and `squall explain`.
 
 pub use crate::entry::{Entry, Named, items};
 use crate::kinds::{

@@ -20,7 +20,7 @@ use crate::nemesis::{Nemesis, Plan, Scene, joined};
 use crate::network;
 use crate::nodes::with_remark;
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "partition",
     about: "Drops packets between nodes, in one direction or both, until healed. Clients still reach every \
@@ -61,18 +61,18 @@ fn shape_and_how(text: &str) -> Result<(Option<Shape>, CutOptions)> {
 /// Cuts nodes off from each other: on the switch if there is one, else on each receiver. With netfilter, resets are
 /// always made on the receivers.
 ///
-/// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`, a [`Grudge`] as an
-/// object, or nothing for a random shape. What clients and the controller say to nodes is never cut.
+/// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`, or a [`Grudge`] as
+/// an object. The default is a random shape. Traffic from clients and the controller is never cut.
 ///
-/// It bit if every direction was cut, as the kernel tells at both ends of its time, and packets were dropped in some:
-/// where nobody says anything, there is nothing to drop, and nothing would have passed.
+/// The fault is confirmed if every direction was cut both at injection and at healing, and at least one dropped
+/// packets. An idle direction has nothing to drop, but would not have let anything pass.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Partition {
-    /// Whether nodes may have cut something, and not only the switch.
+    /// Whether rules may exist on the nodes, and not only on the switch.
     on_nodes: bool,
 }
 
-/// What a plan holds.
+/// The arguments in the plan of a partition.
 #[derive(Serialize, Deserialize)]
 struct Planned {
     grudge: Grudge,
@@ -162,7 +162,7 @@ impl Nemesis for Partition {
         if let Some(switch) = switch.filter(|_| !self.on_nodes) {
             return switch.heal("cut").await;
         }
-        // All: nobody knows how far an injection came that failed.
+        // Heal everywhere, because a failed injection may have reached any node.
         let calls = on
             .cluster
             .nodes
@@ -171,7 +171,7 @@ impl Nemesis for Partition {
             .map(async |node: &NodeHandle| Ok((node.name().to_owned(), node.heal("cut").await?)));
         let receipts: Vec<(String, Receipt)> = join_all(calls).await.into_iter().collect::<Result<_>>()?;
         self.on_nodes = switch.is_none();
-        // Nobody knows for how long those were open.
+        // Some rules vanished early, and it is unknown for how long those directions were open.
         let lost: Vec<(String, Receipt)> =
             receipts.iter().filter(|(_, receipt)| receipt.measured.contains_key(LOST)).cloned().collect();
         if !lost.is_empty() {

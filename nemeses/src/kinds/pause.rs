@@ -11,7 +11,7 @@ use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "pause",
     about: "Stops every process of the target on some nodes with SIGSTOP, and lets them go on.",
@@ -28,8 +28,8 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Pause::default(), setting.interval, draw)))
 }
 
-/// `pause` takes a [`NodeChoice`](crate::NodeChoice) as text, or nothing for a random one, and stops everything of the
-/// target there with SIGSTOP; `resume` lets all go on.
+/// `pause` takes a [`NodeChoice`](crate::NodeChoice) as text (random by default) and stops all of the target's
+/// processes on those nodes with SIGSTOP. `resume` continues them.
 #[derive(Clone, Debug, Default)]
 pub struct Pause {
     paused: BTreeSet<String>,

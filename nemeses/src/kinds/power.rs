@@ -1,4 +1,4 @@
-//! Power failures: the processes of a node end at once, and what they did not fsync is lost.
+//! Power failures: the processes of a node are killed, and the data that they did not fsync is lost.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::{self, CHOICES, NodeChoice, unknown};
 use crate::start::{hold_down, start_again};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "power",
     about: "Lets the power fail on some nodes: kills every process of the target with SIGKILL and throws away what was \
@@ -43,28 +43,28 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package { prepare: &[DISK], ..Package::new(Power::default(), interval, draw) }))
 }
 
-/// What power failures take.
+/// The parameters of a power failure.
 static POWER: [Named; 10] = {
     let [one, minority, majority, third, primaries, followers, all, live] = nodes::SPECS;
     let [lost, torn] = KINDS;
     [one, minority, majority, third, primaries, followers, all, live, lost, torn]
 };
 
-/// What becomes of what was not fsynced.
+/// The possible outcomes for data that was not fsynced.
 pub(crate) static KINDS: [Named; 2] = [
     ("lost", "all that was not fsynced is lost"),
     ("torn", "of what was not fsynced some is there, some is lost, and some is torn"),
 ];
 
-/// `power-off` takes a [`NodeChoice`](crate::NodeChoice) as text, `lost` or `torn`, or both as in `torn@all`; what is
-/// not said is random. It kills everything of the target there with SIGKILL and then throws away what was not fsynced;
-/// `power-on` starts the target again.
+/// `power-off` takes a [`NodeChoice`](crate::NodeChoice) as text, `lost` or `torn`, or both as in `torn@all`. Omitted
+/// parts are random. It kills all of the target's processes on those nodes with SIGKILL and then discards the data that
+/// was not fsynced. `power-on` restarts the target.
 #[derive(Clone, Debug, Default)]
 pub struct Power {
     off: BTreeSet<String>,
 }
 
-/// Whether some of what was not fsynced is there, and torn.
+/// Parses `torn` (some unsaved data survives) or `lost`.
 fn is_torn(text: &str) -> Result<bool> {
     match text {
         "torn" => Ok(true),
@@ -104,7 +104,7 @@ impl Nemesis for Power {
         let DiskArgs::Lose { tearing } = DiskArgs::deserialize(&plan.args).context("a power failure")? else {
             bail!("a power failure loses data");
         };
-        // All are dead before the first disk is touched: power fails at once.
+        // Kill all nodes before any disk loses data, because the power fails everywhere at once.
         hold_down("power", &plan.nodes, &mut self.off, on);
         on.receipts(&plan.nodes, |node| node.inject(DISK, FADE.into())).await?;
         let killed = on.live_receipts(&plan.nodes, &mut self.off, |node| node.kill_processes()).await?;

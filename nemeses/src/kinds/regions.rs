@@ -1,4 +1,4 @@
-//! Regions: distances between groups of nodes that last for a whole run.
+//! Regions: latencies between groups of nodes that last for a whole run.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::{expanded, known, names};
 use crate::{network, words};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "regions",
     about: "Puts the nodes into regions, n1 into the first, n2 into the second and so on, with the round-trip \
@@ -44,14 +44,14 @@ fn build(map: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package { lasts: true, ..package }))
 }
 
-/// Some maps.
+/// Example region maps.
 pub(crate) static MAPS: [Named; 3] = [
     ("us+eu+asia", "three continents: 90 to 220 ms"),
     ("us+uswest", "two coasts: 65 ms"),
     ("eu+asia+australia+brazil+africa", "as far as it gets: 95 to 400 ms"),
 ];
 
-/// The regions that have distances, and where they are.
+/// The regions with known round-trip times, and their locations.
 static REGIONS: [Named; 9] = [
     ("us", "Virginia"),
     ("uswest", "Oregon"),
@@ -64,7 +64,7 @@ static REGIONS: [Named; 9] = [
     ("africa", "Cape Town"),
 ];
 
-/// Without a parameter.
+/// The map that is used if no parameter is given.
 pub(crate) const DEFAULT: &str = "us+eu+asia";
 
 /// Round-trip times in milliseconds between data centres of a large provider, as its users publish them, rounded to 5:
@@ -80,28 +80,28 @@ static ROUND_TRIPS_MS: [&[u16]; 8] = [
     &[225, 275, 155, 340, 240, 310, 400, 180],
 ];
 
-/// The round-trip time between two nodes of one region that is not named: half a millisecond each way.
+/// The default round-trip time between two nodes of the same region: half a millisecond each way.
 const WITHIN_MS: f64 = 1.0;
 
-/// Puts nodes into regions with the distances of real networks, for as long as it lasts: usually a whole run.
+/// Places nodes in regions with realistic latencies between them, usually for a whole run.
 ///
-/// `start-regions` takes a map as text: names of known regions, `us+eu+asia`, into which the nodes go in turn; or
-/// round-trip times of one's own, `a-b=80ms+b-c=200ms`, and who is where, `a=n1/n2+b=n3`. Half of a time is the delay
-/// of each direction.
+/// `start-regions` takes a map as text: either known regions, `us+eu+asia`, to which nodes are assigned round-robin, or
+/// custom round-trip times, `a-b=80ms+b-c=200ms`, and placements, `a=n1/n2+b=n3`. Each direction is delayed by half of
+/// the round-trip time.
 #[derive(Clone, Debug, Default)]
 pub struct Regions {
-    /// Where it must bite.
+    /// The nodes on which the fault must have an effect to be confirmed.
     asked: Vec<String>,
 }
 
 /// Which regions there are, how far apart, and which nodes are in them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Map {
-    /// In the order in which nodes go into them.
+    /// The regions, in the order in which nodes are assigned to them.
     names: Vec<String>,
-    /// Round-trip times by two names in their order.
+    /// Round-trip times, keyed by the sorted pair of region names.
     times_ms: BTreeMap<(String, String), f64>,
-    /// Where nodes were put by name.
+    /// The region of each explicitly placed node.
     placed: BTreeMap<String, String>,
 }
 
@@ -109,7 +109,7 @@ fn ordered(a: &str, b: &str) -> (String, String) {
     if a < b { (a.to_owned(), b.to_owned()) } else { (b.to_owned(), a.to_owned()) }
 }
 
-/// Between two known regions.
+/// The round-trip time between two known regions.
 fn real_ms(a: &str, b: &str) -> Option<f64> {
     let at = |name: &str| REGIONS.iter().position(|(known, _)| *known == name);
     let (a, b) = (at(a)?, at(b)?);
@@ -160,7 +160,7 @@ impl Map {
         Ok(())
     }
 
-    /// With the times that are known, if there is one for every two regions.
+    /// Fills in the known round-trip times. Fails if a pair of regions has none.
     fn complete(mut self) -> Result<Map> {
         ensure!(self.names.len() >= 2 || !self.times_ms.is_empty(), "one region is near to itself");
         for (at, a) in self.names.iter().enumerate() {
@@ -175,7 +175,7 @@ impl Map {
         Ok(self)
     }
 
-    /// The same, if it fits a cluster of `n`.
+    /// Checks that the map fits a cluster of `n` nodes.
     pub(crate) fn checked(&self, n: usize) -> Result<()> {
         ensure!(self.flows(&names(n))?.0.values().any(|from| !from.is_empty()), "{n} node is near to itself");
         Ok(())
@@ -189,7 +189,7 @@ impl Map {
         nodes.iter().map(place).collect::<Option<_>>().context("no regions")
     }
 
-    /// What goes from each node to each other, and words for who is where.
+    /// The flows between all pairs of nodes, and a description of the placement.
     fn flows(&self, nodes: &[String]) -> Result<(Flows, String)> {
         let places = self.places(nodes)?;
         let mut flows = Flows::new();
@@ -214,7 +214,7 @@ impl Map {
 
 impl fmt::Display for Map {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The names come in the order in which nodes go into them.
+        // Keep the order in which nodes are assigned to the regions.
         let mut items: Vec<String> = Vec::new();
         for (at, a) in self.names.iter().enumerate() {
             for b in &self.names[..at] {

@@ -17,7 +17,7 @@ use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::NodeChoice;
 use crate::start::held_down_by;
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "replace",
     about: "Removes nodes from the cluster's members, one after the other, wipes them, and adds new ones in their \
@@ -35,22 +35,22 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Replace::default(), setting.interval, draw)))
 }
 
-/// How long the new node may take to be a member that answers.
+/// How long the new node may take to become a member and answer clients.
 const JOINS: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(100);
 
-/// `replace` takes a [`NodeChoice`] as text, or nothing for a random node. One node after the other is removed from the
-/// members, killed, wiped, started as a new one and added. `rejoin` adds again what could not be added then.
+/// `replace` takes a [`NodeChoice`] as text (one random node by default). Each node in turn is removed from the
+/// members, killed, wiped, started afresh and added. `rejoin` retries the nodes that could not be added.
 ///
-/// A node is wiped only when others list the members without it: a member that forgets what it promised breaks any
-/// protocol, and that would be the nemesis' fault.
+/// A node is wiped only after other nodes have stopped listing it as a member. A member that forgets its promises
+/// breaks any protocol, and that would not be the target's fault.
 #[derive(Clone, Debug, Default)]
 pub struct Replace {
-    /// Nodes that were told to leave and may not be back, and whether they were wiped.
+    /// The nodes that were asked to leave and may not have rejoined, each with whether it was wiped.
     out: BTreeMap<String, bool>,
 }
 
-/// What a replacement without parameter chooses from.
+/// The node choices to draw from if no parameter is given.
 pub(crate) const CHOICES: [NodeChoice; 1] = [NodeChoice::One];
 
 #[async_trait]
@@ -108,13 +108,13 @@ impl Replace {
         let (began, mut refused) = (Instant::now(), Some(anyhow::anyhow!("no node is left to ask")));
         for asked in &via {
             refused = members.remove(asked, node).await.err();
-            // Others wait for this one. The next may know what to do where the first is dead or cut off.
+            // If this node is dead or cut off, try the next, but not for long: other nemeses are waiting.
             if refused.is_none() || began.elapsed() > SETTLE {
                 break;
             }
         }
         if let Some(error) = refused {
-            // It may have been heard all the same: `rejoin` looks.
+            // The removal may have taken effect anyway. `rejoin` checks that.
             return Ok(Receipt::unconfirmed(format!("stays a member: {error:#}")));
         }
         let listed = |seen: &[String]| seen.iter().any(|name| name == node.name());
@@ -124,7 +124,7 @@ impl Replace {
         let killed = node.kill_processes().await?;
         node.wipe().await?;
         self.out.insert(node.node.name.clone(), true);
-        // What held the old one down has nothing to do with the new one.
+        // Faults that kept the old node down do not apply to its replacement.
         node.let_run_for_all();
         on.bring_up(node).await?;
         let pids = node.pids().await?;
@@ -140,7 +140,7 @@ impl Replace {
     }
 }
 
-/// Adds a node, and waits until it is a member that answers. Tells how long that took.
+/// Adds a node, and waits until it is a member and answers clients. Returns a description with the time taken.
 async fn join(node: &NodeHandle, on: &Scene<'_>) -> Result<String> {
     let members = capability(on)?;
     let via = others(on, &[node]);

@@ -1,4 +1,4 @@
-//! Restarts: processes are killed and started again at once, node by node, again and again, or with other flags.
+//! Restarts: processes are killed and immediately started again, all at once, node by node, or repeatedly.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::nemesis::{NOBODY, Nemesis, Ops, Plan, Scene, joined, nodes_of};
 use crate::nodes::{self, CHOICES, NodeChoice};
 use crate::start::{answers, start_again};
 
-/// How `-n` names it.
+/// The registry entry of `restart`.
 pub(crate) const RESTART: Entry = Entry {
     name: "restart",
     about: "Kills every process of the target on some nodes and starts it again at once.",
@@ -32,7 +32,7 @@ fn at_once(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Restart::at_once(), setting.interval, entry::nodes(text, &CHOICES, setting)?)))
 }
 
-/// How `-n` names it.
+/// The registry entry of `rolling`.
 pub(crate) const ROLLING: Entry = Entry {
     name: "rolling",
     about: "Restarts all nodes, or these, one after the other: each when the one before it answers again. It stops at \
@@ -50,7 +50,7 @@ fn rolling(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Restart::rolling(), setting.interval, draw)))
 }
 
-/// How `-n` names it.
+/// The registry entry of `crash-loop`.
 pub(crate) const CRASH_LOOP: Entry = Entry {
     name: "crash-loop",
     about: "Kills the target on some nodes five times, 300 ms after each start, then lets it run.",
@@ -66,21 +66,21 @@ fn crash_loop(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> 
     Ok(Some(Package::new(Restart::crash_loop(), setting.interval, entry::nodes(text, &CHOICES, setting)?)))
 }
 
-/// Under this name `measured` holds how long that took.
+/// The key in `measured` for the time until a restarted node answered.
 const ANSWERS_AFTER: &str = "answers_after_ms";
 
-/// How often a crash loop kills a node, and how long it lets it run before.
+/// How many times a crash loop kills a node. `UPTIME` is the time between a start and the next kill.
 const CRASHES: usize = 5;
 const UPTIME: Duration = Duration::from_millis(300);
 
-/// In what way a [`Restart`] goes.
+/// The variants of a [`Restart`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Manner {
     /// All nodes together.
     AtOnce,
-    /// One node after the other, each when the one before it answers again: as a new version is rolled out.
+    /// One node at a time, each after the previous one answers again, as in a rolling upgrade.
     Rolling,
-    /// Again and again, shortly after each start: as a supervisor does with a process that crashes when it starts.
+    /// Repeatedly, shortly after each start, as when a supervisor restarts a process that crashes at startup.
     CrashLoop,
 }
 
@@ -94,9 +94,9 @@ impl Manner {
     }
 }
 
-/// Kills everything of the target on some nodes and starts it again. Takes a [`NodeChoice`] as text, or nothing: a
-/// random one, or for a rolling restart all nodes. Healing makes sure that all run, but for what another fault has
-/// killed since.
+/// Kills all of the target's processes on some nodes and restarts them. Takes a [`NodeChoice`] as text; the default is
+/// a random choice, or all nodes for a rolling restart. Healing makes sure that the nodes are running, except those
+/// that another fault has killed since.
 #[derive(Clone, Debug)]
 pub struct Restart {
     manner: Manner,
@@ -118,12 +118,12 @@ impl Restart {
         Restart::new(Manner::Rolling)
     }
 
-    /// Each node again and again.
+    /// Each node repeatedly.
     pub fn crash_loop() -> Restart {
         Restart::new(Manner::CrashLoop)
     }
 
-    /// One node after the other, until one does not come back: whoever rolls a version out stops there.
+    /// Restarts one node at a time, and stops at a node that does not come back, as an operator would.
     async fn roll(&mut self, names: &[String], on: Scene<'_>) -> Result<Receipt> {
         let live = on.live(names).await?;
         self.touched.extend(live.iter().cloned());
@@ -137,7 +137,7 @@ impl Restart {
                 }
                 None => {
                     let receipt = restart(node, on).await?;
-                    // What died again is unconfirmed too.
+                    // Test the measurement, not `confirmed`, which is also false if the node has died again.
                     silent = (!receipt.measured.contains_key(ANSWERS_AFTER)).then_some(name);
                     receipt
                 }
@@ -174,7 +174,7 @@ impl Nemesis for Restart {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let on = *on;
-        // What is down stays down: somebody else took it down.
+        // Nodes that are down stay down, because something else took them down.
         match self.manner {
             Manner::AtOnce => on.each_live(&plan.nodes, &mut self.touched, |node| restart(node, on)).await,
             Manner::Rolling => self.roll(&plan.nodes, on).await,
@@ -205,7 +205,7 @@ async fn restart(node: &NodeHandle, on: Scene<'_>) -> Result<Receipt> {
     .with("new_pids", pids))
 }
 
-/// Kills shortly after each start, some times, then lets it run.
+/// Kills a node several times, shortly after each start, and then lets it run.
 async fn crash(node: &NodeHandle, on: Scene<'_>) -> Result<Receipt> {
     let mut gone = Vec::new();
     for round in 0..CRASHES {

@@ -1,4 +1,4 @@
-//! Terminations: the processes of a node are asked to end, and are started again later.
+//! Graceful termination: the processes of a node get SIGTERM, and are restarted later.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
 
-/// How `-n` names it.
+/// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "term",
     about: "Asks the target on some nodes to end, with SIGTERM, kills what has not ended after 5 s, and \
@@ -35,20 +35,20 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Term::default(), setting.interval, constant(text))))
 }
 
-/// How long processes may take to end if they are not told.
+/// The default grace period.
 const GRACE: Duration = Duration::from_secs(5);
-/// The longest that they can be given: an agent answers within less than a step of a nemesis may take.
+/// The maximum grace period, chosen so that the agent replies before a nemesis step times out.
 const GRACE_MAX: Duration = Duration::from_secs(10);
 
-/// `term` asks everything of the target on some nodes to end, with SIGTERM, and kills what has not ended after a grace
-/// time; `start-again` starts the target there again. Takes a [`NodeChoice`](crate::NodeChoice) as text, and before an
-/// `@` the grace time: `one`, `500ms@one`.
+/// `term` sends SIGTERM to all of the target's processes on some nodes, and kills those that outlive a grace period.
+/// `start-again` restarts the target there. Takes a [`NodeChoice`](crate::NodeChoice) as text, optionally preceded by
+/// the grace period: `one`, `500ms@one`.
 #[derive(Clone, Debug, Default)]
 pub struct Term {
     ended: BTreeSet<String>,
 }
 
-/// A grace time such as `500ms`.
+/// Parses a grace period such as `500ms`.
 fn grace(text: &str) -> Result<Duration> {
     let ms = settings::millis(text)
         .with_context(|| format!("{text}: expected a time or nodes, as in 500ms@one"))?;

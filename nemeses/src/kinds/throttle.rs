@@ -1,4 +1,4 @@
-//! Nodes that lack something for a while: time, processor time, memory.
+//! Resource limits on nodes: running time, CPU time and memory.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::CHOICES;
 use crate::start::{start_ended, with_started};
 
-/// How `-n` names it.
+/// The registry entry of `slow`.
 pub(crate) const SLOW: Entry = Entry {
     name: "slow",
     about: "Lets every process of the target on some nodes run for a share of the time only: it is stopped and let go \
@@ -35,7 +35,7 @@ fn slow(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     throttle(Lack::Time, amount, setting)
 }
 
-/// How `-n` names it.
+/// The registry entry of `cpu`.
 pub(crate) const CPU: Entry = Entry {
     name: "cpu",
     about: "Gives the target on some nodes a share of one processor and no more: when it has used that, it is stopped \
@@ -54,7 +54,7 @@ fn cpu(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     throttle(Lack::Processor, amount, setting)
 }
 
-/// How `-n` names it.
+/// The registry entry of `memory`.
 pub(crate) const MEMORY: Entry = Entry {
     name: "memory",
     about: "Lets each process of the target on some nodes have little more memory than it has: what it asks for beyond \
@@ -87,19 +87,19 @@ pub(crate) static QUOTAS: [Named; 3] = [("little", "10%"), ("less", "5%"), ("lea
 /// Headrooms by name.
 pub(crate) static HEADROOMS: [Named; 3] = [("some", "16M"), ("little", "4M"), ("none", "0K")];
 
-/// A fault that leaves a node less of something than it wants.
+/// The resource that a fault limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lack {
-    /// Its processes run for a [`Share`] of the time.
+    /// Running time: the processes run for a [`Share`] of the time.
     Time,
-    /// They get a [`Share`] of one processor.
+    /// CPU time: the processes get a [`Share`] of one processor.
     Processor,
-    /// Each may take a [`Headroom`] more memory than now.
+    /// Memory: each process may allocate a [`Headroom`] beyond its current use.
     Memory,
 }
 
 impl Lack {
-    /// What can be asked for by name.
+    /// The named amounts.
     pub(crate) fn presets(self) -> &'static [Named] {
         match self {
             Lack::Time => &SHARES,
@@ -116,7 +116,7 @@ impl Lack {
         }
     }
 
-    /// The arguments of a preset or of an amount as text, and the amount for a person.
+    /// Parses a preset or an amount. Returns the fault's arguments and a readable form of the amount.
     pub(crate) fn amount(self, text: &str) -> Result<(Value, String)> {
         let named = self.presets().iter().find(|(name, _)| *name == text);
         let text = named.map_or(text, |(_, amount)| *amount);
@@ -144,7 +144,7 @@ impl Lack {
         if self != Lack::Processor || nodes <= FEW {
             return self.random(rng).to_owned();
         }
-        // One of 100 nodes never uses as much of a processor as the presets allow.
+        // In a cluster of 100 nodes, no node uses as much CPU as the presets allow.
         let hundredths = [5000, 2500, 1000].choose(rng).expect("not empty") / nodes;
         format!("{}%", hundredths.max(1) as f64 / 100.0)
     }
@@ -155,7 +155,7 @@ impl Lack {
     }
 }
 
-/// Leaves some nodes less than they want of something. Takes a preset or an amount as text and, after an `@`, a
+/// Limits a resource on some nodes. Takes a preset or an amount as text and, after an `@`, a
 /// [`NodeChoice`](crate::NodeChoice): `slow`, `10%@one`, `8M@primaries`.
 #[derive(Clone, Debug)]
 pub struct Throttle {
@@ -164,7 +164,7 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Of that.
+    /// A nemesis that limits the given resource.
     pub fn new(lack: Lack) -> Throttle {
         Throttle { lack, touched: BTreeSet::new() }
     }
@@ -201,7 +201,7 @@ impl Nemesis for Throttle {
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
         let names: Vec<String> = self.touched.iter().cloned().collect();
         let receipt = on.each(&names, |node| node.heal(self.lack.fault())).await?;
-        // Something may have ended for want of memory.
+        // A process may have exited because it ran out of memory.
         let started = start_ended(&names, on).await?;
         self.touched.clear();
         Ok(with_started(receipt, &started))

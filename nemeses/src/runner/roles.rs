@@ -1,4 +1,4 @@
-//! Names of nodes that stand for roles: a phase with `leader = "n1"` means by n1 the node that leads when it begins.
+//! Node names as roles: in a phase with `leader = "n1"`, n1 means whichever node is leader when the phase begins.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use tokio::time::{Instant, sleep};
 use crate::nemesis::Scene;
 use crate::nodes::expanded;
 
-/// The operation that [`Chaos`](crate::Chaos) answers with the name of the leader. Its value is the name that stands
-/// for it.
+/// The operation that [`Chaos`](crate::Chaos) answers with the name of the leader. Its value is the schedule's alias
+/// for the leader.
 pub(crate) const FIND_LEADER: &str = "find-leader";
 
 /// Longest wait for an election to end.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(20);
 
-/// The leader, as soon as there is exactly one. After the wait it is any of several, or none.
+/// Waits until there is exactly one leader and returns it. After the time-out, returns any of several, or `None`.
 pub(crate) async fn find_leader(on: &Scene<'_>) -> Option<String> {
     let deadline = Instant::now() + ELECTION_MAX;
     loop {
@@ -28,13 +28,13 @@ pub(crate) async fn find_leader(on: &Scene<'_>) -> Option<String> {
     }
 }
 
-/// Two nodes that have exchanged their names. Exchanging twice changes nothing.
+/// A swap of two node names. Applying it twice restores the original.
 pub(crate) struct Exchange(pub(crate) String, pub(crate) String);
 
 impl Exchange {
-    /// The text with each of the two names in the place of the other.
+    /// Swaps the two names in `text`.
     pub(crate) fn text(&self, text: &str) -> String {
-        // A range is spelled out first: one of the two may lie inside it.
+        // Expand ranges first, because one may include either name.
         let separator = if text.contains('{') { "," } else { "+" };
         let ends_name = |c: char| !c.is_alphanumeric() && c != '.';
         let spelled = |piece: &str| {
@@ -54,7 +54,7 @@ impl Exchange {
         text.split_inclusive(is_sign).map(exchanged).collect()
     }
 
-    /// The same in each text of a value.
+    /// Swaps the two names in every string of a JSON value.
     pub(crate) fn apply(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.text(text),

@@ -1,4 +1,4 @@
-//! Nemeses around nemeses: a time limit for each step, and a check for mistakes.
+//! Wrappers around a nemesis: a time limit for each step, and validation of its results.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use squall_history::Receipt;
 
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 
-/// Gives up on a step that takes too long, so that a nemesis that hangs becomes a message.
+/// Times out a step that takes too long, so that a hanging nemesis produces an error.
 pub struct Timeout<N> {
     inner: N,
     limit: Duration,
@@ -63,7 +63,7 @@ impl<N: Nemesis> Nemesis for Timeout<N> {
     }
 }
 
-/// Turns mistakes in a nemesis into messages that name it.
+/// Checks the plans and receipts of a nemesis, and reports mistakes as errors that name the nemesis.
 pub struct Validate<N>(pub N);
 
 #[async_trait]

@@ -22,30 +22,30 @@ use crate::runner::roles::Exchange;
 
 /// A fault as a schedule names it.
 pub(super) struct Fault {
-    /// As it was written: `partition:halves`.
+    /// The text as written: `partition:halves`.
     pub(super) text: String,
-    /// Its kind's place.
+    /// The index of its kind.
     pub(super) kind: usize,
-    /// What an injection does.
+    /// Draws the value of an injection.
     pub(super) draw: Draw,
-    /// The same by the name of the node that an event came from, if it strikes there.
+    /// For a fault on the node that triggered an event: the draw for each possible node, by name.
     at_event: BTreeMap<String, Draw>,
     /// In a replay at a crash point, the node that reached the point in the original run.
     origin: Option<String>,
     /// Its settings as they were written; empty if the nemesis chooses.
     pub(super) settings: String,
-    /// Mean time from one of its acts to the next, where no times are given.
+    /// The mean time between injecting and healing, and vice versa, if the schedule gives no times.
     pub(super) interval: Duration,
-    /// Whether it lasts, where no times are given.
+    /// Whether the fault lasts for the whole run, if the schedule gives no times.
     pub(super) lasts: bool,
 }
 
 impl Fault {
-    /// The value of an injection, after this event if its step has waited for one.
+    /// The value of an injection. `seen` is the triggering event, if the step waited for one.
     pub(super) fn value(&self, seen: Option<&Seen>, rng: &mut ChaCha8Rng) -> Value {
         let Some(Seen { node, what, .. }) = seen else { return (self.draw)(rng) };
         if let Some(origin) = &self.origin {
-            // Another node may reach the point this time. The two nodes then exchange their parts in the plan.
+            // A different node may reach the point this time. The two nodes then swap roles in the plan.
             let plan = (self.draw)(rng);
             let exchanged = Exchange(origin.clone(), node.clone()).text(&plan.to_string());
             return serde_json::from_str(&exchanged).unwrap_or(plan);
@@ -55,19 +55,19 @@ impl Fault {
     }
 }
 
-/// The faults of a schedule while it is put together.
+/// Collects the faults of a schedule that is being built.
 pub(super) struct Builder<'a> {
     setting: &'a Setting,
     known: &'a [Entry],
     kinds: Vec<Kind>,
     faults: Vec<Fault>,
-    /// That of each fault.
+    /// The nemesis of each fault.
     nemeses: Vec<Box<dyn Nemesis>>,
-    /// Whether faults that cannot be made here are left out.
+    /// Whether unavailable faults are skipped.
     pub(super) skips: bool,
     /// Whether crash points are recorded even if no step waits for one.
     pub(super) points: bool,
-    /// What steps wait for, each with its faults.
+    /// The events that steps wait for, each with the text of the step's faults.
     triggers: Vec<(Trigger, String)>,
 }
 
@@ -85,8 +85,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The place of the fault of this text, such as `kill:one`; `None` if it breaks nothing. It strikes these nodes, if
-    /// its step names any.
+    /// Adds the fault that `text` describes, such as `kill:one`, on `nodes` if the step names any. Returns its index,
+    /// or `None` if the text injects no fault.
     pub(super) fn fault(
         &mut self,
         text: &str,
@@ -97,7 +97,7 @@ impl<'a> Builder<'a> {
         package.map(|package| self.add(text, settings, package)).transpose()
     }
 
-    /// The same for a step that waits for an event: it may strike the node that the event came from.
+    /// Like `fault`, for a step that waits for an event. The fault may target the node that the event came from.
     pub(super) fn fault_after_event(
         &mut self,
         text: &str,
@@ -129,7 +129,7 @@ impl<'a> Builder<'a> {
         Ok(Some(fault))
     }
 
-    /// The place of a fault that only delays the call of a crash point.
+    /// Adds a fault that only delays the call at a crash point, and returns its index.
     pub(super) fn hold(&mut self, time: Duration) -> Result<usize> {
         let time = humantime::format_duration(time);
         let fault =
@@ -145,7 +145,7 @@ impl<'a> Builder<'a> {
         faults.iter().for_each(|&fault| self.faults[fault].origin = Some(node.to_owned()));
     }
 
-    /// The place of the event that a step with these faults waits for.
+    /// Adds the event that a step with these faults waits for, and returns its index.
     pub(super) fn trigger(&mut self, trigger: Trigger, faults: &[usize]) -> usize {
         let faults: Vec<&str> = faults.iter().map(|&fault| self.faults[fault].text.as_str()).collect();
         self.triggers.push((trigger, faults.join(", ")));
@@ -179,7 +179,7 @@ impl<'a> Builder<'a> {
         let prepare = BTreeSet::from_iter(prepare.iter().copied());
         let kind = match self.kinds.iter().position(|kind| kind.name == name) {
             Some(kind) => {
-                // One nemesis acts for both, and was made for one way.
+                // A single nemesis injects both faults, so they must need the same preparation.
                 let other =
                     self.faults.iter().find(|fault| fault.kind == kind).map_or("", |fault| &fault.text);
                 ensure!(
@@ -200,14 +200,14 @@ impl<'a> Builder<'a> {
         Ok(self.faults.len() - 1)
     }
 
-    /// The place of a fault of this kind that does exactly this.
+    /// Adds a fault of this kind that repeats `plan` exactly, and returns its index.
     pub(super) fn fault_again(&mut self, kind: &str, plan: &Plan) -> Result<usize> {
         if kind == Hold::KIND {
             return self.add(kind, "", Package::new(Hold, self.setting.interval, constant(do_again(plan))));
         }
         let (entry, mut again) = self.package_of(kind)?;
         let mut text = kind.to_owned();
-        // What must be there for it may depend on what it does.
+        // The required preparation may depend on the plan's parameter.
         if let Some(parameter) = again.nemesis.parameter(plan) {
             again = (entry.build)(Some(&parameter), self.setting)?.unwrap_or(again);
             text += &format!(":{parameter}");
@@ -216,7 +216,7 @@ impl<'a> Builder<'a> {
         self.add(&text, "", Package { draw: Box::new(move |_| value.clone()), ..again })
     }
 
-    /// The place of a fault of this kind whose injection has this value.
+    /// Adds a fault of this kind whose injection has this value, and returns its index.
     pub(super) fn fault_with_value(&mut self, kind: &str, value: &Value) -> Result<usize> {
         let (entry, plain) = self.package_of(kind)?;
         // The value usually is the parameter, which may decide what must be prepared on the nodes.
@@ -233,10 +233,10 @@ impl<'a> Builder<'a> {
         found.with_context(|| format!("there was a {kind}, for which there is no nemesis here"))
     }
 
-    /// A fault of every nemesis that suits the target and the cluster, but those that last. `maintenance` is left out,
-    /// because a [`Setting`] does not say whether the target has such operations.
+    /// Adds a fault for every nemesis that suits the target and the cluster, except those that last a whole run.
+    /// `maintenance` is left out, because a [`Setting`] does not say whether the target has such operations.
     pub(super) fn all(&mut self, interval: Duration) -> Vec<usize> {
-        // What cannot be built is what does not suit.
+        // A package that fails to build does not suit this setting.
         let comes_and_goes =
             |entry: &&Entry| matches!((entry.build)(None, self.setting), Ok(Some(package)) if !package.lasts);
         let known: Vec<&Entry> = self
@@ -248,7 +248,7 @@ impl<'a> Builder<'a> {
         known.into_iter().filter_map(|entry| self.fault(entry.name, None, interval).ok().flatten()).collect()
     }
 
-    /// Whether a fault lasts, where no times are given.
+    /// Whether a fault lasts for the whole run, if the schedule gives no times.
     pub(super) fn lasts(&self, fault: usize) -> bool {
         self.faults[fault].lasts
     }
@@ -259,7 +259,7 @@ impl<'a> Builder<'a> {
     }
 
     pub(super) fn finish(mut self, phases: Vec<Phase>, rounds: Option<u32>) -> Schedule {
-        // Healed last: nodes can only join again when nothing else is broken.
+        // Heal membership faults last: nodes can rejoin only when nothing else is broken.
         let mut order: Vec<usize> = (0..self.kinds.len()).collect();
         order.sort_by_key(|&at| changes_members(&self.kinds[at].name));
         for fault in &mut self.faults {
@@ -272,7 +272,7 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// Whether a fault strikes the node that an event came from.
+/// Whether a fault targets the node that an event came from.
 pub(super) fn names_event(text: &str) -> bool {
     text.strip_suffix(EVENT).is_some_and(|before| before.ends_with(['@', ':']))
 }

@@ -1,11 +1,13 @@
-//! The schedule of `-n swarm`: few kinds of fault, which the seed chooses, as the text of a schedule file.
+//! Generates the schedule file for `-n swarm`: a few kinds of fault, chosen by the seed.
 //!
-//! A run with few kinds of fault finds what others hide in a run with all (Groce et al., "Swarm Testing", ISSTA 2012).
-//! What violates consistency most often needs a partition or a crash, so one of them is always there. Random faults
-//! rarely meet in the order in which some bugs need them. So some schedules go through an [`ordeal`](super::ordeals)
-//! again and again; some strike one leader after the other as soon as it is elected, when what it has just promised, or
-//! what its predecessor had not, is in few logs; and some repeat a random sequence on nodes that are chosen once, half
-//! of them with a last fault that waits for an event.
+//! A run with few kinds of fault finds bugs that are masked in a run with all kinds (Groce et al., "Swarm Testing",
+//! ISSTA 2012). Most consistency violations need a partition or a crash, so every schedule has one of those. Random
+//! faults rarely occur in the order that some bugs need, so there are also ordered schedules:
+//!
+//! - Some repeat a [scenario](super::ordeals).
+//! - Some hit each new leader as soon as it is elected, while the entries that it has just promised, or that its
+//!   predecessor had not, are in few logs.
+//! - Some repeat a random sequence on nodes that are chosen once. In half of these, the last fault waits for an event.
 
 use std::fmt::Write as _;
 
@@ -18,7 +20,7 @@ use super::theme::{Pattern, Theme};
 use crate::entry::{self, Entry, Setting};
 use crate::streams::stream;
 
-/// Faults of which each schedule has one, with their weights.
+/// The main faults, with their weights. Every schedule has one of them.
 const MAIN: [(&str, u32); 11] = [
     ("partition", 5),
     ("partition:primaries", 4),
@@ -33,8 +35,8 @@ const MAIN: [(&str, u32); 11] = [
     ("rolling", 1),
 ];
 
-/// Faults that may come beside it, with their weights. Damage to files is rare: it lasts, and a cluster bears little of
-/// it. `replace` is left out: few systems bear that a node comes back empty under its old name.
+/// Additional faults, with their weights. File damage is rare, because it is permanent and a cluster tolerates little
+/// of it. `replace` is left out: few systems tolerate a node that returns empty under its old name.
 const BESIDE: [(&str, u32); 15] = [
     ("partition", 4),
     ("kill", 3),
@@ -53,10 +55,10 @@ const BESIDE: [(&str, u32); 15] = [
     ("files", 1),
 ];
 
-/// What one node goes through in a sequence, while the others work.
+/// The faults that take one node out at the start of a sequence, while the others keep working.
 const APART: [&str; 4] = ["partition", "kill", "pause", "power"];
 
-/// What happens when it is back, or just before.
+/// The faults that follow when that node returns, or just before.
 const THEN: [&str; 10] = [
     "partition:primaries",
     "kill:primaries",
@@ -70,7 +72,7 @@ const THEN: [&str; 10] = [
     "partition",
 ];
 
-/// What may happen to the node that an event came from.
+/// The faults for the node that an event came from.
 const AT_EVENT: [&str; 4] = ["kill@event", "partition@event", "pause@event", "power@event"];
 
 /// The text of the schedule that this seed chooses.
@@ -95,12 +97,12 @@ pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &
     let pattern = if setting.nodes > 2 { Theme::of(seed).pattern() } else { Pattern::Mix };
     let steps = match pattern {
         Pattern::Succession if setting.primaries => {
-            // What is beside it breaks less: leaders are lost often enough.
+            // Keep at most one other fault, and not the main one: leaders are lost often enough.
             mix = mix.into_iter().skip(1).take(1).collect();
             Some(succession(setting, rng))
         }
         Pattern::Succession | Pattern::Sequence => {
-            // Few faults beside it, or it never comes to its end.
+            // Keep only one other fault, or the sequence would never run to completion.
             mix.truncate(1);
             let event = Event::draw(seed, setting, log_events);
             Some(sequence(setting, rng, event.as_ref(), &suits))
@@ -116,7 +118,7 @@ pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &
     text
 }
 
-/// Nemeses of a user's own.
+/// The user's custom nemeses, with their weights.
 fn own(known: &[Entry]) -> impl Iterator<Item = (&'static str, u32)> {
     let own =
         known.iter().filter(|entry| crate::registry::built_in().all(|built_in| built_in.name != entry.name));
@@ -129,14 +131,15 @@ fn kind(text: &str) -> &str {
 
 /// An event for which the last fault of a sequence waits.
 struct Event {
-    /// As a schedule file names it.
+    /// The event's name in a schedule file.
     when: String,
-    /// What strikes the node that it came from, if that node is to be struck.
+    /// The fault for the node that the event came from. `None` keeps the sequence's own last fault.
     fault: Option<&'static str>,
 }
 
 impl Event {
-    /// Half of the sequences have one. Its randomness is its own: without it the rest of a schedule stays the same.
+    /// Draws an event for half of the sequences. Uses a separate random stream, so that the rest of the schedule is the
+    /// same with or without the event.
     fn draw(seed: u64, setting: &Setting, log_events: &[&str]) -> Option<Event> {
         let rng = &mut stream(seed, "swarm/event");
         let mut events = vec!["recovered".to_owned()];
@@ -148,7 +151,7 @@ impl Event {
     }
 }
 
-/// One node is apart for a while; around the end of that something else happens, and once more.
+/// A sequence that takes one node out for a while, with one or two more faults around the time that it returns.
 fn sequence(
     setting: &Setting,
     rng: &mut ChaCha8Rng,
@@ -157,7 +160,7 @@ fn sequence(
 ) -> String {
     let mut node = format!("n{}", rng.random_range(1..=setting.nodes));
     if event.is_some_and(|event| event.when == "leader") {
-        // Another one is elected only where the leader is lost.
+        // A new leader is elected only if the old one is lost.
         node = "primaries".to_owned();
     }
     let apart = *APART.choose(rng).expect("not empty");
@@ -177,7 +180,7 @@ fn sequence(
     let (mut text, last) = (String::new(), steps.len() - 1);
     for (place, (at, lasts, fault)) in steps.into_iter().enumerate() {
         let _ = match event.filter(|_| place > 0 && place == last) {
-            // It may come while the node is still apart.
+            // The event may occur while the node is still out.
             Some(Event { when, fault: there }) => {
                 let fault = there.unwrap_or(&fault);
                 write!(text, "\n[[step]]\nwhen = {when:?}\nat = \"{begin}ms\"\nfault = {fault:?}\n")
@@ -189,7 +192,7 @@ fn sequence(
     text
 }
 
-/// The leader is lost, and each that follows it as soon as it is elected.
+/// Steps that take out the leader, and then each successor as soon as it is elected.
 fn succession(setting: &Setting, rng: &mut ChaCha8Rng) -> String {
     const FIRST: [(&str, u32); 3] =
         [("partition:primaries", 4), ("kill:primaries", 1), ("pause:primaries", 1)];

@@ -12,29 +12,29 @@ use super::{Length, Phase, Schedule, Step};
 use crate::entry::{Entry, Setting};
 use crate::nodes::{NodeChoice, known, names};
 
-/// How long a phase waits for recovery if it does not say.
+/// The default time-out of a phase that waits for recovery.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Shorter phases would do nothing but follow each other.
+/// The minimum length of a phase. Shorter phases would end before doing anything.
 const SHORTEST: Duration = Duration::from_millis(10);
 
-/// Why `event` is no choice of nodes in a step without one.
+/// The error for using `event` as a node choice in a step that waits for no event.
 const NO_EVENT: &str = "event is the node that a step has waited for: add when = \"leader\"";
 
 const NO_LEADER: &str = "this target cannot tell which node leads";
 
-/// What a phase may say, and a file without phases too.
+/// The keys that define faults in a phase, or at the top level of a file without phases.
 const ACTS: [&str; 4] = ["interval", "mix", "swarm", "step"];
 
 struct Reader<'a> {
     builder: Builder<'a>,
     setting: &'a Setting,
-    /// The choice that is made once for the run.
+    /// The faults of the top-level swarm, from which one selection is made for the whole run.
     swarm: Vec<usize>,
 }
 
 impl Schedule {
-    /// The schedule of a file of this name and text, of these nemeses.
+    /// Parses a schedule file, given its name and text and the `known` nemeses.
     ///
     /// # Errors
     /// `storm.toml:7:11: there is no nemesis `kil`, did you mean `kill`?`
@@ -81,7 +81,7 @@ impl Schedule {
     }
 }
 
-/// Whether faults that cannot be made are left out.
+/// Whether unavailable faults are skipped.
 fn skips(file: &Table<'_>) -> Result<bool> {
     match file.text("unavailable")? {
         None | Some(At { value: "error", .. }) => Ok(false),
@@ -90,7 +90,7 @@ fn skips(file: &Table<'_>) -> Result<bool> {
     }
 }
 
-/// How often the phases are gone through.
+/// How many times the phases are run. `None` means forever.
 fn rounds(file: &Table<'_>) -> Result<Option<u32>> {
     match file.is_true("repeat") {
         true => Ok(None),
@@ -132,7 +132,7 @@ impl Reader<'_> {
         Ok(Phase { name, leader: self.leader(table)?, ..self.acts(table, interval, length)? })
     }
 
-    /// The name that stands for the leader in a phase.
+    /// The node name that is an alias for the leader in a phase.
     fn leader(&self, table: &Table<'_>) -> Result<Option<String>> {
         let Some(At { value, span }) = table.text("leader")? else { return Ok(None) };
         if !self.setting.primaries {
@@ -143,7 +143,7 @@ impl Reader<'_> {
         Ok(Some(value.to_owned()))
     }
 
-    /// What a phase does.
+    /// Parses the mix, the swarm and the steps of a phase.
     fn acts(&mut self, table: &Table<'_>, interval: Duration, length: Length) -> Result<Phase> {
         let interval = table.time("interval", false)?.map_or(interval, |at| at.value);
         let mix = self.listed(table, "mix", interval)?;
@@ -162,7 +162,7 @@ impl Reader<'_> {
         Ok(Phase { length, mix, swarm, steps, ..Phase::default() })
     }
 
-    /// The faults of a list, each kind once.
+    /// Parses a list of faults, in which each kind may appear only once.
     fn listed(&mut self, table: &Table<'_>, key: &str, interval: Duration) -> Result<Vec<usize>> {
         let mut faults: Vec<usize> = Vec::new();
         for At { value, span } in table.texts(key)? {

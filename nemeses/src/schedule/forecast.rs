@@ -17,55 +17,56 @@ use crate::runner::after::After;
 use crate::runner::roles::FIND_LEADER;
 use crate::runner::together::{TOGETHER, Together};
 
-/// What a schedule is going to do: the whole of it, found by playing it without a cluster.
+/// Everything that a schedule will do, found by playing it without a cluster.
 #[derive(Clone, Debug, Serialize)]
 pub struct Forecast {
-    /// Its acts in order.
+    /// The predicted operations, in order.
     pub acts: Vec<Foreseen>,
-    /// When the main phase ends, and all that is still in force is healed.
+    /// The time at which the main phase ends and all remaining faults are healed.
     pub until_s: f64,
-    /// What the schedule says and the run or a phase is too short for, a sentence each.
+    /// The parts of the schedule that the run or a phase is too short for, one sentence each.
     pub never: Vec<String>,
 }
 
-/// An act to come.
+/// A predicted operation.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Foreseen {
     /// Seconds from the start of the main phase.
     pub at_s: f64,
-    /// Whether that is the soonest: it comes after an event or a wait for recovery, which here take no time.
+    /// Whether `at_s` is only a lower bound: the operation follows an event or a wait for recovery, which take no time
+    /// in a forecast.
     pub at_least: bool,
-    /// What sort of act it is.
+    /// The kind of operation.
     pub act: ActKind,
-    /// The operation, as it will stand in the history.
+    /// The name of the operation, as it will appear in the history.
     pub f: String,
     /// Its value: what to inject, before nodes are chosen.
     pub value: Value,
 }
 
-/// A sort of act.
+/// The kind of a predicted operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ActKind {
     /// A phase begins.
     Phase,
-    /// One or several faults strike.
+    /// One or several faults are injected.
     Inject,
     /// All faults of a kind are healed.
     Heal,
-    /// The schedule waits until every node answers, or until one leads.
+    /// The schedule waits until every node answers, or until there is a leader.
     Recover,
 }
 
 impl Forecast {
     pub(super) fn of(player: Player, limit: Duration, never: Vec<String>) -> Forecast {
         let instant = |op: &Op, _: &mut _| match op.f == RECOVER {
-            // Time must go on where a schedule waits again and again.
+            // Time must advance even if a schedule does nothing but wait for recovery.
             true => Reply { after: Duration::from_millis(1), ..Reply::info() },
             false => Reply { after: Duration::ZERO, ..Reply::info() },
         };
         let ops: Vec<Ops> = player.plot().kinds.iter().map(|kind| kind.ops.clone()).collect();
-        // What heals the faults that strike after an event.
+        // The operations that heal event-triggered faults.
         let mut heals_later: Vec<&str> = Vec::new();
         let played = Simulation::new(1).run_with(player.time_limit(limit), instant);
         let mut acts: Vec<Foreseen> = Vec::new();
@@ -93,7 +94,7 @@ impl Forecast {
         Forecast { acts, until_s: limit.as_secs_f64(), never }
     }
 
-    /// A few lines: what the phases are, how often each kind of fault strikes, and the first.
+    /// A short summary: the phases, the number of faults of each kind, and the time of the first fault.
     pub fn brief(&self) -> Vec<String> {
         const LOGGED: usize = 4;
         let log = || self.acts.iter().filter(|act| act.act == ActKind::Phase);
@@ -171,7 +172,7 @@ impl Foreseen {
     }
 }
 
-/// A line for each act, with its time.
+/// One line per operation, with its time.
 impl fmt::Display for Forecast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for act in &self.acts {

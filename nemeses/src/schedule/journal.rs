@@ -1,4 +1,4 @@
-//! A schedule that does again what a journal says.
+//! Builds a schedule that replays a fault journal.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,17 +15,18 @@ use crate::nemesis::Plan;
 use crate::runner::at_point::Hit;
 
 impl Schedule {
-    /// The schedule that does exactly what a journal says: at the same times the same faults, on the same nodes, with
-    /// the same arguments. Nothing is drawn, and nobody is asked who leads. A fault that was injected at a crash point
+    /// A schedule that replays a journal exactly: the same faults at the same times, on the same nodes, with the same
+    /// arguments. Nothing is drawn at random, and leaders are not looked up. A fault that was injected at a crash point
     /// waits for that point again.
     ///
     /// # Errors
-    /// If there is a kind of fault in it that none of these nemeses has, or that the cluster or the target cannot bear.
+    /// Fails if the journal has a kind of fault that none of the nemeses provides, or that the cluster or the target
+    /// does not support.
     pub fn of_journal(events: &[FaultEvent], setting: &Setting, known: &[Entry]) -> Result<Schedule> {
         Schedule::of_journal_and(events, None, setting, known)
     }
 
-    /// The same for a run that may have ended early: the schedule goes on with what that run had planned.
+    /// Like `of_journal`, for a run that may have ended early: continues with the faults that the run had planned.
     ///
     /// # Errors
     /// As for [`of_journal`](Schedule::of_journal).
@@ -86,10 +87,10 @@ impl Schedule {
 struct Again {
     faults: Vec<usize>,
     at_ns: u64,
-    /// When the first was in force, and the last.
+    /// The time at which the first fault was in force. `injected_ns` is that of the last.
     first_injected_ns: u64,
     injected_ns: u64,
-    /// When the healing of one of them began.
+    /// The earliest time at which the healing of one of the faults began.
     over_ns: Option<u64>,
     /// The crash point at which they were injected.
     hit: Option<Hit>,

@@ -10,35 +10,34 @@ use serde_json::Value;
 use super::trigger::{EVENT, Seen};
 use super::{Plot, Step};
 
-/// One line of acts within a phase. Nothing is drawn before it is needed, and all of it from randomness of its own, so
-/// that what it does is a function of the seed alone.
+/// One sequence of operations within a phase. Values are drawn lazily from the lane's own random stream, so they depend
+/// only on the seed.
 pub(super) enum Lane {
-    /// A fault that comes and goes.
+    /// A fault that is injected and healed repeatedly.
     Mix(Mix),
     /// A step.
     Step(Stepping),
 }
 
-/// What a lane does next.
+/// The next operation of a lane.
 #[derive(Debug, PartialEq)]
 pub(super) enum Act {
     /// Injects a fault with this value.
     Inject(usize, Value),
     /// Injects faults at the same moment.
     Together {
-        /// Those that they share, if they do: the values are then their settings.
+        /// The shared nodes, if any. In that case the values in `faults` are only the settings.
         nodes: Option<String>,
         faults: Vec<(usize, Value)>,
-        /// The event for which faults that share nodes have waited.
+        /// The event that triggered the faults, if they share nodes.
         after: Option<String>,
     },
-    /// These faults of its own end.
+    /// Heals these faults of the lane.
     Heal(Vec<usize>),
 }
 
-/// Injects and heals in turns, at intervals from half to one and a half times the mean, the first included. Each is
-/// counted from the completion of the act before: a fault always lasts for a while, and there is always a while
-/// without.
+/// Alternates between injecting and healing. Every interval, including the first, is 0.5 to 1.5 times the mean. It
+/// starts when the previous operation completes, so both the faults and the gaps between them always last a while.
 pub(super) struct Mix {
     fault: usize,
     interval_ns: u64,
@@ -48,18 +47,18 @@ pub(super) struct Mix {
 }
 
 pub(super) struct Stepping {
-    /// Its place in its phase.
+    /// The index of the step in its phase.
     step: usize,
     due_ns: u64,
-    /// When it was last due to strike.
+    /// The time at which the last injection was due.
     struck_ns: u64,
-    /// How often it has struck.
+    /// The number of injections so far.
     struck: u32,
-    /// What it has in force.
+    /// The step's faults that are in force.
     open: Vec<usize>,
-    /// From when on the event that it waits for makes it strike.
+    /// The time from which the awaited event triggers the step. `None` if the step is not waiting.
     waits_ns: Option<u64>,
-    /// The event for which it strikes.
+    /// The event that triggered the step.
     seen: Option<Arc<Seen>>,
     rng: ChaCha8Rng,
 }
@@ -71,7 +70,7 @@ impl Lane {
         Lane::Mix(Mix { fault, interval_ns, due_ns, healthy: true, rng })
     }
 
-    /// The lane of the step at this place.
+    /// The lane of the step with this index.
     pub(super) fn step(step: usize, it: &Step, rng: ChaCha8Rng) -> Lane {
         let at_ns = nanos(it.at);
         let waits_ns = it.when.map(|_| at_ns);
@@ -80,8 +79,8 @@ impl Lane {
         Lane::Step(Stepping { step, due_ns, struck_ns, struck: 0, open, waits_ns, seen: None, rng })
     }
 
-    /// When it acts next, from the beginning of its phase; `u64::MAX` is never, or not known before its last act is
-    /// completed.
+    /// The time of the next operation, from the start of the phase. `u64::MAX` means never, or unknown until the
+    /// previous operation completes.
     pub(super) fn due_ns(&self) -> u64 {
         match self {
             Lane::Mix(mix) => mix.due_ns,
@@ -89,7 +88,7 @@ impl Lane {
         }
     }
 
-    /// Takes note that its last act was completed: what it does next may be counted from then.
+    /// Records that the previous operation completed, which may determine the time of the next one.
     pub(super) fn completed(&mut self, now_ns: u64, steps: &[Step]) {
         match self {
             Lane::Mix(mix) => mix.due_ns = now_ns.saturating_add(pause(mix.interval_ns, &mut mix.rng)),
@@ -97,7 +96,7 @@ impl Lane {
         }
     }
 
-    /// What it does when it is due.
+    /// Returns the operation that is due, and advances the lane.
     pub(super) fn act(&mut self, plot: &Plot, steps: &[Step]) -> Act {
         match self {
             Lane::Mix(mix) => mix.act(plot),
@@ -111,7 +110,7 @@ impl Mix {
         self.fault
     }
 
-    /// The mean.
+    /// The mean interval.
     pub(super) fn interval(&self) -> Duration {
         Duration::from_nanos(self.interval_ns)
     }
@@ -128,7 +127,7 @@ impl Mix {
 }
 
 impl Stepping {
-    /// Its step's place in its phase.
+    /// The index of the step in its phase.
     pub(super) fn place(&self) -> usize {
         self.step
     }
@@ -150,7 +149,7 @@ impl Stepping {
         Act::Heal(std::mem::take(&mut self.open))
     }
 
-    /// Whether it strikes for this event, in a phase that began then.
+    /// Offers an event to the step, in a phase that began at `begun_ns`. Returns whether the event triggers it.
     pub(super) fn heeds(&mut self, seen: Arc<Seen>, begun_ns: u64) -> bool {
         let Some(at_ns) = seen.time_ns.checked_sub(begun_ns) else { return false };
         if self.waits_ns.is_none_or(|from_ns| at_ns < from_ns) {

@@ -1,4 +1,4 @@
-//! The clients under which a pattern of faults shows most.
+//! The client load under which a fault pattern is most likely to reveal bugs.
 
 /// The usual consequence of a bug that a pattern of faults brings out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,15 +10,15 @@ pub enum Symptom {
     LostWrite,
 }
 
-/// A way of clients to load a cluster.
+/// A pattern of client load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
     /// Few clients, few operations.
     Light,
-    /// Operations follow each other closely, so that a window of milliseconds is met.
+    /// Operations in quick succession, to hit windows that last only milliseconds.
     Busy,
-    /// Many clients, so that many operations are in flight when a fault strikes, and many keys are in use.
+    /// Many clients, so that many operations are in flight when a fault is injected, and many keys are in use.
     Crowd,
-    /// Many clients that time out soon and stay at their node: a leader that is cut off collects writes.
+    /// Many clients with short time-outs that stay on their node, so that an isolated leader accumulates writes.
     Impatient,
 }

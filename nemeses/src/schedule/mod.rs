@@ -1,7 +1,7 @@
-//! Schedules: when which fault strikes, as a function of the seed alone.
+//! Schedules: which fault is injected when, as a function of the seed alone.
 //!
-//! A schedule is a list of [`Phase`]s. A `-n` list is one of a single phase without end in which each fault comes and
-//! goes at random intervals; a file ([`Schedule::of_file`]) can say everything.
+//! A schedule is a list of [`Phase`]s. A `-n` list becomes a single endless phase in which each fault is injected and
+//! healed at random intervals. A file ([`Schedule::of_file`]) can express any schedule.
 
 mod builder;
 mod drawn;
@@ -43,25 +43,25 @@ use crate::entry::{self, Entry, Setting};
 use crate::kinds::maintenance;
 use crate::nemesis::{Nemesis, Ops, Scene};
 
-/// When which fault strikes, and what carries it out.
+/// The timing of faults, and the nemeses that inject them.
 pub struct Schedule {
-    /// That of each fault, made for what the fault asks: each tells whether it can act, and of a kind the first acts.
+    /// One nemesis per fault, built for that fault's parameter. Each is probed, but only the first of a kind injects.
     nemeses: Vec<Box<dyn Nemesis>>,
     plot: Arc<Plot>,
     /// Whether crash points are recorded even if no step waits for one.
     points: bool,
 }
 
-/// What a schedule says, without what acts.
+/// The contents of a schedule, without the nemeses.
 struct Plot {
     /// The kinds of fault, in the order in which they are healed.
     kinds: Vec<Kind>,
     /// The faults that phases name.
     faults: Vec<Fault>,
     phases: Vec<Phase>,
-    /// How often the phases are gone through; `None` is without end.
+    /// How many times the phases are run; `None` means forever.
     rounds: Option<u32>,
-    /// Whether faults that cannot be made here are left out, rather than an error.
+    /// Whether unavailable faults are skipped instead of causing an error.
     skips: bool,
     /// The events for which steps wait.
     triggers: Triggers,
@@ -71,20 +71,20 @@ struct Plot {
 struct Kind {
     name: String,
     ops: Ops,
-    /// What must be prepared on the nodes before the target starts.
+    /// The node faults that must be prepared before the target starts.
     prepare: BTreeSet<&'static str>,
 }
 
-/// A stretch of a schedule. Whatever it broke is healed at its end.
+/// A section of a schedule. All its faults are healed when it ends.
 #[derive(Default)]
 struct Phase {
     name: Option<String>,
-    /// The name that stands for the node that leads when it begins.
+    /// The node name that is an alias for whichever node is leader when the phase begins.
     leader: Option<String>,
     length: Length,
-    /// Faults that come and go, each at intervals of its own.
+    /// Faults that are injected and healed repeatedly, each at its own intervals.
     mix: Vec<usize>,
-    /// Some faults of a list do, which the seed chooses.
+    /// A list of faults from which the seed picks some to run like those in `mix`.
     swarm: Option<Swarm>,
     steps: Vec<Step>,
 }
@@ -96,8 +96,8 @@ enum Length {
     #[default]
     Endless,
     For(Duration),
-    /// Until every node answers again, or this long. With `settled`, also until the cluster has settled and has taken
-    /// a write.
+    /// Until every node answers again, for at most `within`. With `settled`, also until the cluster has settled and
+    /// accepted a write.
     Recovered {
         within: Duration,
         settled: bool,
@@ -106,22 +106,22 @@ enum Length {
 
 /// Faults at given times.
 struct Step {
-    /// From the beginning of its phase; if it waits for an event, that counts from then on.
+    /// The offset from the start of the phase. If the step waits for an event, only events from then on count.
     at: Duration,
-    /// How long they last once they are injected; `None` is to the end of the phase.
+    /// How long the faults last after injection; `None` means until the phase ends.
     lasts: Option<Duration>,
-    /// How long it takes at least to inject them: as long as in the run that is replayed.
+    /// The minimum duration of the injection. In a replay, this is how long it took in the original run.
     took: Duration,
-    /// From one time to the next, or the least if it waits for an event; `None` is once.
+    /// The repeat interval, which is a minimum if the step waits for an event; `None` means no repetition.
     every: Option<Duration>,
-    /// At most so often.
+    /// The maximum number of injections.
     times: Option<u32>,
     faults: Vec<usize>,
-    /// How many of them strike each time.
+    /// How many of the faults are injected each time.
     pick: usize,
-    /// The choice of nodes that they share.
+    /// The choice of nodes that the faults share.
     nodes: Option<String>,
-    /// The place of the event that it waits for, if it does.
+    /// The index of the event that the step waits for, if any.
     when: Option<usize>,
     /// How long the call of its crash point stays held after the faults are in force.
     hold: Duration,
@@ -138,21 +138,21 @@ impl Step {
 
 /// A schedule as a run uses it. Both generators use the nemesis thread alone.
 pub struct Composition {
-    /// What acts: for [`Chaos`](crate::Chaos).
+    /// The nemeses, for [`Chaos`](crate::Chaos).
     pub nemeses: Vec<Box<dyn Nemesis>>,
-    /// What the schedule does, in the main phase.
+    /// Generates the schedule's operations in the main phase.
     pub generator: Box<dyn Generator>,
     /// Heals one kind after the other, before the final phase.
     pub final_generator: Box<dyn Generator>,
 }
 
 impl Schedule {
-    /// The schedule of a list such as `partition:halves,kill,pause:one`, of these nemeses: those of
-    /// [`registry::ALL`](crate::registry::ALL) and perhaps some of one's own. Each injects and heals in turns for ever,
-    /// at random intervals. `none` is no fault at all, and `swarm` some of all that there are, which the seed chooses.
+    /// Parses a list such as `partition:halves,kill,pause:one`. `known` holds the nemeses of
+    /// [`registry::ALL`](crate::registry::ALL) and any custom ones. Each fault is injected and healed indefinitely, at
+    /// random intervals. `none` means no fault, and `swarm` a subset of all faults that the seed chooses.
     ///
     /// # Errors
-    /// If a name or a parameter is unknown (says which there are), or the cluster is too small for it.
+    /// Fails if a name or a parameter is unknown (the error lists the valid ones), or if the cluster is too small.
     pub fn of_list(text: &str, setting: &Setting, known: &[Entry]) -> Result<Schedule> {
         let mut builder = Builder::new(setting, known);
         if text == "swarm" {
@@ -223,11 +223,12 @@ impl Schedule {
         self.points || self.plot.triggers.needs_points()
     }
 
-    /// Tries whether each fault of a run with this seed can be made here at all. One that only swarms name is left out
-    /// where it cannot, unless nothing else is left: it returns why, one sentence for each.
+    /// Checks that each fault of a run with this seed is available here. An unavailable fault is left out if only
+    /// swarms name it or the schedule allows skipping, unless it is the last fault. Returns one sentence per fault that
+    /// was left out.
     ///
     /// # Errors
-    /// [`Unavailable`] with the first that cannot.
+    /// [`Unavailable`] for the first unavailable fault that cannot be left out.
     pub async fn probe(&mut self, seed: u64, on: &Scene<'_>) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
         let mut can: BTreeSet<String> = BTreeSet::new();
@@ -241,7 +242,7 @@ impl Schedule {
                 continue;
             };
             let error = error.context(format!("the nemesis {text} cannot act here"));
-            // While somebody plays it, nothing can be left out.
+            // The plot cannot be changed while a player shares it.
             let plot = Arc::get_mut(&mut self.plot).filter(|plot| !plot.is_named(fault));
             match plot {
                 Some(plot) if error.is::<Unavailable>() && plot.used_faults(seed).len() > 1 => {
@@ -255,12 +256,12 @@ impl Schedule {
         Ok(left_out)
     }
 
-    /// The events that its steps wait for: a run with some needs somebody to report them.
+    /// The events that the steps wait for. If there are any, the run must detect and report them.
     pub fn triggers(&self) -> Triggers {
         self.plot.triggers.clone()
     }
 
-    /// How long it lasts, where that is known beforehand.
+    /// The length of the schedule, if it is known in advance.
     pub fn length(&self) -> Option<Duration> {
         let mut round = Duration::ZERO;
         for phase in &self.plot.phases {
@@ -270,20 +271,20 @@ impl Schedule {
         Some(round.saturating_mul(self.plot.rounds?))
     }
 
-    /// What it does in a run with this seed that lasts so long.
+    /// Predicts the operations of a run with this seed and time limit.
     pub fn forecast(&self, seed: u64, limit: Duration) -> Forecast {
         let never = self.plot.never(seed, limit);
         Forecast::of(Player::foreseeing(self.plot.clone(), seed), limit, never)
     }
 
-    /// What a run with this seed needs.
+    /// Builds the nemeses and the generators for a run with this seed.
     pub fn compose(self, seed: u64) -> Composition {
         let used = self.plot.used(seed);
         let heal: Vec<Op> =
             used.iter().map(|&kind| Op::new(self.plot.kinds[kind].ops.heal.clone())).collect();
         let mut nemeses: BTreeMap<usize, Box<dyn Nemesis>> = BTreeMap::new();
         let faults = self.plot.used_faults(seed);
-        // One that was asked: what it learnt then it goes by.
+        // Use a nemesis that was probed, because it relies on what the probe found.
         for (fault, nemesis) in self.nemeses.into_iter().enumerate().filter(|(at, _)| faults.contains(at)) {
             nemeses.entry(self.plot.faults[fault].kind).or_insert(nemesis);
         }
@@ -296,7 +297,7 @@ impl Schedule {
 }
 
 impl Plot {
-    /// Whether a fault is asked for: it is in more than swarms, and nothing may be left out.
+    /// Whether a fault is required: it appears outside of swarms, and the schedule does not skip unavailable faults.
     fn is_named(&self, fault: usize) -> bool {
         if self.skips {
             return false;
@@ -320,12 +321,12 @@ impl Plot {
         }
     }
 
-    /// The kinds of fault that may strike in a run with this seed, in the order in which they are healed.
+    /// The kinds of fault that a run with this seed may inject, in the order in which they are healed.
     fn used(&self, seed: u64) -> BTreeSet<usize> {
         self.used_faults(seed).into_iter().map(|fault| self.faults[fault].kind).collect()
     }
 
-    /// The faults that may strike in a run with this seed.
+    /// The faults that a run with this seed may inject.
     fn used_faults(&self, seed: u64) -> BTreeSet<usize> {
         let mut faults: BTreeSet<usize> = BTreeSet::new();
         for phase in &self.phases {

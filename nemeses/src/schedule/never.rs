@@ -1,4 +1,4 @@
-//! What a schedule says and a run is too short for.
+//! Finds the parts of a schedule that a run is too short for.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,15 +7,15 @@ use std::time::Duration;
 use super::lane::Lane;
 use super::{Length, Plot, Step};
 
-/// Something that a schedule says and that never comes.
+/// A part of a schedule that never happens.
 struct Missed {
     what: String,
-    /// When it would have come.
+    /// The time at which it would have happened.
     at: Duration,
     over: Over,
 }
 
-/// What is over by then, and when.
+/// Whether the run or the phase ends first, and when.
 #[derive(Clone, Copy)]
 enum Over {
     Run(Duration),
@@ -24,7 +24,7 @@ enum Over {
 
 impl fmt::Display for Missed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Draws are finer than anybody wants to know.
+        // Round to milliseconds: drawn times are more precise than is useful to show.
         let at = humantime::format_duration(Duration::from_millis(self.at.as_millis() as u64));
         write!(f, "{} at {at}: ", self.what)?;
         match self.over {
@@ -34,23 +34,23 @@ impl fmt::Display for Missed {
     }
 }
 
-/// The faults that come and go, by phase and fault: why each has not struck yet, or nothing if it has.
+/// The recurring faults, by phase and fault index: why each has not been injected yet, or `None` if it has.
 type Mixed = BTreeMap<(usize, usize), Option<Missed>>;
 
 /// A phase that begins in a run.
 struct Begun {
     round: u32,
-    /// Its place.
+    /// The index of the phase.
     phase: usize,
     at: Duration,
-    /// When it is over, and what is over then.
+    /// The end time. `over` says whether the phase or the run ends then.
     end: Duration,
     over: Over,
 }
 
 impl Plot {
-    /// What a run with this seed, or a phase, is too short for, a sentence each: phases, steps, and faults that come
-    /// and go and never come. Waits for recovery are taken to be over at once.
+    /// Describes, in one sentence each, the phases, steps and recurring faults that never happen because a run with
+    /// this seed, or a phase, is too short. Assumes that waits for recovery take no time.
     pub(super) fn never(&self, seed: u64, limit: Duration) -> Vec<String> {
         let mut never = Vec::new();
         let mut mixed = Mixed::new();
@@ -77,7 +77,7 @@ impl Plot {
                 begin = end;
             }
             if round > 0 {
-                // What a phase is too short for was told in the first.
+                // Steps that a phase is too short for were already reported for the first round.
                 missed.retain(|missed| matches!(missed.over, Over::Run(_)) && self.rounds.is_some());
                 missed.iter_mut().for_each(|missed| missed.what += &format!(" in round {}", round + 1));
             }
@@ -90,7 +90,7 @@ impl Plot {
         never.iter().map(Missed::to_string).collect()
     }
 
-    /// The first time of a step that does not come in this phase, of those that it is sure to have.
+    /// The first of a step's certain injections that does not fit into this phase.
     fn misses(&self, step: &Step, begun: &Begun) -> Option<Missed> {
         let faults: Vec<&str> = step.faults.iter().map(|&fault| self.faults[fault].text.as_str()).collect();
         let what = faults.join(", ");
@@ -105,7 +105,7 @@ impl Plot {
         (come < times).then(|| Missed { what: format!("{what} ({} of {times})", come + 1), at, over })
     }
 
-    /// Notes which of the faults that come and go strike in this phase.
+    /// Records which of the recurring faults are injected in this phase.
     fn mix(&self, seed: u64, begun: &Begun, mixed: &mut Mixed) {
         let Begun { round, phase, .. } = *begun;
         let swarm = self.phases[phase].swarm.as_ref();
@@ -129,7 +129,7 @@ impl Plot {
 }
 
 impl Length {
-    /// As far as it is known beforehand.
+    /// The length, as far as it is known in advance.
     fn known(self) -> Duration {
         match self {
             Length::Endless => Duration::MAX,

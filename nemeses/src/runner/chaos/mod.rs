@@ -1,4 +1,4 @@
-//! What carries out a run's nemesis operations, and heals whatever they did.
+//! Executes the nemesis operations of a run, and heals the faults that they inject.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,13 +29,13 @@ use crate::nemesis::{Nemesis, Ops, PAUSED, Plan, Scene};
 use crate::nodes::{CHOICES, known, with_remark};
 use crate::streams::stream;
 
-/// How long a step of a nemesis may take on a few nodes: longer than an agent takes to give up on a call.
+/// The time-out of a nemesis step in a small cluster. It is longer than the time-out of a call to an agent.
 const STEP_MAX: Duration = Duration::from_secs(30);
 
 /// The nemeses of a run, with their journal. Clones share them.
 ///
-/// Before anything is touched an `Intent` is in the journal; what then happened follows it. Dropping a call, or a panic
-/// inside a nemesis, leaves the intent open, and [`heal_all`](Chaos::heal_all) heals it like any other.
+/// An `Intent` is journaled before anything is changed, and the outcome follows it. If a call is cancelled or a nemesis
+/// panics, the intent stays open, and [`heal_all`](Chaos::heal_all) heals it like any other.
 #[derive(Clone)]
 pub struct Chaos(Arc<Mutex<State>>);
 
@@ -54,40 +54,40 @@ struct State {
     hide: fn(String) -> String,
 }
 
-/// A nemesis, its randomness, and what it did that is not healed yet.
+/// A nemesis, its random number generator, and its unhealed faults.
 struct Driver {
     nemesis: Box<dyn Nemesis>,
     ops: Ops,
     rng: ChaCha8Rng,
     open: Vec<Open>,
-    /// What its machine lacks, if that was the end of its first injection.
+    /// The missing machine feature, if an injection failed for that reason.
     lacks: Option<Unavailable>,
     injected: bool,
 }
 
-/// An injection that is in the journal and may begin.
+/// An injection that has been journaled and is ready to begin.
 struct Strike {
-    /// The place of its driver.
+    /// The index of its driver.
     at: usize,
     plan: Plan,
     intent: FaultEvent,
-    /// The nodes that did not answer clients before it.
+    /// The nodes that did not answer clients before the injection.
     down: Map<String, Value>,
 }
 
 struct Open {
     intent: FaultEvent,
-    /// Why it could not be injected.
+    /// The error, if the injection failed.
     failed: Option<String>,
-    /// The nodes that did not answer clients before it.
+    /// The nodes that did not answer clients before the injection.
     down: Map<String, Value>,
 }
 
 impl Chaos {
-    /// Nemeses for a run with this seed. Each has randomness of its own.
+    /// Sets up the nemeses for a run with this seed. Each gets an independent random stream.
     ///
     /// # Errors
-    /// If two nemeses have the same name, or answer the same operation.
+    /// Fails if two nemeses have the same name or handle the same operation.
     pub fn new(
         nemeses: Vec<Box<dyn Nemesis>>,
         journal: Journal,
@@ -131,7 +131,7 @@ impl Chaos {
         self.0.lock().await.hide = hide;
     }
 
-    /// Carries out an operation. The completion is always `info`: what happened is in its value, or in its error.
+    /// Executes an operation. The completion is always `info`, with the outcome in its value or its error.
     pub async fn perform(&self, op: &Op) -> Completion {
         let mut state = self.0.lock().await;
         let paused = state.paused(None);
@@ -145,8 +145,8 @@ impl Chaos {
         Completion { kind: Type::Info, value, error }
     }
 
-    /// Heals what is in force, kind by kind, whatever failed before; tells each kind's receipt or error. Idempotent:
-    /// what is healed is not healed again, and what could not be is tried again.
+    /// Heals all active faults, kind by kind, continuing after errors. Returns each kind's receipt or error.
+    /// Idempotent: healed faults are skipped, and failed healings are retried.
     pub async fn heal_all(&self) -> Vec<(String, Result<Receipt>)> {
         let mut state = self.0.lock().await;
         let mut healed = Vec::new();
@@ -159,20 +159,20 @@ impl Chaos {
         healed
     }
 
-    /// The intents of what is in force, or may be.
+    /// The intents of the faults that are, or may be, in force.
     pub async fn in_force(&self) -> Vec<FaultEvent> {
         let state = self.0.lock().await;
         state.drivers.iter().flat_map(|driver| &driver.open).map(|open| open.intent.clone()).collect()
     }
 
-    /// The nemeses that never acted because their machine lacks something, and what that is.
+    /// The nemeses that never injected a fault because a machine lacks a feature, each with the missing feature.
     pub async fn lacking(&self) -> Vec<(String, Unavailable)> {
         let state = self.0.lock().await;
         let lacks = |driver: &Driver| Some((driver.nemesis.fault().to_owned(), driver.lacks.clone()?));
         state.drivers.iter().filter(|driver| !driver.injected).filter_map(lacks).collect()
     }
 
-    /// How many faults bit so far.
+    /// Counts the faults that have taken effect so far.
     pub async fn summary(&self) -> FaultSummary {
         FaultSummary::of(&faults(self.0.lock().await.journal.events(), 0))
     }
@@ -183,7 +183,7 @@ impl Chaos {
     }
 }
 
-/// So that the controller's nemesis worker can drive it like any client.
+/// Lets the controller's nemesis worker drive the nemeses like any other client.
 #[async_trait]
 impl Client for Chaos {
     async fn open(&self, _node: &Node) -> Result<Box<dyn Client>> {
@@ -264,7 +264,7 @@ impl State {
         self.strike(&[strike]).await.pop().expect("as many as strikes")
     }
 
-    /// Plans an injection and writes it down.
+    /// Plans an injection and journals its intent.
     async fn prepare(&mut self, at: usize, value: &Value) -> Result<Strike> {
         if !self.drivers[at].nemesis.stacks() && !self.drivers[at].open.is_empty() {
             self.heal(at).await.context("healing what was in force")?;
@@ -281,16 +281,16 @@ impl State {
         if let Some(After { after, .. }) = &event {
             plan.what = with_remark(plan.what, Some(&format!("after {after}")));
         }
-        // So that a broken nemesis is not blamed on the target, nor the other way round.
-        // A node with a held call may not answer, and waiting for the probe would lengthen the hold.
+        // Record the nodes that are already down, to tell a broken nemesis from a broken target. Skip this at a crash
+        // point: a node with a held call may not answer, and waiting for the probe would lengthen the hold.
         let down = if self.hit.is_some() { Map::new() } else { on.down(&paused).await };
         let intent = self.journal.intent(driver.nemesis.fault(), &plan)?;
         driver.open.push(Open { intent: intent.clone(), failed: None, down: down.clone() });
         Ok(Strike { at, plan, intent, down })
     }
 
-    /// Injects what was prepared, all at the same moment: some faults take seconds, and what comes after that meets
-    /// another cluster. Each is of a kind of its own. Tells how each went, in their order.
+    /// Injects the prepared faults concurrently, because some take seconds and the cluster's state would change in
+    /// between. Each must be of a different kind. Returns the outcomes in the order of `strikes`.
     async fn strike(&mut self, strikes: &[Strike]) -> Vec<Result<Value>> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
         let mut under_way: FuturesUnordered<_> =
@@ -331,7 +331,7 @@ impl State {
         told
     }
 
-    /// Heals an injection that failed, and tells why it did: it may have come half-way.
+    /// Heals a failed injection, which may have been partly applied, and returns its error.
     async fn undo(&mut self, at: usize, error: anyhow::Error) -> anyhow::Error {
         let driver = &mut self.drivers[at];
         driver.lacks = driver.lacks.take().or_else(|| error.downcast_ref::<Unavailable>().cloned());
@@ -342,8 +342,8 @@ impl State {
         }
     }
 
-    /// Injects several faults at the same moment, on the same nodes if it names some; those of one kind one after the
-    /// other. One that cannot be injected does not keep the others from it.
+    /// Injects several faults at once, on shared nodes if the value names any. Faults of the same kind are injected in
+    /// sequence. A fault that fails does not prevent the others.
     async fn together(&mut self, value: &Value) -> Result<Value> {
         let Together { nodes, faults, after } = Together::deserialize(value).context("faults together")?;
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
@@ -395,7 +395,7 @@ impl State {
         })
     }
 
-    /// Heals all of one kind, and closes what was open. What could not be healed stays open.
+    /// Heals all faults of one kind and closes their intents. If healing fails, the intents stay open.
     async fn heal(&mut self, at: usize) -> Result<Receipt> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
         let paused = self.paused(Some(at));
@@ -423,7 +423,7 @@ impl State {
     }
 }
 
-/// The value of an injection that does exactly what was planned before.
+/// The value of an injection that repeats an earlier plan exactly.
 pub(crate) fn do_again(plan: &Plan) -> Value {
     #[derive(Serialize)]
     struct Again<'a> {
@@ -432,7 +432,7 @@ pub(crate) fn do_again(plan: &Plan) -> Value {
     json!(Again { again: plan })
 }
 
-/// The plan that is to be carried out again, if its nodes are there.
+/// Parses a plan that is to be repeated, and checks that its nodes exist.
 fn again(plan: &Value, on: &Scene<'_>) -> Result<Plan> {
     let plan = Plan::deserialize(plan).context("a fault to be done again")?;
     known(&plan.nodes, &on.cluster.names())?;
@@ -443,7 +443,7 @@ fn failed(kind: &str, error: &anyhow::Error) -> Value {
     json!({"kind": kind, "error": format!("{error:#}")})
 }
 
-/// What went wrong with some of several faults.
+/// The joined errors of the faults that failed in a `together` operation.
 fn failures(value: &Value) -> Option<String> {
     let failed = value["faults"].as_array()?.iter().filter_map(|fault| fault["error"].as_str());
     let failed: Vec<&str> = failed.collect();
