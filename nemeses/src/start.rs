@@ -1,4 +1,4 @@
-//! Starting the target again where a fault ended it.
+//! Restarts the target after a fault has stopped it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use crate::recovery::await_ready;
 /// How long a node may take to answer after it was started. Other nemeses wait meanwhile.
 const ANSWERS: Duration = Duration::from_secs(5);
 
-/// Keeps the target down on these nodes as long as a fault lasts, whether or not it runs there now, and remembers them.
+/// Keeps the target down on these nodes while a fault lasts, whether or not it is running now. Adds them to `held`.
 pub(crate) fn hold_down(fault: &str, names: &[String], held: &mut BTreeSet<String>, on: &Scene<'_>) {
     names.iter().filter_map(|name| on.cluster.node(name)).for_each(|node| node.hold_down(fault));
     held.extend(names.iter().cloned());
 }
 
-/// Ends what a fault did to nodes that it held down or ended, and forgets them: the target runs there again, unless
+/// Releases a fault's hold on the `touched` nodes and clears the set. Restarts the target on each of them, unless
 /// another fault holds it down.
 pub(crate) async fn start_again(
     fault: &str,
@@ -52,7 +52,7 @@ pub(crate) async fn start_again(
                 continue;
             }
         };
-        // Whatever becomes of the new processes, the fault had its effect.
+        // Confirmed regardless of what happens to the new processes: the fault had its effect.
         receipts.push((node.name().to_owned(), Receipt::confirmed(evidence)));
     }
     if let Some(error) = failed {
@@ -67,7 +67,7 @@ pub(crate) async fn start_again(
     Ok(Receipt { evidence, ..receipt })
 }
 
-/// Starts the target on those of these nodes where it has ended by itself and nothing holds it down, and tells which.
+/// Restarts the target on the nodes where it has exited and no fault holds it down. Returns those nodes.
 pub(crate) async fn start_ended(names: &[String], on: &Scene<'_>) -> Result<Vec<String>> {
     let mut started = Vec::new();
     for (name, outcome) in names.iter().zip(bring_up_all(&handles(names.iter(), on)?, on).await) {
@@ -99,12 +99,12 @@ async fn bring_up_all(nodes: &[&NodeHandle], on: &Scene<'_>) -> Vec<Result<Broug
     outcomes
 }
 
-/// What healing says of a node that other faults keep down.
+/// The evidence for a node that other faults keep down.
 pub(crate) fn held_down_by(faults: &[String]) -> String {
     format!("held down by {}", faults.join(", "))
 }
 
-/// Waits until a node answers, within a bound.
+/// Waits, with a time-out, until a node answers. Returns a description, and the time taken if it answered.
 pub(crate) async fn answers(node: &NodeHandle, on: Scene<'_>) -> (String, Option<Duration>) {
     let began = Instant::now();
     let limit = on.scaled(ANSWERS);

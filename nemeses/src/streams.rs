@@ -1,9 +1,9 @@
-//! Randomness by name: what one part draws does not depend on which other parts there are.
+//! Named random streams, so that one component's draws do not depend on which other components exist.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 
-/// The randomness of the part with this name in a run with this seed.
+/// The random stream with this name in a run with this seed.
 pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     // Stream 0 is the controller's.
@@ -11,7 +11,7 @@ pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
     rng
 }
 
-/// The seed of a node, for a fault that has one seed: nodes shall not all fail in the same way.
+/// Derives a node's seed from a fault's seed, so that nodes do not all fail in the same way.
 pub(crate) fn seed_of(node: &str, seed: u64) -> u64 {
     seed ^ hash(node)
 }

@@ -1,4 +1,4 @@
-//! Sets of nodes in words.
+//! Formats sets of nodes.
 
 use squall_history::node_names;
 

@@ -1,4 +1,4 @@
-//! An ordeal, a few faults in an order, as the text of a schedule. Times and faults vary with the seed.
+//! Renders a scenario (an ordered pattern of faults) as schedule text. Times and faults vary with the seed.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -11,53 +11,53 @@ use super::load::{Load, Symptom};
 use crate::entry::Setting;
 use crate::nodes::names;
 
-/// A time between so many mean intervals.
+/// A range of times, in multiples of the mean interval.
 pub(super) type Span = (f64, f64);
 
-/// Longest wait for recovery after a round, in mean intervals. The next round would free a node that is stuck, and hide
-/// that.
+/// The longest wait for recovery after a round, in mean intervals. Without the wait, the next round could free a stuck
+/// node and hide the bug.
 const RECOVERY: f64 = 5.0;
 
-/// The time that a round leaves for an event that it waits for, in mean intervals.
+/// The time that a round allows for an awaited event, in mean intervals.
 const EVENT: f64 = 0.7;
 
-/// Faults in an order.
+/// A scenario: an ordered pattern of faults.
 pub(super) struct Ordeal {
     /// The name of its phase in the history and the report.
     pub(super) name: &'static str,
-    /// The smallest cluster for it.
+    /// The minimum number of nodes.
     pub(super) nodes: usize,
     pub(super) load: Load,
     pub(super) symptom: Option<Symptom>,
     pub(super) beats: &'static [Beat],
 }
 
-/// A fault of an ordeal.
+/// One fault of a scenario.
 pub(super) struct Beat {
     pub(super) from: From,
-    /// To the end of the round if it does not say.
+    /// The duration of the fault; `None` means until the round ends.
     pub(super) lasts: Option<Span>,
-    /// One of these strikes; several with ` & ` between them at the same moment. `n1` is the leader at the beginning of
-    /// the round, `rest` all other nodes.
+    /// Alternatives, of which one is injected. Faults joined by ` & ` are injected together. `n1` is the leader at the
+    /// start of the round, and `rest` means all other nodes.
     pub(super) faults: &'static [&'static str],
-    /// How soon it comes again within the round.
+    /// The repeat interval within the round, if the fault repeats.
     pub(super) again: Option<Span>,
 }
 
-/// When a fault strikes.
+/// When a fault is injected.
 pub(super) enum From {
-    /// So long after the one before it was injected.
+    /// This long after the previous fault was injected.
     Begin(Span),
-    /// So long after that one is over, or before.
+    /// This long after the previous fault ends; a negative time means before it ends.
     End(Span),
-    /// As soon as there is another leader.
+    /// As soon as a new leader is elected.
     Elected,
-    /// As soon as a node logs a rare event, from the end of the fault before it on.
+    /// As soon as a node logs a rare event, once the previous fault has ended.
     Logged,
 }
 
 impl Ordeal {
-    /// Its phases; `None` if the target or the cluster does not suit it.
+    /// The scenario's phases as schedule text. `None` if the scenario does not suit the target or the cluster.
     pub(super) fn phases(
         &self,
         setting: &Setting,
@@ -121,7 +121,7 @@ impl Ordeal {
 }
 
 impl Beat {
-    /// Its choices that suit, each a list of faults.
+    /// The alternatives that suit the setting, each a list of faults.
     fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<String>> {
         let rest = &names(setting.nodes)[1..];
         let named = |fault: &str| {
@@ -142,7 +142,8 @@ fn stretched(fault: &str, factor: f64) -> String {
     delayed().unwrap_or_else(|| fault.to_owned())
 }
 
-/// So many mean intervals in milliseconds. Intervals count as 100 ms at least, so that different times stay different.
+/// `factor` mean intervals in milliseconds. An interval counts as at least 100 ms, so that distinct times stay
+/// distinct.
 pub(super) fn millis(interval: Duration, factor: f64) -> u64 {
     (interval.as_secs_f64().max(0.1) * 1000.0 * factor).ceil().max(1.0) as u64
 }

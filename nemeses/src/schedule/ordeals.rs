@@ -1,8 +1,8 @@
-//! Orders of faults that replicated systems are known to stumble over.
+//! Scenarios: sequences of faults that are known to trip up replicated systems.
 //!
-//! Random faults seldom meet like that. Each ordeal is about one promise that a protocol must keep across a change: a
-//! node that was replaced, restarted, removed or late must not go on as if nothing had happened. Times are in mean
-//! intervals, of which an election is expected to take less than one.
+//! Random faults seldom line up like this. Each scenario tests one guarantee that a protocol must keep across a change:
+//! a node that was replaced, restarted, removed or delayed must not carry on as if nothing had happened. Times are in
+//! mean intervals, and an election is expected to take less than one.
 
 use super::load::Load::{Busy, Crowd, Impatient, Light};
 use super::load::Symptom::{LostWrite, StaleRead};
@@ -23,7 +23,7 @@ const fn lasting(from: From, faults: &'static [&'static str]) -> Beat {
     Beat { from, lasts: None, faults, again: None }
 }
 
-/// A short fault that comes again and again.
+/// A short fault that repeats.
 const fn repeated(again: Span, faults: &'static [&'static str]) -> Beat {
     Beat { from: Begin(again), lasts: Some(BRIEF), faults, again: Some(again) }
 }
@@ -37,7 +37,7 @@ const FAILOVER: Span = (0.9, 1.3);
 /// Answers reach the leader late.
 const LATE_ANSWERS: &[&str] = &["packets:delay=150ms@rest>n1", "packets:delay=250ms@rest>n1"];
 
-/// The ordeals of `-n swarm`. A seed names one by its place, so new ones go into [`FOR_HUNTS`].
+/// The scenarios of `-n swarm`. A seed selects one by index, so new ones must go into [`FOR_HUNTS`].
 pub(super) const ORDEALS: &[Ordeal] = &[
     ordeal(
         "a deposed leader returns with writes of its own",
@@ -63,7 +63,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(Elected, (1.2, 1.6), &["kill@event", "pause@event"]),
         ],
     ),
-    // Its last writes are in all logs, and are sent again to the next leader.
+    // The leader's last writes are in all logs, and clients retry them at the next leader.
     ordeal(
         "the leader is heard and hears nothing, then all restart",
         Crowd,
@@ -173,7 +173,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(SOON, (0.5, 0.8), &["leader:transfer@n2"]),
         ],
     ),
-    // Its term is ahead of the leader's when it returns.
+    // The candidate's term is ahead of the leader's when it returns.
     ordeal(
         "a candidate is not heard, and restarts",
         Light,
@@ -232,9 +232,9 @@ pub(super) const ORDEALS: &[Ordeal] = &[
     },
 ];
 
-/// Further ordeals, which only a hunt draws.
+/// Further scenarios, which only a hunt uses.
 pub(super) const FOR_HUNTS: &[Ordeal] = &[
-    // Answers that are still under way let it commit what only one follower has.
+    // Acknowledgements still in flight could let the leader commit an entry that only one follower has.
     ordeal(
         "the links of the leader fail one after the other",
         Busy,
@@ -245,7 +245,7 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
             beat(Begin((0.04, 0.1)), FAILOVER, &["partition:{n1>n2,n3}"]),
         ],
     ),
-    // Its election timer runs already when those of the others begin.
+    // The follower's election timer is already running when the timers of the others start.
     ordeal(
         "a follower that has missed writes returns as the others restart",
         Busy,
@@ -258,7 +258,7 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
         None,
         &[beat(SOON, (0.8, 1.1), &["kill:n3"]), beat(Logged, BRIEF, &["kill@event"])],
     ),
-    // Answers to what it has missed arrive when the leader has gone on.
+    // The follower's delayed replies arrive after the leader has moved on.
     ordeal(
         "a slow link to a follower breaks again and again",
         Busy,
@@ -274,21 +274,21 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
         Some(LostWrite),
         &[beat(SOON, FAILOVER, &["partition:n1"]), beat(End((0.8, 1.2)), BRIEF, &["kill:n1", "kill:all"])],
     ),
-    // Its followers repeat their requests to a node that no longer leads.
+    // The followers repeat their requests to a node that is no longer leader.
     ordeal(
         "the leader restarts with writes under way",
         Busy,
         Some(LostWrite),
         &[lasting(NOW, LATE_ANSWERS), beat(Begin((0.5, 0.7)), (0.01, 0.02), &["kill:n1"])],
     ),
-    // No node knows what is committed until the next leader has written.
+    // No node knows the commit point until the next leader has written.
     ordeal(
         "all restart with reads under way",
         Busy,
         Some(StaleRead),
         &[beat(NOW, (1.5, 1.8), &["packets:delay=80ms@all"]), beat(SOON, BRIEF, &["kill:all"])],
     ),
-    // All campaign before any hears of the others.
+    // All nodes campaign before any hears from the others.
     ordeal(
         "all restart on a slow network",
         Light,

@@ -18,52 +18,52 @@ use crate::runner::roles::{Exchange, FIND_LEADER};
 use crate::runner::together::{TOGETHER, Together};
 use crate::streams::stream;
 
-/// How soon a player wants to be asked again that waits for an event.
+/// How often the player is polled while it waits for an event.
 const LOOK_EVERY_NS: u64 = 5_000_000;
 
-/// How often it checks whether a crash point is due to be armed.
+/// How often the player checks whether a crash point is due to be armed.
 const ARM_EVERY_NS: u64 = 1_000_000;
 
 /// Plays a schedule: the generator of a run's nemesis.
 ///
-/// Steps strike at planned times from the beginning of their phase, however long the acts before them take. How long a
-/// fault lasts is counted from the completion of its injection. A phase begins when the one before was planned to end;
-/// after a wait for recovery or for a leader, when that is over.
+/// Steps run at their planned offsets from the start of the phase, however long earlier operations take. A fault's
+/// duration counts from the completion of its injection. A phase begins at the planned end of the previous one or,
+/// after a wait for recovery or for a leader, when that wait is over.
 pub(super) struct Player {
     plot: Arc<Plot>,
     seed: u64,
     round: u32,
-    /// The place of the phase that comes next.
+    /// The index of the next phase.
     next_phase: usize,
     current: Option<Current>,
-    /// When the next phase begins: the first with the run.
+    /// The start time of the next phase. The first phase starts with the run.
     begin_ns: u64,
-    /// The operations that are due already, in order. The last one of a lane's act comes with the lane's place.
+    /// The operations that are already due, in order. The last operation of a lane's `Act` carries the lane's index.
     queue: VecDeque<(Op, Option<usize>)>,
-    /// The lane whose act is completed with the operation under way.
+    /// The lane whose `Act` is finished by the operation in progress.
     acting: Option<usize>,
-    /// How many acts of each kind are in force.
+    /// The number of faults in force, per kind.
     open: Vec<u32>,
-    /// Nothing is due before.
+    /// No operation is due before this time.
     idle_until_ns: u64,
-    /// How many events had been reported when it last looked; `None` if it has to look again.
+    /// The number of reported events at the last check; `None` forces a new check.
     heeded: Option<u64>,
-    /// Whether it plays without a cluster: each event that a step waits for comes once, as soon as it counts.
+    /// Whether this is a forecast without a cluster. Each awaited event then occurs once, as early as possible.
     foresees: bool,
-    /// When it next checks whether a crash point is due to be armed.
+    /// The time of the next check whether a crash point is due to be armed.
     arm_ns: u64,
-    /// For each operation at a crash point that is not completed, the place of its trigger and its arm.
+    /// The trigger index and the arm id of each pending operation at a crash point.
     at_points: VecDeque<(usize, u64)>,
 }
 
-/// The phase that is on.
+/// The current phase.
 struct Current {
     phase: usize,
     begun_ns: u64,
     lanes: Vec<Lane>,
-    /// The name that will stand for the leader, while the phase waits to hear which node that is.
+    /// The alias for the leader, while the phase waits to learn which node is leader.
     awaited: Option<String>,
-    /// That name and the leader's own.
+    /// The swap between the alias and the leader's real name.
     exchange: Option<Exchange>,
 }
 
@@ -96,7 +96,7 @@ impl Player {
         }
     }
 
-    /// One that tells beforehand what the schedule does.
+    /// A player for a forecast.
     pub(super) fn foreseeing(plot: Arc<Plot>, seed: u64) -> Player {
         Player { foresees: true, ..Player::unarmed(plot, seed) }
     }
@@ -136,7 +136,7 @@ impl Player {
         self.await_events(it);
     }
 
-    /// Has the steps of a phase that begins wait for their events.
+    /// Makes the steps of a new phase wait for their events.
     fn await_events(&mut self, phase: &Phase) {
         self.heeded = None;
         for when in phase.steps.iter().filter_map(|step| step.when).filter(|_| !self.foresees) {
@@ -156,7 +156,7 @@ impl Player {
         }
     }
 
-    /// Has the steps strike whose events were reported since it last looked.
+    /// Triggers the steps whose events were reported since the last check.
     fn heed_events(&mut self) {
         let triggers = &self.plot.triggers;
         let events = Some(triggers.events());
@@ -166,7 +166,7 @@ impl Player {
         let Some(Current { phase, begun_ns, lanes, awaited: None, exchange }) = &mut self.current else {
             return;
         };
-        // Lanes know nodes by the names of their phase.
+        // Lanes use the phase's aliases for nodes.
         let renamed = |seen: Arc<Seen>| match &exchange {
             Some(it) => Arc::new(Seen { node: it.text(&seen.node), what: it.text(&seen.what), ..*seen }),
             None => seen,
@@ -175,7 +175,7 @@ impl Player {
             let Lane::Step(stepping) = lane else { continue };
             let Some(when) = self.plot.phases[*phase].steps[stepping.place()].when else { continue };
             if triggers.last(when).is_some_and(|seen| stepping.heeds(renamed(seen), *begun_ns)) {
-                // A step at a crash point is met once its call is claimed.
+                // A crash point counts as reached only once its call is claimed.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
                 }
@@ -232,7 +232,7 @@ impl Player {
         }
     }
 
-    /// A line in the history, where phases or a swarm are worth one.
+    /// Logs the phase and the swarm's choice to the history, if there is anything worth logging.
     fn announce(&mut self, phase: &Phase, drawn: Option<&Drawn>) {
         let mut words = Vec::new();
         if self.plot.phases.len() > 1 || phase.name.is_some() {
@@ -250,8 +250,8 @@ impl Player {
         }
     }
 
-    /// Puts what is due by now into the queue, and returns when to ask again; `None` where that depends on an event, or
-    /// nothing is left.
+    /// Queues the operations that are due, and returns the time of the next poll. `None` if that depends on an event,
+    /// or if nothing is left.
     fn fill(&mut self, now_ns: u64) -> Option<u64> {
         if self.foresees || self.plot.triggers.is_empty() {
             return self.fill_by_time(now_ns);
@@ -281,7 +281,7 @@ impl Player {
         let due_ns =
             first.as_ref().map_or(u64::MAX, |(_, lane)| current.begun_ns.saturating_add(lane.due_ns()));
         if due_ns.min(end_ns) > now_ns {
-            // The controller asks after every operation of every client.
+            // Cache the time, because the controller polls after every operation of every client.
             self.idle_until_ns = if due_ns.min(end_ns) < u64::MAX { due_ns.min(end_ns) } else { 0 };
             return Some(due_ns.min(end_ns)).filter(|&until| until < u64::MAX);
         }
@@ -309,7 +309,7 @@ impl Player {
         self.queue.push_back((op, None));
     }
 
-    /// Tells a lane that its act was completed.
+    /// Notifies a lane that its operation has completed.
     fn completed(&mut self, lane: usize, now_ns: u64) {
         let Some(Current { phase, begun_ns, lanes, .. }) = &mut self.current else { return };
         lanes[lane].completed(now_ns.saturating_sub(*begun_ns), &self.plot.phases[*phase].steps);
@@ -334,7 +334,7 @@ impl Player {
                 for fault in faults {
                     let open = &mut self.open[kind(fault)];
                     *open = open.saturating_sub(1);
-                    // A healing heals all of its kind.
+                    // Healing affects all faults of a kind, so wait for the last of them.
                     if *open == 0 {
                         self.push(Op::new(plot.kinds[kind(fault)].ops.heal.clone()));
                     }
@@ -343,7 +343,7 @@ impl Player {
         }
     }
 
-    /// Heals what the phase leaves broken.
+    /// Ends the phase and heals its remaining faults.
     fn end(&mut self, end_ns: u64) {
         for (kind, open) in self.plot.kinds.iter().zip(&mut self.open) {
             if std::mem::take(open) > 0 {
@@ -362,7 +362,7 @@ impl Player {
 }
 
 impl Plot {
-    /// The lines of acts of a phase, with what a swarm has drawn for it.
+    /// The lanes of a phase, including those for the faults that a swarm has drawn.
     pub(super) fn lanes(&self, seed: u64, round: u32, at: usize, drawn: &Drawn) -> Vec<Lane> {
         let (phase, faults) = (&self.phases[at], &self.faults);
         let rng = |name: &str| stream(seed, &format!("schedule/{round}/{at}/{name}"));
@@ -380,7 +380,7 @@ impl Generator for Player {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         loop {
             if let Some((op, lane)) = self.queue.front() {
-                // A line of the log must not be taken for the completion of a fault either.
+                // Log entries wait too, so that they are not mistaken for the completion of a fault.
                 if !ctx.free.contains(Threads::NEMESIS) {
                     return Next::Pending(None);
                 }

@@ -17,7 +17,7 @@ struct Planned {
     nodes: Option<String>,
     /// Each kind of fault with the value of its injection.
     faults: Vec<(String, Value)>,
-    /// `None` is to the end of the run.
+    /// The duration; `None` means until the end of the run.
     lasts: Option<Duration>,
     waits_for_event: bool,
 }
@@ -52,9 +52,9 @@ impl Remainder {
         Remainder(planned.collect())
     }
 
-    /// Completes the steps of a journal. The n-th fault of a kind in the journal is taken for the n-th of that kind in
-    /// the plan. Faults that the early end healed get their planned length, and the faults that the journal lacks
-    /// follow, as late as the journal's last fault was. Faults that wait for an event are not added.
+    /// Completes the steps of a journal. The n-th fault of a kind in the journal is matched with the n-th of that kind
+    /// in the plan. Faults that the early end cut short get their planned length. Faults that the journal lacks are
+    /// appended, delayed by as much as the journal's last fault was. Faults that wait for an event are not added.
     pub(super) fn complete(&self, steps: &mut Vec<Step>, builder: &mut Builder<'_>) -> Result<()> {
         let mut recorded: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (place, step) in steps.iter().enumerate().rev() {

@@ -8,21 +8,20 @@ use rand::Rng as _;
 use super::builder::Fault;
 use crate::streams::stream;
 
-/// A list of faults of which the seed chooses some, and how often each strikes.
+/// A list of faults from which the seed chooses a subset, and the frequency of each.
 ///
-/// Each is on with a probability of one half, and at least one is: a run with few kinds of fault finds what others hide
-/// in a run with all (Groce et al., "Swarm Testing", ISSTA 2012). The mean interval is from half to twice that of the
-/// schedule, each octave as likely as the other.
+/// Each fault is enabled with probability 1/2, and at least one is: a run with few kinds of fault finds bugs that are
+/// masked in a run with all kinds (Groce et al., "Swarm Testing", ISSTA 2012). A fault's mean interval is log-uniform
+/// between half and twice that of the schedule.
 pub(super) struct Swarm {
     pub(super) of: Vec<usize>,
-    /// The faults that cannot strike here, whatever the seed says. The choice and the times of all others stay the
-    /// same.
+    /// The faults that are unavailable here. Excluding them does not change the choice or the times of the others.
     pub(super) cannot: BTreeSet<usize>,
     /// Whether the choice is made once for the run, rather than each time that a phase begins.
     pub(super) once: bool,
 }
 
-/// The faults that are on, with their mean intervals.
+/// The enabled faults, with their mean intervals.
 pub(super) type Drawn = Vec<(usize, Duration)>;
 
 impl Swarm {
@@ -31,12 +30,12 @@ impl Swarm {
         Swarm { of, once, cannot: BTreeSet::new() }
     }
 
-    /// Those that may strike here.
+    /// The faults that are available here.
     pub(super) fn able(&self) -> impl Iterator<Item = &usize> {
         self.of.iter().filter(|fault| !self.cannot.contains(fault))
     }
 
-    /// What the seed chooses for this phase of this round.
+    /// The faults that the seed enables for this phase of this round.
     pub(super) fn draw(&self, faults: &[Fault], seed: u64, round: u32, phase: usize) -> Drawn {
         let rng = &mut match self.once {
             true => stream(seed, "swarm"),

@@ -1,4 +1,4 @@
-//! Tables of a TOML file whose mistakes are told with their place.
+//! Reads the tables of a TOML file, and reports errors with their line and column.
 
 use std::fmt;
 use std::ops::Range;
@@ -9,20 +9,20 @@ use squall_history::Unknown;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// A file that is read.
+/// The name and the text of a TOML file.
 pub(super) struct Source<'a> {
     name: &'a str,
     text: &'a str,
 }
 
-/// A table of it.
+/// A table in the file.
 pub(super) struct Table<'a> {
     source: &'a Source<'a>,
     span: Range<usize>,
     entries: &'a DeTable<'a>,
 }
 
-/// A value with its place.
+/// A value with its position in the file.
 #[derive(Clone)]
 pub(super) struct At<T> {
     pub(super) value: T,
@@ -34,7 +34,7 @@ impl<'a> Source<'a> {
         Source { name, text }
     }
 
-    /// The file as one table.
+    /// Parses the file into its root table.
     pub(super) fn parse(&self) -> Result<Spanned<DeTable<'a>>> {
         DeTable::parse(self.text).map_err(|error| {
             let end = self.text.len();
@@ -66,7 +66,7 @@ impl<'a> Table<'a> {
         self.source.error(span, what)
     }
 
-    /// Refuses all keys but these.
+    /// Rejects all keys except `known`.
     pub(super) fn only(&self, known: &[&str]) -> Result<()> {
         for key in self.entries.keys() {
             if !known.contains(&key.get_ref().as_ref()) {
@@ -77,7 +77,7 @@ impl<'a> Table<'a> {
         Ok(())
     }
 
-    /// Refuses a key that makes no sense here.
+    /// Rejects any of `keys`, giving `why` as the reason.
     pub(super) fn without(&self, keys: &[&str], why: &str) -> Result<()> {
         match self.entries.keys().find(|key| keys.contains(&key.get_ref().as_ref())) {
             Some(key) => Err(self.source.error(key.span(), format_args!("{} {why}", key.get_ref()))),
@@ -101,7 +101,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// A text, or a list of texts.
+    /// A string, or a list of strings.
     pub(super) fn texts(&self, key: &str) -> Result<Vec<At<&'a str>>> {
         let Some(value) = self.get(key) else { return Ok(Vec::new()) };
         let text = |value: &'a Spanned<DeValue<'a>>| match value.get_ref() {
@@ -127,7 +127,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// A time longer than none, such as `1m 30s`; `0s` where that makes sense.
+    /// A duration such as `1m 30s`. Zero is accepted only if `none_too` is set.
     pub(super) fn time(&self, key: &str, none_too: bool) -> Result<Option<At<Duration>>> {
         let Some(At { value, span }) = self.text(key)? else { return Ok(None) };
         match humantime::parse_duration(value) {
@@ -139,7 +139,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// A whole number from 1.
+    /// A positive integer.
     pub(super) fn count(&self, key: &str) -> Result<Option<At<u32>>> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let number = match value.get_ref() {

@@ -1,4 +1,4 @@
-//! The kinds of schedule that `-n swarm` draws. The seed names one, so that a search can go through all before it
+//! The kinds of schedule that `-n swarm` draws. The seed selects one, so that a search can cover all of them before it
 //! repeats any.
 
 use super::load::{Load, Symptom};
@@ -7,46 +7,46 @@ use super::ordeals::{FOR_HUNTS, ORDEALS};
 use crate::entry::{Entry, Setting, suits};
 use crate::streams::stream;
 
-/// The packet delays of ordeals are meant for an interval of a second. They grow with the interval up to this factor.
+/// The packet delays of scenarios assume an interval of one second. They scale with the interval up to this factor.
 const STRETCH_MAX: f64 = 3.0;
 
 /// A kind of drawn schedule, with the cluster and the clients that suit it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Theme(usize);
 
-/// The way in which a theme orders its faults.
+/// How a schedule orders its faults.
 #[derive(Clone, Copy)]
 pub(super) enum Pattern {
-    /// Each comes and goes at random.
+    /// Each fault is injected and healed at random.
     Mix,
-    /// A random sequence, again and again.
+    /// A random sequence that repeats.
     Sequence,
-    /// Each leader is struck as soon as it is elected.
+    /// Each leader gets a fault as soon as it is elected.
     Succession,
     Ordeal(&'static Ordeal),
 }
 
 use Pattern::{Mix, Sequence, Succession};
 
-/// Themes beside the ordeals. They reach what no ordeal foresees.
+/// The random patterns, which reach states that no scenario foresees.
 const RANDOM: [Pattern; 9] = [Mix, Mix, Mix, Mix, Sequence, Sequence, Sequence, Succession, Succession];
 
 const COUNT: u64 = (ORDEALS.len() + RANDOM.len()) as u64;
 
 impl Theme {
-    /// Every theme.
+    /// Every kind of schedule that a seed can select.
     pub fn all() -> impl Iterator<Item = Theme> {
         (0..COUNT).map(Theme::of)
     }
 
-    /// Every theme that is an order of faults, including those that no seed names.
+    /// Every fixed scenario, including those that no seed selects.
     #[doc(hidden)]
     pub fn ordeals() -> impl Iterator<Item = Theme> {
         (0..COUNT as usize + FOR_HUNTS.len()).map(Theme).filter(|theme| theme.ordeal().is_some())
     }
 
-    /// The text of one `[[phase]]` with its order of faults, for an interval that just leaves time for a failover.
-    /// `None` if it has no such order, or if that does not suit the setting.
+    /// The text of one `[[phase]]` with this scenario, for an interval that is just long enough for a failover. `None`
+    /// for a random pattern, or if the scenario does not suit the setting.
     #[doc(hidden)]
     pub fn round(self, seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> Option<String> {
         let stretch = setting.interval.as_secs_f64().min(STRETCH_MAX);
@@ -55,27 +55,27 @@ impl Theme {
         })
     }
 
-    /// The theme of a run with this seed.
+    /// The kind of schedule for a run with this seed.
     pub fn of(seed: u64) -> Theme {
         Theme((seed % COUNT) as usize)
     }
 
-    /// A seed near this one that has this theme.
+    /// A seed near `seed` that selects this kind of schedule.
     pub fn seed_near(self, seed: u32) -> u64 {
         u64::from(seed) / COUNT * COUNT + self.0 as u64
     }
 
-    /// The number of nodes that it is made for, if any.
+    /// The number of nodes that the scenario is designed for, if any.
     pub fn nodes(self) -> Option<usize> {
         self.ordeal().map(|ordeal| ordeal.nodes)
     }
 
-    /// The load that it is made for, if any.
+    /// The load that the scenario is designed for, if any.
     pub fn load(self) -> Option<Load> {
         self.ordeal().map(|ordeal| ordeal.load)
     }
 
-    /// The symptom to look for, if it has a usual one.
+    /// The symptom to look for, if the scenario has a typical one.
     pub fn symptom(self) -> Option<Symptom> {
         self.ordeal()?.symptom
     }

@@ -32,8 +32,7 @@ pub(crate) fn prefer_this_thread() {
     }
 }
 
-/// Sets the soft limit for the data of a process (RLIMIT_DATA, in bytes), no higher than its hard one, and returns the
-/// soft limit before.
+/// Sets a process's soft data limit (RLIMIT_DATA, in bytes), capped at its hard limit. Returns the previous soft limit.
 pub(crate) fn limit_data(pid: i32, bytes: u64) -> io::Result<u64> {
     let mut before = libc::rlimit64 { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: both structures live on this stack for the call; a null pointer asks for no change.
@@ -50,20 +49,20 @@ pub(crate) fn limit_data(pid: i32, bytes: u64) -> io::Result<u64> {
     Ok(before.rlim_cur)
 }
 
-/// What replaces the kernel's own functions in the vDSO of a process.
+/// The stub that replaces the kernel's clock functions in the vDSO of a process.
 ///
-/// It asks the kernel for the time by a system call and adds what its parameters say; it is position-independent and
-/// carries its parameters behind it. Layout of a block of parameters, one for CLOCK_REALTIME and its kin, one for
-/// CLOCK_MONOTONIC and its kin, in 64-bit words: sequence (odd while it is written), whether it is on, offset (ns),
-/// base (ns), rate (in 2^-32), period of a strobe (ns), its offset (ns), end (ns, 0 for none).
+/// The stub gets the time by a system call and applies its parameters. It is position-independent, and its parameters
+/// follow the code. There is one parameter block for CLOCK_REALTIME and related clocks, and one for CLOCK_MONOTONIC and
+/// related clocks. Layout, in 64-bit words: sequence number (odd during a write), enabled flag, offset (ns), base (ns),
+/// rate (in 2^-32), strobe period (ns), strobe offset (ns), expiry (ns, 0 for none).
 ///
-/// time(t) = t + offset + (t - base) × rate, and in every other period of a strobe its offset more, until the end.
+/// Until the expiry, time(t) = t + offset + (t - base) × rate, plus the strobe offset in every other strobe period.
 #[cfg(target_arch = "x86_64")]
 mod stub {
     use std::slice;
 
-    /// In a register that the kernel ignores when the code above asks for the time: such calls are not to be skewed
-    /// once more.
+    /// The stub passes this value in a register that `clock_gettime` ignores, so that its own system calls are not
+    /// skewed a second time.
     pub(crate) const CLOCK_STUB_MARK: u32 = 0x5ca1_ab1e;
 
     core::arch::global_asm!(
@@ -227,15 +226,14 @@ squall_clock_layout:
 #[cfg(target_arch = "x86_64")]
 pub(crate) use stub::{CLOCK_STUB_MARK, clock_stub};
 
-/// What programs do that are tested on.
+/// Raw system calls for the programs that the tests inject faults into.
 #[cfg(test)]
 pub(crate) mod raw {
     use nix::errno::Errno;
 
     use super::libc;
 
-    /// Makes a child that ends after so many seconds, and waits for it as vfork(2) does: nothing but SIGKILL ends that
-    /// wait.
+    /// Forks a child that exits after `seconds`, and waits for it as vfork(2) does: only SIGKILL interrupts the wait.
     pub(crate) fn wait_like_vfork(seconds: u32) {
         let flags = libc::CLONE_VFORK | libc::SIGCHLD;
         // SAFETY: the child has memory of its own, and only makes system calls.
@@ -247,7 +245,7 @@ pub(crate) mod raw {
         }
     }
 
-    /// What a clock shows to who asks the kernel itself, in nanoseconds.
+    /// Reads a clock by a direct system call, in nanoseconds.
     pub(crate) fn clock(clock: i32) -> i64 {
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         // SAFETY: the structure lives on this stack for the call.
@@ -267,7 +265,7 @@ pub(crate) mod raw {
         [time.tv_sec * 1_000_000 + time.tv_usec, unsafe { libc::syscall(libc::SYS_time, 0) }]
     }
 
-    /// Waits until a time of a clock (0 of the day, 1 since boot), in a way: "futex" or "sleep".
+    /// Waits until a deadline on a clock (0 for real-time, 1 for monotonic). `way` is "futex" or "sleep".
     pub(crate) fn wait_until(way: &str, clock: i32, until_ns: i64) -> Errno {
         let mut until =
             libc::timespec { tv_sec: until_ns / 1_000_000_000, tv_nsec: until_ns % 1_000_000_000 };

@@ -50,7 +50,7 @@ pub(crate) struct PacketRing {
 unsafe impl Send for PacketRing {}
 
 impl PacketRing {
-    /// Opens one with at least this many slots for the frames that a classic BPF program accepts.
+    /// Opens a ring with at least this many slots, for the frames that a classic BPF program accepts.
     pub(crate) fn open(slots: usize, filter: &mut [libc::sock_filter]) -> io::Result<PacketRing> {
         let slots = slots.next_multiple_of(BLOCK / SLOT);
         // SAFETY: a plain system call; the descriptor is checked before it is owned. Protocol 0 receives nothing yet.

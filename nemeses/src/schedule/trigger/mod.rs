@@ -1,4 +1,4 @@
-//! Events that steps of a schedule wait for, and the board on which whoever watches the nodes reports them.
+//! The events that schedule steps wait for, and the shared state through which a node watcher reports them.
 
 mod points;
 
@@ -13,7 +13,7 @@ use squall_targets::agent::points::Pattern;
 
 pub(super) use self::points::Armed;
 
-/// In a step that waits, stands for the node that the event came from: `kill@event`.
+/// The alias for the node that a step's event came from: `kill@event`.
 pub(super) const EVENT: &str = "event";
 
 /// Longer log lines are cut when they are quoted.
@@ -22,13 +22,13 @@ const QUOTED_MAX: usize = 160;
 /// An event of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Trigger {
-    /// A new line of its log contains this text.
+    /// A new line in the node's log contains this text.
     Log(String),
-    /// It leads, and another node did before.
+    /// The node has taken over as leader from another node.
     Leader,
-    /// It answers clients, which it did not before.
+    /// The node has started to answer clients again.
     Recovered,
-    /// It makes a system call that matches, and the call is held.
+    /// The node makes a matching system call, which is held.
     Point(Pattern),
 }
 
@@ -57,7 +57,7 @@ impl FromStr for Trigger {
 }
 
 impl Trigger {
-    /// What this node did when the event came.
+    /// Describes this event on the given node.
     fn told(&self, node: &str) -> String {
         match self {
             Trigger::Log(text) => format!("{node} logged: {text}"),
@@ -79,13 +79,13 @@ impl fmt::Display for Trigger {
     }
 }
 
-/// An event that came.
+/// An event that has occurred.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     /// Nanoseconds since the start of the run.
     pub(super) time_ns: u64,
     pub(super) node: String,
-    /// For a person: `n2 became leader`.
+    /// A readable description: `n2 became leader`.
     pub(super) what: String,
     /// For a crash point, the arm under which the node holds its call.
     pub(super) held: Option<Armed>,
@@ -98,25 +98,25 @@ impl Seen {
     }
 }
 
-/// The events that the steps of a schedule wait for. Clones share them: one watches the nodes and reports what happens,
-/// and the schedule's generator looks here each time that it is asked.
+/// The events that the steps of a schedule wait for. Clones share their state: a watcher reports events through one
+/// clone, and the schedule's generator checks another each time it is polled.
 #[derive(Clone, Debug, Default)]
 pub struct Triggers(Arc<Board>);
 
 #[derive(Debug, Default)]
 struct Board {
-    /// That of each step that waits.
+    /// The trigger of each waiting step.
     triggers: Vec<Trigger>,
     /// The faults of each of these steps.
     faults: Vec<String>,
-    /// How many events were reported: tells without a lock whether there is a new one.
+    /// The number of events reported, so that new events can be detected without taking the lock.
     events: AtomicU64,
     /// How many times a crash point was armed.
     arms: AtomicU64,
     steps: Mutex<Vec<Waiting>>,
 }
 
-/// How far a step has come.
+/// The state of a waiting step.
 #[derive(Clone, Debug, Default)]
 struct Waiting {
     /// Whether its phase has begun.
@@ -128,7 +128,7 @@ struct Waiting {
 }
 
 impl Triggers {
-    /// Those of steps with these faults.
+    /// Takes each waiting step's trigger and the text of its faults.
     pub(super) fn new(steps: Vec<(Trigger, String)>) -> Triggers {
         let waiting = Mutex::new(vec![Waiting::default(); steps.len()]);
         let (triggers, faults) = steps.into_iter().unzip();
@@ -168,13 +168,13 @@ impl Triggers {
         }
     }
 
-    /// Reports that this node leads, and another did before.
+    /// Reports that this node has taken over as leader from another node.
     pub fn leads(&self, time_ns: u64, node: &str) {
         let what = Trigger::Leader.told(node);
         self.report(|it| *it == Trigger::Leader, Seen { time_ns, node: node.to_owned(), what, held: None });
     }
 
-    /// Reports that this node answers clients, which it did not before.
+    /// Reports that this node has started to answer clients again.
     pub fn recovered(&self, time_ns: u64, node: &str) {
         let what = Trigger::Recovered.told(node);
         self.report(
@@ -183,7 +183,7 @@ impl Triggers {
         );
     }
 
-    /// The steps that waited in vain, a sentence each.
+    /// One sentence for each step whose event never occurred.
     pub fn unmet(&self) -> Vec<String> {
         let steps = self.steps();
         let unmet = steps.iter().enumerate().filter(|(_, step)| step.begun && !step.met);
@@ -213,7 +213,7 @@ impl Triggers {
         self.0.events.load(Ordering::Acquire)
     }
 
-    /// What the step at this place waits for.
+    /// The trigger of the step with this index.
     pub(super) fn trigger(&self, at: usize) -> &Trigger {
         &self.0.triggers[at]
     }
@@ -223,12 +223,12 @@ impl Triggers {
         self.steps()[at].begun = true;
     }
 
-    /// The last event that a step waits for.
+    /// The most recent event that matched a step's trigger.
     pub(super) fn last(&self, at: usize) -> Option<Arc<Seen>> {
         self.steps()[at].last.clone()
     }
 
-    /// Notes that a step strikes for an event.
+    /// Notes that an event has triggered a step.
     pub(super) fn meet(&self, at: usize) {
         self.steps()[at].met = true;
     }
