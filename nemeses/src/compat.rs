@@ -59,7 +59,7 @@ impl FromStr for NodeSpec {
             NodeChoice::Followers => NodeSpec::Followers,
             NodeChoice::All => NodeSpec::All,
             NodeChoice::Nodes(nodes) => NodeSpec::Nodes(nodes),
-            later => bail!("{later} is no NodeSpec: parse it as a NodeChoice"),
+            later => bail!("{later} is not a NodeSpec: parse it as a NodeChoice"),
         })
     }
 }

@@ -170,7 +170,7 @@ pub fn items(list: &str) -> impl Iterator<Item = &str> {
 pub(crate) fn parse<'a, 'b>(item: &'b str, known: &'a [Entry]) -> Result<(&'a Entry, Option<&'b str>)> {
     ensure!(
         !item.is_empty(),
-        "a nemesis is missing: a list is written as partition,kill, and none breaks nothing"
+        "a nemesis is missing: write a list such as partition,kill, or none for no faults"
     );
     let (name, rest) = item.split_at(item.find([':', '@']).unwrap_or(item.len()));
     let Some(entry) = known.iter().find(|entry| entry.name == name) else {

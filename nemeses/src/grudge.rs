@@ -298,7 +298,7 @@ impl Shape {
             (Some(Shape::OneWay), _) => return Ok(one_way(nodes, &rest, rng)),
             (Some(Shape::Bridge), [middle]) => return Ok(bridge(middle, &shuffled(&rest, rng))),
             (Some(shape), _) => {
-                bail!("{shape} cannot be around {}", squall_history::node_names::brief(nodes, "+"))
+                bail!("{shape} cannot be applied to {}", squall_history::node_names::brief(nodes, "+"))
             }
         };
         let what = grudge.to_string();

@@ -129,7 +129,7 @@ impl NodeChoice {
             NodeChoice::Live => (live.to_vec(), none_live),
             NodeChoice::Nodes(nodes) => (known(nodes, names)?, None),
         };
-        ensure!(!chosen.is_empty(), "{self} of {n} nodes is no node at all");
+        ensure!(!chosen.is_empty(), "{self} of {n} nodes selects no node");
         Ok((chosen, remark))
     }
 

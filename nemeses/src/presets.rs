@@ -27,10 +27,7 @@ impl Presets {
             let Some(more) = more else { return settings.parse() };
             if let Some(item) = more.split('+').find(|item| self.known.iter().any(|(known, _)| known == item))
             {
-                bail!(
-                    "{text}: {item} can only stand first; what follows are settings such as {}",
-                    self.such_as
-                );
+                bail!("{text}: {item} must come first, followed only by settings such as {}", self.such_as);
             }
             return format!("{settings}+{more}")
                 .parse()
@@ -86,7 +83,7 @@ mod tests {
         // It was `hour: expected NAME=VALUE`.
         assert_eq!(
             error("hour+hour"),
-            "hour+hour: hour can only stand first; what follows are settings such as offset=-5s+clock=both"
+            "hour+hour: hour must come first, followed only by settings such as offset=-5s+clock=both"
         );
         assert_eq!(
             error("hour+offset=5s"),

@@ -60,7 +60,7 @@ mod tests {
             ),
             "{typo}"
         );
-        assert!(error("").contains("a list is written as partition,kill"));
+        assert!(error("").contains("write a list such as partition,kill"));
         assert_eq!(error("none:one"), "none takes no parameter");
     }
 }

@@ -34,8 +34,8 @@ pub(crate) fn quantity(text: &str, units: &[(&str, f64)]) -> Result<f64> {
     let unit = units.iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)));
     let names = || units.iter().map(|(unit, _)| *unit).collect::<Vec<_>>().join(", ");
     let (number, factor) = unit.with_context(|| format!("{text} has no unit: {}", names()))?;
-    let number: f64 = number.parse().with_context(|| format!("{number:?} is no number"))?;
-    ensure!(number.is_finite(), "{text} is no number");
+    let number: f64 = number.parse().with_context(|| format!("{number:?} is not a number"))?;
+    ensure!(number.is_finite(), "{text} is not a number");
     Ok(number * factor)
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn millis(text: &str) -> Result<f64> {
 /// A percentage above 0 as a share, 0 to 1.
 pub(crate) fn share(text: &str) -> Result<f64> {
     let percent = positive(quantity(text, &[("%", 1.0)])?, text)?;
-    ensure!(percent <= 100.0, "{text} is more than all");
+    ensure!(percent <= 100.0, "{text} is more than 100%");
     Ok(round(percent / 100.0))
 }
 
@@ -89,6 +89,6 @@ mod tests {
         assert_eq!(kbit("2mbit").unwrap(), 2000.0);
         assert!(nanos("-2s").unwrap() < 0.0 && millis("-2s").is_err());
         assert_eq!(nanos("5").unwrap_err().to_string(), "5 has no unit: ns, us, ms, s, m, h");
-        assert_eq!(nanos("infs").unwrap_err().to_string(), "infs is no number");
+        assert_eq!(nanos("infs").unwrap_err().to_string(), "infs is not a number");
     }
 }

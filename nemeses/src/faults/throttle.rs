@@ -46,8 +46,9 @@ impl FromStr for Share {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Share> {
-        let number = text.strip_suffix('%').with_context(|| format!("{text} is no share, such as 10%"))?;
-        let percent: f64 = number.parse().with_context(|| format!("{number:?} is no number"))?;
+        let number =
+            text.strip_suffix('%').with_context(|| format!("{text} is not a percentage, such as 10%"))?;
+        let percent: f64 = number.parse().with_context(|| format!("{number:?} is not a number"))?;
         ensure!((0.01..=99.0).contains(&percent), "{text} is beyond 0.01% to 99%");
         Ok(Share { percent })
     }
@@ -398,7 +399,9 @@ mod tests {
     #[test]
     fn shares_are_read_and_mistakes_explained() {
         assert_eq!("2.5%".parse::<Share>().unwrap().to_string(), "2.5%");
-        for (text, part) in [("5", "no share"), ("x%", "no number"), ("0%", "beyond"), ("100%", "beyond")] {
+        for (text, part) in
+            [("5", "not a percentage"), ("x%", "not a number"), ("0%", "beyond"), ("100%", "beyond")]
+        {
             let error = format!("{:#}", text.parse::<Share>().unwrap_err());
             assert!(error.contains(part), "{text}: {error}");
         }

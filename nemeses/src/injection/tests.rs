@@ -91,12 +91,12 @@ async fn mistakes_in_an_item_are_explained() {
         ("clock:huor@one", "there is no skew `huor`, did you mean `hour`?"),
         ("packets:delay=100", "unit"),
         ("packets:loss@n1>n1", "from n1 to n1 there are no packets"),
-        ("partition:halves@one", "halves cannot be around n"),
-        ("partition:bridge@n1+n2", "bridge cannot be around n1+n2"),
+        ("partition:halves@one", "halves cannot be applied to n"),
+        ("partition:bridge@n1+n2", "bridge cannot be applied to n1+n2"),
         ("partition@all", "a partition of all nodes from the rest cuts nothing"),
-        ("regions:us+eu@n1", "regions are of all nodes"),
+        ("regions:us+eu@n1", "regions apply to all nodes"),
         ("membership@all", "not all nodes can leave"),
-        ("leader:kill", "there are transfer and ask, also with @n2, but not kill"),
+        ("leader:kill", "expected transfer or ask, optionally with @n2, not kill"),
     ] {
         let error = format!("{:#}", plan(text, &registry::ALL).await.expect_err(text));
         assert!(error.contains(message), "{text}: {error}");

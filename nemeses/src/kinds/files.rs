@@ -86,14 +86,14 @@ impl Files {
         rng: &mut ChaCha8Rng,
     ) -> Result<Plan> {
         let most = minority(names.len());
-        ensure!(most > 0, "of {} nodes none is a minority: say which to damage, such as @all", names.len());
+        ensure!(most > 0, "{} nodes have no minority: name the nodes to damage, such as @all", names.len());
         let count = match spec {
             Some(NodeChoice::One) => 1,
             Some(NodeChoice::Minority) => most,
             Some(NodeChoice::MinorityThird) => names.len().saturating_sub(1) / 3,
             _ => random_minority(names.len(), rng),
         };
-        ensure!(count > 0, "fewer than a third of {} nodes is no node at all", names.len());
+        ensure!(count > 0, "fewer than a third of {} nodes selects no node", names.len());
         let damaged =
             |victims: &BTreeSet<String>| members.iter().filter(|name| victims.contains(*name)).count();
         while self.victims.len() < count && damaged(&self.victims) < minority(members.len()) {
@@ -102,7 +102,7 @@ impl Files {
             self.victims.extend(sample(&others, 1, rng));
         }
         let victims: Vec<String> = self.victims.iter().cloned().collect();
-        ensure!(!victims.is_empty(), "of {} members none is a minority", members.len());
+        ensure!(!victims.is_empty(), "{} members have no minority", members.len());
         Ok(Plan::on(known(&sample(&victims, count, rng), names)?))
     }
 }
@@ -198,6 +198,6 @@ mod tests {
         let (two, target, _) = cluster(2, true);
         let on = Scene { cluster: &two, target: target.as_ref() };
         let error = Files::default().plan(&"bitflip".into(), &on, &mut rng).await.unwrap_err().to_string();
-        assert_eq!(error, "of 2 nodes none is a minority: say which to damage, such as @all");
+        assert_eq!(error, "2 nodes have no minority: name the nodes to damage, such as @all");
     }
 }

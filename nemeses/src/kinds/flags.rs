@@ -48,7 +48,7 @@ pub struct Flags {
 pub(crate) fn flags(text: &str) -> Result<Vec<String>> {
     let flags: Vec<String> = text.split('+').map(str::to_owned).collect();
     match flags.iter().find(|flag| !flag.starts_with('-') || flag.contains(char::is_whitespace)) {
-        Some(flag) => bail!("{flag:?} is no flag, such as --heartbeat-ms=350"),
+        Some(flag) => bail!("{flag:?} is not a flag, such as --heartbeat-ms=350"),
         None => Ok(flags),
     }
 }

@@ -60,7 +60,7 @@ pub struct Leader;
 
 /// Parses the parameter. Returns whether to wait until the successor is leader.
 fn transfer(text: &str) -> Result<bool> {
-    ensure!(matches!(text, "transfer" | "ask"), "there are transfer and ask, also with @n2, but not {text}");
+    ensure!(matches!(text, "transfer" | "ask"), "expected transfer or ask, optionally with @n2, not {text}");
     Ok(text == "transfer")
 }
 
@@ -153,7 +153,7 @@ mod tests {
             [None, Some("n2".into()), Some("n2".into())]
         );
         let error = |text| Injection::<bool, NodeChoice>::parse(text, transfer).unwrap_err().to_string();
-        assert_eq!(error("kill"), "there are transfer and ask, also with @n2, but not kill");
+        assert_eq!(error("kill"), "expected transfer or ask, optionally with @n2, not kill");
         assert!(error("transfer@").contains("no choice of nodes"));
     }
 }

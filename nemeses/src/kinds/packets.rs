@@ -39,7 +39,7 @@ pub(crate) const ENTRY: Entry = Entry {
 };
 
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    ensure!(setting.nodes > 1, "{} node sends to no other", setting.nodes);
+    ensure!(setting.nodes > 1, "packet faults need at least 2 nodes, not {}", setting.nodes);
     let asked = text.map(|text| Injection::parse(text, profile)).transpose()?;
     let between = asked.as_ref().and_then(|asked| asked.nodes.clone());
     between.map(|between: Between| between.check(setting.nodes)).transpose()?;

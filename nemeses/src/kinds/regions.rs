@@ -36,7 +36,7 @@ pub(crate) const ENTRY: Entry = Entry {
 fn build(map: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     ensure!(
         !map.is_some_and(|map| map.contains('@')),
-        "regions are of all nodes: say who is where, as in us=n1"
+        "regions apply to all nodes: instead of @, place nodes as in us=n1"
     );
     let map: Map = map.unwrap_or(DEFAULT).parse()?;
     map.checked(setting.nodes)?;
@@ -162,12 +162,12 @@ impl Map {
 
     /// Fills in the known round-trip times. Fails if a pair of regions has none.
     fn complete(mut self) -> Result<Map> {
-        ensure!(self.names.len() >= 2 || !self.times_ms.is_empty(), "one region is near to itself");
+        ensure!(self.names.len() >= 2 || !self.times_ms.is_empty(), "at least two regions are needed");
         for (at, a) in self.names.iter().enumerate() {
             for b in &self.names[..at] {
                 if let btree_map::Entry::Vacant(unknown) = self.times_ms.entry(ordered(a, b)) {
-                    let ms =
-                        real_ms(a, b).with_context(|| format!("how far is {b} from {a}? {b}-{a}=80ms"))?;
+                    let ms = real_ms(a, b)
+                        .with_context(|| format!("missing round-trip time: add {b}-{a}=80ms"))?;
                     unknown.insert(ms);
                 }
             }
@@ -177,7 +177,10 @@ impl Map {
 
     /// Checks that the map fits a cluster of `n` nodes.
     pub(crate) fn checked(&self, n: usize) -> Result<()> {
-        ensure!(self.flows(&names(n))?.0.values().any(|from| !from.is_empty()), "{n} node is near to itself");
+        ensure!(
+            self.flows(&names(n))?.0.values().any(|from| !from.is_empty()),
+            "regions need 2 or more nodes, not {n}"
+        );
         Ok(())
     }
 
@@ -302,8 +305,8 @@ mod tests {
         for (text, part) in [
             ("us+europe", "there is no region `europe`"),
             ("a-b=80", "a round-trip time, such as 80ms"),
-            ("a-b=80ms+c-a=5ms", "how far is b from c? b-c=80ms"),
-            ("us", "one region is near to itself"),
+            ("a-b=80ms+c-a=5ms", "missing round-trip time: add b-c=80ms"),
+            ("us", "at least two regions are needed"),
             ("us=n1+eu=n1", "n1 is in two regions"),
             ("us=n1..n4+eu=n4..n6", "n4 is in two regions"),
             ("a-b=1ms+b-a=2ms", "b-a is there twice"),

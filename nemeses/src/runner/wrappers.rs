@@ -94,7 +94,7 @@ impl<N: Nemesis> Nemesis for Validate<N> {
         ensure!(!plan.what.is_empty(), "the nemesis {name} does not say what it is about to do");
         let unknown = plan.nodes.iter().find(|node| on.cluster.node(node).is_none());
         match unknown {
-            Some(node) => bail!("the nemesis {name} chose {node}, which is no node of the cluster"),
+            Some(node) => bail!("the nemesis {name} chose {node}, which is not a node of the cluster"),
             None => Ok(plan),
         }
     }
@@ -154,7 +154,7 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut nemesis = Validate(Timeout::new(Clumsy, Duration::from_millis(20)));
         let error = nemesis.plan(&Value::Null, &on, &mut rng).await.unwrap_err();
-        assert_eq!(error.to_string(), "the nemesis clumsy chose n9, which is no node of the cluster");
+        assert_eq!(error.to_string(), "the nemesis clumsy chose n9, which is not a node of the cluster");
         let error = nemesis.inject(&Plan::on(vec![]), &on).await.unwrap_err();
         assert_eq!(error.to_string(), "injecting did not end within 0.02 s");
         let error = nemesis.heal(&on).await.unwrap_err();

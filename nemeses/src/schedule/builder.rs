@@ -108,7 +108,7 @@ impl<'a> Builder<'a> {
         if !shared && !names_event(text) {
             return self.fault(text, nodes, interval);
         }
-        ensure!(shared || nodes.is_none(), "{text} cannot be told on which nodes");
+        ensure!(shared || nodes.is_none(), "{text} does not accept a choice of nodes");
         let at = |node: &str| match shared {
             true => (text.to_owned(), Some(node.to_owned())),
             false => (text[..text.len() - EVENT.len()].to_owned() + node, None),
@@ -169,7 +169,8 @@ impl<'a> Builder<'a> {
         if let Some(nodes) = nodes {
             let on_nodes =
                 (!settings.contains('@')).then(|| build(Some(&injection::text(settings, nodes))).ok());
-            package = on_nodes.flatten().with_context(|| format!("{text} cannot be told on which nodes"))?;
+            package =
+                on_nodes.flatten().with_context(|| format!("{text} does not accept a choice of nodes"))?;
         }
         Ok((settings, package))
     }
@@ -184,7 +185,7 @@ impl<'a> Builder<'a> {
                     self.faults.iter().find(|fault| fault.kind == kind).map_or("", |fault| &fault.text);
                 ensure!(
                     self.kinds[kind].prepare == prepare,
-                    "{text} is done in another way than {other}: a run can have one of them"
+                    "{text} uses a different mechanism than {other}: a run can have only one of them"
                 );
                 kind
             }
@@ -230,7 +231,7 @@ impl<'a> Builder<'a> {
         let mut known =
             self.known.iter().filter_map(|entry| Some((entry, (entry.build)(None, self.setting).ok()??)));
         let found = known.find(|(_, package)| package.name == kind);
-        found.with_context(|| format!("there was a {kind}, for which there is no nemesis here"))
+        found.with_context(|| format!("no nemesis is available for the recorded fault {kind}"))
     }
 
     /// Adds a fault for every nemesis that suits the target and the cluster, except those that last a whole run.

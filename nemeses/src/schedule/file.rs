@@ -19,7 +19,7 @@ const WITHIN: Duration = Duration::from_secs(30);
 const SHORTEST: Duration = Duration::from_millis(10);
 
 /// The error for using `event` as a node choice in a step that waits for no event.
-const NO_EVENT: &str = "event is the node that a step has waited for: add when = \"leader\"";
+const NO_EVENT: &str = "the node `event` needs a step that waits for one: add when = \"leader\"";
 
 const NO_LEADER: &str = "this target cannot tell which node leads";
 
@@ -56,7 +56,7 @@ impl Schedule {
                 && !reader.builder.points
             {
                 return Err(
-                    file.error("it says nothing: a schedule has a mix, a swarm, a [[step]] or a [[phase]]")
+                    file.error("the schedule is empty: it needs a mix, a swarm, a [[step]] or a [[phase]]")
                 );
             }
             return Ok(reader.builder.finish(vec![phase], Some(1)));
@@ -75,7 +75,7 @@ impl Schedule {
             return Err(file.error("none of the phases that are repeated lasts for any time"));
         }
         if !reader.swarm.is_empty() && phases.iter().all(|phase| phase.swarm.is_none()) {
-            return Err(file.error("no phase has swarm = true, so the swarm above them never strikes"));
+            return Err(file.error("no phase has swarm = true, so the top-level swarm is never used"));
         }
         Ok(reader.builder.finish(phases, rounds))
     }
@@ -105,7 +105,7 @@ impl Reader<'_> {
         if let Some(At { value, span }) = table.text("until")? {
             if !["recovered", "settled"].contains(&value) {
                 let what = format_args!(
-                    "there is no end `{value}` of a phase: until is \"recovered\" or \"settled\""
+                    "unknown end of a phase `{value}`: until must be \"recovered\" or \"settled\""
                 );
                 return Err(table.error_at(span, what));
             }
@@ -149,7 +149,7 @@ impl Reader<'_> {
         let mix = self.listed(table, "mix", interval)?;
         let swarm = match table.is_true("swarm") {
             true if self.swarm.is_empty() => {
-                return Err(table.error("swarm = true is the swarm above the phases, and there is none"));
+                return Err(table.error("swarm = true needs a top-level swarm list"));
             }
             true => Some(Swarm::new(self.swarm.clone(), true)),
             false => {
@@ -245,11 +245,13 @@ impl Reader<'_> {
         match (&every, &lasts) {
             (Some(every), None) => {
                 return Err(
-                    table.error_at(every.span.clone(), "what comes again has to end: say for = \"3s\" too")
+                    table.error_at(every.span.clone(), "a repeated step needs a duration: add for = \"3s\"")
                 );
             }
             (Some(every), Some(lasts)) if lasts.value >= every.value => {
-                return Err(table.error_at(lasts.span.clone(), "it lasts longer than until it comes again"));
+                return Err(
+                    table.error_at(lasts.span.clone(), "the step must be shorter than its repeat interval")
+                );
             }
             (None, _) => table.without(&["times"], "goes with every")?,
             _ => {}

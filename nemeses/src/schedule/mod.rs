@@ -164,7 +164,7 @@ impl Schedule {
         for item in entry::items(text) {
             if item == "swarm" {
                 bail!(
-                    "swarm is all by itself: a file can have it beside others (swarm = \"all\", mix = [\"kill\"])"
+                    "swarm cannot be combined in a list: use a schedule file (swarm = \"all\", mix = [\"kill\"])"
                 );
             }
             let Some(fault) = builder.fault(item, None, setting.interval)? else { continue };

@@ -132,7 +132,7 @@ impl<'a> Table<'a> {
         let Some(At { value, span }) = self.text(key)? else { return Ok(None) };
         match humantime::parse_duration(value) {
             Ok(time) if none_too || !time.is_zero() => Ok(Some(At { value: time, span })),
-            Ok(_) => Err(self.source.error(span, format_args!("{key} must be longer than nothing"))),
+            Ok(_) => Err(self.source.error(span, format_args!("{key} must be longer than 0s"))),
             Err(error) => {
                 Err(self.source.error(span, format_args!("{key}: {error}; write it as 500ms, 30s or 2m")))
             }

@@ -69,7 +69,7 @@ impl<'a> Hook<'a> {
         };
         ensure!(
             range.end - range.start == vdso.image.len() as u64,
-            "pid {pid} has another vDSO than this program"
+            "pid {pid} has a different vDSO than this program"
         );
         Ok(Some(Hook { pid, vdso, memory, base: range.start }))
     }
@@ -146,7 +146,7 @@ impl<'a> Hook<'a> {
     fn take_over(&self) -> Result<()> {
         let (stub, [timeofday, time, _]) = clock_stub();
         let Vdso { image, functions, spare } = self.vdso;
-        ensure!(spare + stub.len() <= image.len(), "this kernel's vDSO has no room for other functions");
+        ensure!(spare + stub.len() <= image.len(), "this kernel's vDSO has no space for the clock stub");
         ensure!(
             functions.iter().all(|function| function.len() >= JUMP),
             "this kernel's vDSO has no functions"
@@ -216,7 +216,7 @@ impl<'a> Hook<'a> {
             // On a busy machine they need longer to get a processor.
             thread::sleep(Duration::from_micros(100 * tried));
         }
-        bail!("pid {} reads its clock all the time", self.pid)
+        bail!("cannot patch the vDSO of pid {}: a thread was reading the clock at every attempt", self.pid)
     }
 
     /// Waits until all threads of the process have stopped.

@@ -121,7 +121,7 @@ impl Truth {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 bail!(
-                    "{STATE} is there: another agent has set the clock of this machine, or was killed; squall heal"
+                    "{STATE} exists: another agent has set this machine's clock; if it died, run squall heal"
                 )
             }
             Err(error) => return Err(error).with_context(|| format!("making {STATE}")),

@@ -93,7 +93,7 @@ impl FromStr for Skew {
         ensure!(skew != nothing, "{text} changes nothing");
         ensure!(
             !skew.machine || skew.clocks == Clocks::Real,
-            "{text}: nobody can set the time since boot of a machine"
+            "{text}: a machine's monotonic clock cannot be set"
         );
         Ok(skew)
     }
@@ -115,7 +115,7 @@ impl Skew {
                 (self.strobe_ns, self.strobe_period_ns) = (nanos(jump)?, nanos(period)?);
                 ensure!(
                     self.strobe_period_ns >= STROBE_PERIOD_MIN_NS,
-                    "a period is {} or longer: nobody could tell the jumps of a shorter one apart",
+                    "the period must be {} or longer: shorter jumps cannot be told apart",
                     time(STROBE_PERIOD_MIN_NS)
                 );
             }
@@ -217,10 +217,10 @@ mod tests {
             ("drift=5", "no unit: ppm"),
             ("drift=-1000001ppm", "beyond"),
             ("strobe=5s", "expected JUMP/PERIOD"),
-            ("strobe=5s/0s", "a period is 1ms or longer"),
-            ("strobe=1h/1ns", "a period is 1ms or longer"),
+            ("strobe=5s/0s", "the period must be 1ms or longer"),
+            ("strobe=1h/1ns", "the period must be 1ms or longer"),
             ("clock=both", "changes nothing"),
-            ("offset=1s+clock=both+machine", "since boot"),
+            ("offset=1s+clock=both+machine", "monotonic clock cannot be set"),
             ("offset=1s+clock=wall", "There are: real, monotonic, both"),
         ] {
             if part.is_empty() {

@@ -29,7 +29,7 @@ impl Vdso {
         File::open("/proc/self/mem")?.read_exact_at(&mut image, range.start).context("reading the vDSO")?;
         let functions = NAMES.map(|name| symbol(&image, name));
         let [clock_gettime, timeofday, time] = functions;
-        let missing = || format!("this kernel's vDSO has not all of {}", NAMES.join(", "));
+        let missing = || format!("this kernel's vDSO lacks one of {}", NAMES.join(", "));
         let functions = [
             clock_gettime.with_context(missing)?,
             timeofday.with_context(missing)?,

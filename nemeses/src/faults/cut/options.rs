@@ -62,7 +62,9 @@ impl FromStr for CutOptions {
             }
             settings::each(item, &SETTINGS, |name, value| {
                 match name {
-                    "port" => how.ports.push(value.parse().with_context(|| format!("{value} is no port"))?),
+                    "port" => {
+                        how.ports.push(value.parse().with_context(|| format!("{value} is not a valid port"))?)
+                    }
                     _ => how.flap = Some(flap(value)?),
                 }
                 Ok(())
@@ -109,7 +111,7 @@ mod tests {
         assert_eq!((rest.as_str(), how.to_string().as_str()), ("n1+n3", "port=2380+reset"));
         for (text, part) in [
             ("prot=5", "did you mean `port`?"),
-            ("port=70000", "70000 is no port"),
+            ("port=70000", "70000 is not a valid port"),
             ("flap=5", "no unit"),
             ("flap=1ms", "shorter than 10 ms"),
         ] {

@@ -195,7 +195,7 @@ impl NodeFault for Disk {
 
 /// The error for a fault that needs FUSE when only system call interception is available.
 fn only_fsyncs(lacks: &Unavailable) -> Unavailable {
-    let what = format!("without a file system of its own only fsyncs can fail or be slow ({})", lacks.what);
+    let what = format!("without FUSE only fsyncs can fail or be slow ({})", lacks.what);
     Unavailable::new(what, lacks.remedy.clone())
 }
 
@@ -207,7 +207,7 @@ impl Disk {
             None => bail!("the run did not ask for disk faults, so there is no file system"),
         };
         if !server.is_alive() {
-            bail!("the file system has ended: its last words are in agent.log");
+            bail!("the file system process has exited: see agent.log");
         }
         Ok(server)
     }
@@ -231,7 +231,7 @@ impl Disk {
 
     fn lose(&mut self, tearing: Option<u64>, pids: &[i32]) -> Result<Receipt> {
         if !pids.is_empty() {
-            bail!("pids {pids:?} still use the disk: they would go on with what they know");
+            bail!("pids {pids:?} still use the disk: they must exit before it loses data");
         }
         self.server()?;
         // Flush data written through memory maps, which the kernel would otherwise write back after the failure.
@@ -250,7 +250,7 @@ fn has_own_mounts() -> Result<()> {
     if getpid() == Pid::from_raw(1) {
         return Ok(());
     }
-    let what = "the agent has no mounts of its own, so a file system could outlive it";
+    let what = "the agent has no private mount namespace, so a file system could outlive it";
     Err(Unavailable::new(what, "run the agent as root (with sudo)").into())
 }
 

@@ -73,13 +73,13 @@ impl Profile {
 
 fn slow(text: &str) -> Result<f64> {
     let ms = settings::millis(text)?;
-    ensure!(ms <= SLOW_MAX_MS, "{text} is more than 5 s, for which no process could be killed");
+    ensure!(ms <= SLOW_MAX_MS, "{text} is more than 5 s: a process cannot be killed during the delay");
     Ok(ms)
 }
 
 fn room(text: &str) -> Result<f64> {
     let mib = settings::quantity(text, &[("KiB", 1.0 / 1024.0), ("MiB", 1.0), ("GiB", 1024.0)])?;
-    ensure!(mib >= 0.0, "{text} is less than nothing");
+    ensure!(mib >= 0.0, "{text} is negative");
     Ok(mib)
 }
 
@@ -136,7 +136,7 @@ mod tests {
             ("room=5", "5 has no unit: KiB, MiB, GiB"),
             ("eio-fsync", "eio-fsync: expected NAME=VALUE"),
             ("eio-fsync=5", "5 has no unit: %"),
-            ("slow-fsync=6s", "no process could be killed"),
+            ("slow-fsync=6s", "a process cannot be killed"),
         ] {
             assert!(error(text).contains(part), "{text}: {}", error(text));
         }

@@ -93,7 +93,7 @@ impl Server {
         let mut said = String::new();
         let asked = line.get_mut().write_all(text.as_bytes()).and_then(|()| line.read_line(&mut said));
         if asked.context("asking the file system")? == 0 {
-            bail!("the file system has ended: its last words are in agent.log");
+            bail!("the file system process has exited: see agent.log");
         }
         match serde_json::from_str(&said).context("what the file system said")? {
             Answer::Unavailable(what) => Err(what.into()),
@@ -172,7 +172,7 @@ impl Mounted {
         // Containers may have /dev/null there.
         let number = device.metadata().context("looking at /dev/fuse")?.rdev();
         if (major(number), minor(number)) != FUSE {
-            let what = "there is no FUSE here: /dev/fuse is not its device";
+            let what = "there is no FUSE here: /dev/fuse is not the FUSE device";
             return Err(Unavailable::new(what, REMEDY).into());
         }
         let options = format!(

@@ -63,7 +63,7 @@ impl FromStr for Damage {
 }
 
 fn number(number: u64) -> Result<u64> {
-    ensure!(number > 0, "it is nothing");
+    ensure!(number > 0, "must be greater than 0");
     Ok(number)
 }
 
@@ -98,7 +98,7 @@ mod tests {
         for (text, part) in [
             ("file=wal", "one of flip, truncate, copy and restore"),
             ("flip=1+copy=1B", "one of flip"),
-            ("flip=0", "flip=0: a number of bits: it is nothing"),
+            ("flip=0", "flip=0: a number of bits: must be greater than 0"),
             ("flop=1", "did you mean `flip`?"),
         ] {
             assert!(error(text).contains(part), "{text}: {}", error(text));

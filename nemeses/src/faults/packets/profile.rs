@@ -203,7 +203,7 @@ impl FromStr for Profile {
         ensure!(!profile.is_idle(), "{text} changes nothing");
         ensure!(
             profile.gilbert.is_none() || profile.loss == 0.0,
-            "loss and gilbert are two models of the same"
+            "loss and gilbert are two models of packet loss: use only one"
         );
         ensure!(profile.loss_correlation == 0.0 || profile.loss > 0.0, "burst needs a loss");
         ensure!(
@@ -213,7 +213,7 @@ impl FromStr for Profile {
         );
         ensure!(
             profile.reorder == 0.0 || profile.delay_ms > 0.0,
-            "reorder needs a delay: the others must wait"
+            "reorder needs a delay, so that there are packets to overtake"
         );
         Ok(profile)
     }
@@ -282,9 +282,9 @@ mod tests {
             ("dely=5ms", "did you mean `delay`?"),
             ("delay=5", "5 has no unit: ns, us, ms, s, m, h"),
             ("loss=5", "5 has no unit: %"),
-            ("loss=101%", "more than all"),
+            ("loss=101%", "more than 100%"),
             ("loss=0%", "not above 0"),
-            ("delay=nanms", "nanms is no number"),
+            ("delay=nanms", "nanms is not a number"),
             ("rate=5", "no unit: kbit, mbit, gbit"),
             ("burst=5%", "burst needs a loss"),
             ("delay=5ms+jitter=6ms", "needs a delay of at least as much"),

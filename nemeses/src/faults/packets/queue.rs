@@ -70,10 +70,12 @@ impl Queue {
         // Only real root may force such a large buffer. The limit for other users is a few hundred packets, so part of
         // a burst passes unchanged if the machine is too busy to read it in time.
         if setsockopt(&socket, sockopt::RcvBufForce, &UNREAD_MAX).is_err() {
-            setsockopt(&socket, sockopt::RcvBuf, &UNREAD_MAX).context("asking for room for packets")?;
+            setsockopt(&socket, sockopt::RcvBuf, &UNREAD_MAX).context("setting the receive buffer size")?;
         }
         let mut queue = Queue { socket, number, buffer: vec![0; MESSAGE_MAX] };
-        queue.configure(CONFIG_COMMAND, &[BIND, 0, 0, 0]).context("the kernel makes no netfilter queue")?;
+        queue
+            .configure(CONFIG_COMMAND, &[BIND, 0, 0, 0])
+            .context("the kernel cannot create a netfilter queue")?;
         let whole = [&u32::from(u16::MAX).to_be_bytes()[..], &[COPY_PACKET]].concat();
         queue.configure(CONFIG_PARAMETERS, &whole)?;
         queue.configure(CONFIG_WAITING_MAX, &WAITING_MAX.to_be_bytes())?;

@@ -105,7 +105,7 @@ fn mistakes_in_a_list_are_explained() {
     assert_eq!(error("kill,kill:one", &SETTING), "kill is there twice");
     assert!(error("kill,", &SETTING).starts_with("a nemesis is missing"));
     let small = Setting { nodes: 2, membership: false, ..SETTING };
-    assert_eq!(error("kill:minority", &small), "nemesis kill: minority of 2 nodes is no node at all");
+    assert_eq!(error("kill:minority", &small), "nemesis kill: minority of 2 nodes selects no node");
     assert_eq!(error("partition:bridge", &small), "nemesis partition: bridge needs 3 nodes, and there are 2");
     assert_eq!(error("membership", &small), "nemesis membership: this target cannot add and remove nodes");
     let one = Setting { nodes: 1, ..SETTING };
@@ -306,7 +306,7 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
     assert!(struck["kill"] > 20 && struck["kill"] < 80, "{struck:?}");
     assert!(!struck.contains_key("partition") && !struck.contains_key("membership"), "{struck:?}");
     let error = Schedule::of_list("swarm,kill", &SETTING, &registry::ALL).err().unwrap().to_string();
-    assert!(error.starts_with("swarm is all by itself"), "{error}");
+    assert!(error.starts_with("swarm cannot be combined in a list"), "{error}");
     // Nobody sends to itself: such a run had no fault at all.
     let error = Schedule::of_list("packets:loss=5%@n1>n1", &SETTING, &registry::ALL).err().unwrap();
     assert!(format!("{error:#}").contains("from n1 to n1 there are no packets"), "{error:#}");
@@ -386,11 +386,11 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         // It was found out when the second was injected.
         (
             "[[step]]\nfault = \"clock:hour\"\n[[step]]\nfault = \"clock:hour+machine\"",
-            "4:9: clock:hour+machine is done in another way than clock:hour: a run can have one of them",
+            "4:9: clock:hour+machine uses a different mechanism than clock:hour: a run can have only one of them",
         ),
         ("mix = 3", "1:7: mix is a text or a list of texts"),
         ("mix = [", "1:8: "),
-        ("", "1:1: it says nothing: a schedule has a mix, a swarm, a [[step]] or a [[phase]]"),
+        ("", "1:1: the schedule is empty: it needs a mix, a swarm, a [[step]] or a [[phase]]"),
         (
             "[[step]]\nat = \"soon\"\nfault = \"kill\"",
             "2:6: at: expected number at 0; write it as 500ms, 30s or 2m",
@@ -401,11 +401,11 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         ),
         (
             "[[step]]\nevery = \"2s\"\nfault = \"kill\"",
-            "2:9: what comes again has to end: say for = \"3s\" too",
+            "2:9: a repeated step needs a duration: add for = \"3s\"",
         ),
         (
             "[[step]]\nevery = \"2s\"\nfor = \"2s\"\nfault = \"kill\"",
-            "3:7: it lasts longer than until it comes again",
+            "3:7: the step must be shorter than its repeat interval",
         ),
         (
             "[[step]]\nfault = \"kill\"\nnodes = \"minorty\"",
@@ -418,11 +418,11 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         ),
         (
             "[[step]]\nfault = \"partition:halves\"\nnodes = \"one\"",
-            "2:9: partition:halves cannot be told on which nodes",
+            "2:9: partition:halves does not accept a choice of nodes",
         ),
         (
             "[[step]]\nfault = \"clock:hour@one\"\nnodes = \"one\"",
-            "2:9: clock:hour@one cannot be told on which nodes",
+            "2:9: clock:hour@one does not accept a choice of nodes",
         ),
         ("[[step]]\nfault = \"kill\"\npick = 2", "3:8: pick 2 of 1 faults"),
         (
@@ -431,7 +431,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         ),
         (
             "[[phase]]\nuntil = \"healed\"",
-            "2:9: there is no end `healed` of a phase: until is \"recovered\" or \"settled\"",
+            "2:9: unknown end of a phase `healed`: until must be \"recovered\" or \"settled\"",
         ),
         (
             "[[phase]]\nuntil = \"recovered\"\nmix = [\"kill\"]",
@@ -450,10 +450,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
             "repeat = true\n[[phase]]\nfor = \"1us\"\nmix = [\"kill\"]",
             "3:7: for: a phase lasts 10 ms or more",
         ),
-        (
-            "[[phase]]\nswarm = true\nfor = \"5s\"",
-            "1:1: swarm = true is the swarm above the phases, and there is none",
-        ),
+        ("[[phase]]\nswarm = true\nfor = \"5s\"", "1:1: swarm = true needs a top-level swarm list"),
         ("repeat = 0\n[[phase]]\nfor = \"5s\"", "1:10: repeat is a whole number from 1"),
     ] {
         let error = Schedule::of_file("s.toml", text, &SETTING, &registry::ALL).err();

@@ -43,7 +43,7 @@ fn a_journal_is_done_again_with_its_plans_at_its_times() {
 
     let strange = [event(1, 0, Progress::Intent, "flood", None)];
     let error = Schedule::of_journal(&strange, &SETTING, &registry::ALL).err().unwrap();
-    assert_eq!(error.to_string(), "there was a flood, for which there is no nemesis here");
+    assert_eq!(error.to_string(), "no nemesis is available for the recorded fault flood");
 
     // On fewer nodes some of its faults failed one by one, and the run passed.
     let small = Setting { nodes: 3, ..SETTING };

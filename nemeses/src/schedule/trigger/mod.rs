@@ -37,7 +37,7 @@ impl FromStr for Trigger {
 
     fn from_str(text: &str) -> Result<Trigger> {
         if let Some(line) = text.strip_prefix("log:") {
-            ensure!(!line.trim().is_empty(), "log: is followed by a part of the line to wait for");
+            ensure!(!line.trim().is_empty(), "log: must be followed by a part of the line to wait for");
             ensure!(!line.contains('\n'), "log: waits for one line, and this text has several");
             return Ok(Trigger::Log(line.to_owned()));
         }
@@ -189,7 +189,7 @@ impl Triggers {
         let unmet = steps.iter().enumerate().filter(|(_, step)| step.begun && !step.met);
         let told = |(at, _)| {
             let (trigger, faults) = (&self.0.triggers[at], &self.0.faults[at]);
-            format!("The schedule waited in vain for the event `{trigger}`: {faults} did not strike.")
+            format!("The schedule waited in vain for the event `{trigger}`: {faults} was not injected.")
         };
         unmet.map(told).collect()
     }

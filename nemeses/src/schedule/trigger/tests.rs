@@ -155,7 +155,7 @@ fn steps_wait_for_log_lines_and_recoveries_of_their_phase_and_say_what_never_cam
     ];
     assert_eq!(done, acts(&expected));
     // Nobody has waited yet in a phase that did not begin.
-    assert_eq!(missed, ["The schedule waited in vain for the event `log:panic`: kill:one did not strike."]);
+    assert_eq!(missed, ["The schedule waited in vain for the event `log:panic`: kill:one was not injected."]);
 }
 
 #[test]
@@ -192,16 +192,19 @@ fn mistakes_about_events_are_told_with_their_place() {
             step("when = \"leadr\""),
             "s.toml:3:8: there is no event `leadr`, did you mean `leader`? There are: leader, ",
         ),
-        (step("when = \"log:\""), "s.toml:3:8: log: is followed by a part of the line to wait for"),
+        (step("when = \"log:\""), "s.toml:3:8: log: must be followed by a part of the line to wait for"),
         (step("when = \"log:a\\nb\""), "s.toml:3:8: log: waits for one line, and this text has several"),
         (step("when = 3"), "s.toml:3:8: when is a text"),
-        (step(""), "s.toml:2:9: event is the node that a step has waited for: add when = \"leader\""),
+        (step(""), "s.toml:2:9: the node `event` needs a step that waits for one: add when = \"leader\""),
         (
             step("nodes = \"event\""),
-            "s.toml:3:9: event is the node that a step has waited for: add when = \"leader\"",
+            "s.toml:3:9: the node `event` needs a step that waits for one: add when = \"leader\"",
         ),
-        (step("nodes = \"n1\"\nwhen = \"leader\""), "s.toml:2:9: kill@event cannot be told on which nodes"),
-        (step("when = \"leader\"\nevery = \"3s\""), "s.toml:4:9: what comes again has to end"),
+        (
+            step("nodes = \"n1\"\nwhen = \"leader\""),
+            "s.toml:2:9: kill@event does not accept a choice of nodes",
+        ),
+        (step("when = \"leader\"\nevery = \"3s\""), "s.toml:4:9: a repeated step needs a duration"),
     ] {
         let error = read(&text).err().unwrap();
         assert!(error.starts_with(expected), "{error}");
