@@ -203,9 +203,9 @@ pub(crate) const SHAPES: [(&str, &str); 8] = [
     ("majorities-ring", "every node sees a majority, no two the same"),
     ("bridge", "two halves, joined by one node"),
     ("one-way", "a random part does not hear the rest, which hears it"),
-    ("primaries", "each node that believes that it leads alone; a random node if none is known"),
+    ("primaries", "each self-reported leader isolated; a random node if none is known"),
     ("minority", "a random minority of any size against the rest"),
-    ("isolate", "every node alone: nobody hears anybody"),
+    ("isolate", "every node isolated from all others"),
 ];
 
 /// The shapes that correspond to [`SHAPES`], in the same order.

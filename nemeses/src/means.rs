@@ -23,7 +23,7 @@ pub static MEANS: [Means; 4] = [
     Means {
         name: "seccomp notification",
         probe: (faults::CLOCK, faults::CALLS),
-        lost: "with -n clock, programs that ask the kernel itself, and waits until a time; -n disk without FUSE",
+        lost: "with -n clock, direct system calls and waits for an absolute deadline; -n disk without FUSE",
     },
     Means { name: "ptrace and the vDSO", probe: (faults::CLOCK, ""), lost: "-n clock" },
     Means { name: "signals", probe: ("signal", ""), lost: "-n pause, -n slow, -n cpu" },

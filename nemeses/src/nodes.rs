@@ -44,8 +44,8 @@ pub(crate) static SPECS: [(&str, &str); 8] = [
     ("minority", "as many random nodes as leave a majority"),
     ("majority", "the smallest majority, at random"),
     ("minority-third", "as many random nodes as are fewer than a third"),
-    ("primaries", "the nodes that believe that they lead; a random one if none is known"),
-    ("followers", "all but one node that believes that it leads; all but a random one if none is known"),
+    ("primaries", "the nodes that report themselves as leader; a random one if none is known"),
+    ("followers", "all nodes except one leader, or except a random node if no leader is known"),
     ("all", "all nodes"),
     ("live", "all nodes where the target runs and that no fault pauses"),
 ];

@@ -21,15 +21,15 @@ use crate::streams::seed_of;
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "disk",
-    about: "Makes the disks of some nodes fail, slow or full. Takes one of these, or settings of one's own such as \
-            disk:slow-fsync=50ms+eio-fsync=5%, and after an @ the nodes: disk:full@one. After healing, the \
-            target is started again where it ended. Without FUSE only fsyncs can fail or be slow.",
+    about: "Makes the disks of some nodes fail, slow or full. Takes one of these presets, or custom settings such as \
+            disk:slow-fsync=50ms+eio-fsync=5%, and after an @ the nodes: disk:full@one. After healing, the target is \
+            restarted wherever it exited. Without FUSE only fsyncs can fail or be slow.",
     ops: ("start-disk", "stop-disk"),
     parameters: PRESETS.known,
     receipt: "after healing, how many fsyncs, reads and writes failed, were refused or delayed (and for how long)",
-    mechanism: "a FUSE file system under the data directory answers fsync, read and write with errors, late, or with \
-        no space; without FUSE, the agent answers fsyncs by seccomp notification",
-    heals: "it answers as it should; what ended is started again",
+    mechanism: "a FUSE file system under the data directory fails or delays fsync, read and write, or reports a full \
+                disk; without FUSE, the agent intercepts fsyncs by seccomp notification",
+    heals: "the disk works normally again; processes that exited are restarted",
     build,
 };
 

@@ -22,16 +22,16 @@ use crate::streams::seed_of;
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "files",
-    about: "Damages a file on some nodes, at most a minority and always the same unless more are asked for. \
-        Takes one of these, or settings of one's own such as files:flip=1+file=wal*, and after an @ the nodes: \
-        files:bitflip@all. Without any it is bitflip or copy: a node that forgets saved data breaks any system that \
-        needs a majority. The damage stays when the run heals; only restore is done then. With kill, the \
-        target meets it.",
+    about: "Damages a file on some nodes, by default always within the same minority. Takes one of these presets, or \
+            custom settings such as files:flip=1+file=wal*, and after an @ the nodes: files:bitflip@all. The default \
+            is bitflip or copy, because a node that silently loses saved data breaks any system that needs a majority. \
+            Healing does not repair the damage; for restore, it performs the rollback. Combine it with kill to make \
+            the target read the damaged file.",
     ops: ("start-files", "stop-files"),
     parameters: PRESETS.known,
-    receipt: "the file and the places, read back; after healing, how much of the damage is still there",
+    receipt: "the file and the offsets, read back; after healing, how much of the damage remains",
     mechanism: "the agent writes into the target's files",
-    heals: "not at all, but for restore: damage stays",
+    heals: "nothing: the damage stays (restore rolls the file back at this point)",
     build,
 };
 

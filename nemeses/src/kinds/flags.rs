@@ -19,14 +19,14 @@ use crate::start::{answers, held_down_by};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "flags",
-    about: "Restarts the target on some nodes with other flags, and later as it was. Takes flags such as \
-            flags:--snapshot-every=5@one, several with + between them; without, a choice of the target's own. For \
-            targets that can.",
+    about: "Restarts the target on some nodes with different flags, and later with the original ones. Takes flags such \
+            as flags:--snapshot-every=5@one, with + between several; by default, flags that the target suggests. For \
+            targets that support it.",
     ops: ("start-flags", "stop-flags"),
     parameters: &[("--FLAG=VALUE", "a flag of the target's command line")],
     receipt: "the command lines in /proc, and when the node answered again",
-    mechanism: "the target's own capability: it is started with other arguments",
-    heals: "it is started as it was",
+    mechanism: "provided by the target: it is restarted with different arguments",
+    heals: "the target is restarted with its original flags",
     build,
 };
 

@@ -19,12 +19,12 @@ use crate::nodes::{NodeChoice, live_or_any, others, with_remark};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "leader",
-    about: "Has the one that leads hand over to another node while everything works. For targets that can.",
+    about: "Makes the leader hand over to another node while the cluster is healthy. For targets that support it.",
     ops: ("transfer-leader", "await-leader"),
     parameters: &ACTS,
-    receipt: "that the other one leads, by its own word, and after how long",
-    mechanism: "the target's own capability (refkv: leadership transfer)",
-    heals: "the leader is waited for",
+    receipt: "that the successor reports itself as leader, and after how long",
+    mechanism: "provided by the target (refkv: leadership transfer)",
+    heals: "nothing to heal; the current leader is reported",
     build,
 };
 
@@ -44,7 +44,7 @@ pub(crate) static ACTS: [Named; 2] = [
     (
         "transfer",
         "hands leadership to a random other node, or with transfer@n2 to that one; to kill, pause or isolate \
-         the one that leads take kill:primaries, pause:primaries or partition:primaries",
+         the leader, use kill:primaries, pause:primaries or partition:primaries",
     ),
     (
         "ask",

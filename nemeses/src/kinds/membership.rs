@@ -26,9 +26,9 @@ pub(crate) const ENTRY: Entry = Entry {
             them again. For targets that can change their members.",
     ops: ("leave", "join"),
     parameters: LEAVERS,
-    receipt: "the members as the nodes that stay see them",
-    mechanism: "the target's own capability: removed and added through other members",
-    heals: "whatever is missing is added again",
+    receipt: "the member list as the remaining nodes see it",
+    mechanism: "provided by the target: nodes are removed and added through other members",
+    heals: "missing nodes are added again",
     build,
 };
 

@@ -23,18 +23,17 @@ use crate::{network, words};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "packets",
-    about: "Makes packets between some nodes and the others late, lost, double, overtaken, damaged or \
-        slow. Takes one of these \
-        profiles, perhaps with more as in packets:loss+rate=1mbit, or settings of one's own such as \
-        packets:delay=50ms+loss=5%, and after an @ the nodes: packets:loss@one for all that they send and hear, \
-        packets:loss@n1>n2+n3 for one direction, packets:loss@one<>rest for both.",
+    about: "Delays, drops, duplicates, reorders, corrupts or rate-limits packets between some nodes and the others. \
+            Takes one of these profiles, optionally extended as in packets:loss+rate=1mbit, or custom settings such as \
+            packets:delay=50ms+loss=5%, and after an @ the nodes: packets:loss@one for all that they send and receive, \
+            packets:loss@n1>n2+n3 for one direction, packets:loss@one<>rest for both.",
     ops: ("start-packets", "stop-packets"),
     parameters: PRESETS.known,
-    receipt: "the senders whose packets are held, and by what; after healing, how many packets were lost, delayed (and \
-              for how long), doubled or corrupted",
-    mechanism: "squall's switch between local nodes; over ssh or with --network kernel, tc netem on the receiver \
-        where the kernel has it, else, and to corrupt packets, a netfilter queue (iptables)",
-    heals: "held packets go on at once; with the kernel the rules go, also with the agent",
+    receipt: "the senders whose packets are affected, and the mechanism; after healing, how many packets were lost, \
+              delayed (and for how long), duplicated or corrupted",
+    mechanism: "squall's switch between local nodes; over ssh or with --network kernel, tc netem on the receiver, or a \
+                netfilter queue (iptables) if the kernel lacks netem or packets are to be corrupted",
+    heals: "held packets are released; kernel rules are removed, also when the agent exits",
     build,
 };
 

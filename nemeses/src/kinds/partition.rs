@@ -23,17 +23,18 @@ use crate::nodes::with_remark;
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "partition",
-    about: "Drops packets between nodes, in one direction or both, until healed. Clients still reach every \
-        node. Takes one of these shapes, nodes such as n1+n3, or a grudge such as {n1,n2|n3} or {n1>n2;n2<>n3}; after \
-        a + options: port=2380 (only that port), reset (connections are reset instead of silence), flap=500ms/2s (cut \
-        and whole in turns); and after an @ the nodes to cut off: partition:reset@primaries, partition:one-way@n1.",
+    about: "Drops packets between nodes, in one direction or both, until healed. Clients still reach every node. Takes \
+            one of these shapes, nodes such as n1+n3, or a grudge such as {n1,n2|n3} or {n1>n2;n2<>n3}. Options follow \
+            a +: port=2380 (only that port), reset (resets connections instead of dropping silently), flap=500ms/2s \
+            (alternately cuts and restores). The nodes to cut off follow an @: partition:reset@primaries, \
+            partition:one-way@n1.",
     ops: ("start-partition", "stop-partition"),
     parameters: &SHAPES,
     receipt: "the cut directions as the mechanism lists them, and the connections that were reset; after \
         healing, the packets that were dropped, in how many cuts",
     mechanism: "squall's switch between local nodes; over ssh or with --network kernel, one nft set of address pairs, \
         or iptables where there is no nft. Flapping is done by the agent",
-    heals: "the switch forwards again; with the kernel the rules go, also with the agent",
+    heals: "the switch forwards again; kernel rules are removed, also when the agent exits",
     build,
 };
 

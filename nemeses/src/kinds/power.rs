@@ -20,15 +20,15 @@ use crate::start::{hold_down, start_again};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "power",
-    about: "Lets the power fail on some nodes: kills every process of the target with SIGKILL and throws away what was \
-            not fsynced, then starts the target again. Takes a choice of nodes, after what becomes of the data if need \
-            be: power:all, power:torn, power:torn@all. Needs FUSE.",
+    about: "Simulates a power failure on some nodes: kills every process of the target with SIGKILL, discards data \
+            that was not fsynced, and later restarts the target. Takes a choice of nodes, lost or torn, or both: \
+            power:all, power:torn, power:torn@all. Needs FUSE.",
     ops: ("power-off", "power-on"),
     parameters: &POWER,
     receipt: "the pids that are gone; how many bytes, files and names were thrown away",
-    mechanism: "a FUSE file system under the data directory, which knows what was fsynced; SIGKILL, then what was \
-        not is dropped",
-    heals: "the target is started again, on what the disk kept",
+    mechanism: "a FUSE file system under the data directory tracks which data was fsynced; after SIGKILL, the rest is \
+                discarded",
+    heals: "the target is restarted on the surviving data",
     build,
 };
 
@@ -53,7 +53,7 @@ static POWER: [Named; 10] = {
 /// The possible outcomes for data that was not fsynced.
 pub(crate) static KINDS: [Named; 2] = [
     ("lost", "all that was not fsynced is lost"),
-    ("torn", "of what was not fsynced some is there, some is lost, and some is torn"),
+    ("torn", "data that was not fsynced is partly kept, partly lost and partly torn"),
 ];
 
 /// `power-off` takes a [`NodeChoice`](crate::NodeChoice) as text, `lost` or `torn`, or both as in `torn@all`. Omitted

@@ -21,10 +21,10 @@ use crate::{network, words};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "regions",
-    about: "Puts the nodes into regions, n1 into the first, n2 into the second and so on, with the round-trip \
-        times of real networks between them, from the beginning of a run to its end. Takes regions (us, uswest, eu, \
-        brazil, asia, japan, australia, india, africa) such as regions:eu+us+asia, or \
-            times of one's own: regions:a-b=80ms+b-c=200ms+a-c=150ms, and who is where: a=n1/n2+b=n3.",
+    about: "Puts the nodes into regions, n1 into the first, n2 into the second and so on, with the round-trip times of \
+            real networks between them, from the beginning of a run to its end. Takes regions (us, uswest, eu, brazil, \
+            asia, japan, australia, india, africa) such as regions:eu+us+asia, or custom times such as \
+            regions:a-b=80ms+b-c=200ms+a-c=150ms, and placements such as a=n1/n2+b=n3.",
     ops: ("start-regions", "stop-regions"),
     parameters: &MAPS,
     receipt: "as for packets",

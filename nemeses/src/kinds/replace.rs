@@ -24,9 +24,10 @@ pub(crate) const ENTRY: Entry = Entry {
             place. For targets that can change their members.",
     ops: ("replace", "rejoin"),
     parameters: LEAVERS,
-    receipt: "the members without it, the pids that are gone; then the members with it, and its answer to clients",
-    mechanism: "the target's own capability: removed, wiped, added as a new member",
-    heals: "whatever is missing is added again",
+    receipt: "the member list without the node, and the pids that are gone; then the member list with the node, and \
+              its answer to clients",
+    mechanism: "provided by the target: the node is removed, wiped, and added as a new member",
+    heals: "missing nodes are added again",
     build,
 };
 

@@ -24,7 +24,7 @@ pub(crate) const RESTART: Entry = Entry {
     parameters: &nodes::SPECS,
     receipt: "the pids that are gone, those that run, and when the node answered again",
     mechanism: "SIGKILL, and the target is started again at once",
-    heals: "it is waited for",
+    heals: "healing makes sure that the target runs",
     build: at_once,
 };
 
@@ -35,13 +35,13 @@ fn at_once(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 /// The registry entry of `rolling`.
 pub(crate) const ROLLING: Entry = Entry {
     name: "rolling",
-    about: "Restarts all nodes, or these, one after the other: each when the one before it answers again. It stops at \
-            one that does not within 5 s.",
+    about: "Restarts all nodes, or the given ones, one at a time, each after the previous one answers again. Stops at \
+            a node that does not answer within 5 s.",
     ops: ("roll", "await-roll"),
     parameters: &nodes::SPECS,
     receipt: "for each node the pids that are gone, those that run, and when it answered again",
     mechanism: "as restart, node after node",
-    heals: "it is waited for",
+    heals: "healing makes sure that the target runs",
     build: rolling,
 };
 

@@ -19,13 +19,13 @@ use crate::start::{hold_down, start_again};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "term",
-    about: "Asks the target on some nodes to end, with SIGTERM, kills what has not ended after 5 s, and \
-        starts it again there. Takes these choices of nodes, and before an @ another time: term:500ms@one.",
+    about: "Sends SIGTERM to the target on some nodes, kills processes that have not exited after 5 s, and later \
+            restarts it. Takes these choices of nodes, and before an @ a different grace period: term:500ms@one.",
     ops: ("term", "start-again"),
     parameters: &nodes::SPECS,
     receipt: "how each process ended and how long that took, and which had to be killed; after restarting, the pids \
               that run",
-    mechanism: "SIGTERM to all of the target's processes, SIGKILL after the time of grace",
+    mechanism: "SIGTERM to all of the target's processes, SIGKILL after the grace period",
     heals: "the target is started again",
     build,
 };

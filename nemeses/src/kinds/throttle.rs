@@ -20,13 +20,13 @@ use crate::start::{start_ended, with_started};
 /// The registry entry of `slow`.
 pub(crate) const SLOW: Entry = Entry {
     name: "slow",
-    about: "Lets every process of the target on some nodes run for a share of the time only: it is stopped and let go \
+    about: "Lets the target's processes on some nodes run for only a share of the time, by stopping and resuming them \
             ten times a second. Takes one of these, or a share such as slow:10%, and after an @ the nodes: \
             slow:10%@one.",
     ops: ("start-slow", "stop-slow"),
     parameters: &SHARES,
-    receipt: "the share of the time in which all processes stood in state T, and the processor time that they got",
-    mechanism: "SIGSTOP and SIGCONT in turns of a tenth of a second, by the agent",
+    receipt: "the share of the time for which all processes were stopped (state T), and the CPU time that they got",
+    mechanism: "the agent sends SIGSTOP and SIGCONT in cycles of 100 ms",
     heals: "SIGCONT, also when the agent ends",
     build: slow,
 };
@@ -38,14 +38,13 @@ fn slow(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 /// The registry entry of `cpu`.
 pub(crate) const CPU: Entry = Entry {
     name: "cpu",
-    about: "Gives the target on some nodes a share of one processor and no more: when it has used that, it is stopped \
-            until the next tenth of a second. Takes one of these, or a share such as cpu:15%, and after an \
-            @ the nodes.",
+    about: "Limits the target on some nodes to a share of one CPU: once it has used its share of a 100 ms period, it \
+            is stopped until the next. Takes one of these, or a share such as cpu:15%, and after an @ the nodes.",
     ops: ("start-cpu", "stop-cpu"),
     parameters: &QUOTAS,
-    receipt: "the processor time that it got, and how often it was stopped: never, if it did not need more",
-    mechanism: "SIGSTOP when the share of a tenth of a second is used up and SIGCONT at its end, by the agent; what \
-        was used beyond it comes off the next",
+    receipt: "the CPU time that the target got, and how often it was stopped (never, if it stayed within its share)",
+    mechanism: "the agent sends SIGSTOP when the share of a 100 ms period is used up, and SIGCONT at the period's end; \
+                any excess is deducted from the next period",
     heals: "SIGCONT, also when the agent ends",
     build: cpu,
 };
@@ -57,15 +56,15 @@ fn cpu(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 /// The registry entry of `memory`.
 pub(crate) const MEMORY: Entry = Entry {
     name: "memory",
-    about: "Lets each process of the target on some nodes have little more memory than it has: what it asks for beyond \
-            that it does not get. Takes one of these, or an amount such as memory:8M, and after an @ the nodes. What \
-            ends for want of memory is started again.",
+    about: "Limits each process of the target on some nodes to slightly more memory than it uses now; further \
+            allocations fail. Takes one of these, or an amount such as memory:8M, and after an @ the nodes. Processes \
+            that exit for lack of memory are restarted.",
     ops: ("start-memory", "stop-memory"),
     parameters: &HEADROOMS,
     receipt: "the limit (RLIMIT_DATA) read back from /proc; after healing, how much was left, and which \
         processes ended",
     mechanism: "RLIMIT_DATA of each process, by prlimit",
-    heals: "the limit goes; what ended is started again",
+    heals: "the limit is lifted; processes that exited are restarted",
     build: memory,
 };
 
