@@ -137,7 +137,7 @@ impl Restart {
                 }
                 None => {
                     let receipt = restart(node, on).await?;
-                    // Test the measurement, not `confirmed`, which is also false if the node has died again.
+                    // A node that died again does not answer either, and its receipt is unconfirmed.
                     silent = (!receipt.measured.contains_key(ANSWERS_AFTER)).then_some(name);
                     receipt
                 }
