@@ -35,7 +35,7 @@ pub struct Container {
     pub(crate) gid: u32,
     pub(crate) workdir: PathBuf,
     pub(crate) hostname: Option<String>,
-    /// Lines for `/etc/hosts`, besides those of the node.
+    /// Lines for `/etc/hosts`, in addition to the node's.
     pub(crate) hosts: String,
     /// The whole environment.
     pub(crate) env: BTreeMap<String, String>,
@@ -44,11 +44,11 @@ pub struct Container {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Volume {
-    /// Its path in the image.
+    /// The mount point in the image.
     pub(crate) target: PathBuf,
-    /// A file or folder of the machine that it starts as a copy of. Otherwise it starts with the image's content.
+    /// A file or folder on the host that is copied as the initial content. By default the image's content is copied.
     pub(crate) source: Option<PathBuf>,
-    /// Whether it is in the node's data directory, where disk faults act.
+    /// Whether the volume is stored in the node's data directory, where disk faults act.
     pub(crate) is_data: bool,
 }
 
@@ -57,13 +57,13 @@ pub(super) struct Root {
     path: PathBuf,
     /// The source and mount point of each bind, mounted in this order at each start.
     binds: Vec<(PathBuf, PathBuf)>,
-    /// The path that the process sees for each volume in the data directory, and its place there.
+    /// For each volume in the data directory: the path that the process sees, and the real path.
     pub(super) data_volumes: Vec<(PathBuf, PathBuf)>,
     container: Container,
 }
 
 impl Root {
-    /// Makes what is missing. `data` is the node's data directory.
+    /// Creates the overlay, volumes and mount points that do not exist yet. `data` is the node's data directory.
     pub(super) fn prepare(mut container: Container, data: &Path) -> Result<Root> {
         ensure!(getpid() == Pid::from_raw(1), "images run on local nodes only");
         let own = Path::new(CONTAINERS).join(&container.name);
@@ -73,7 +73,7 @@ impl Root {
             container.hostname.as_ref().map(sethostname).transpose().context("setting the host name")?;
             // As in Docker, any user may listen on any port. Without the setting, only low ports are affected.
             let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-            // A service may be called like another node, such as n1.
+            // A service may have the same name as another node, such as n1.
             let is_taken =
                 |line: &&str| container.hosts.split_whitespace().any(|it| line.ends_with(&format!(" {it}")));
             let of_node = fs::read_to_string("/run/hosts")?;
@@ -116,7 +116,7 @@ impl Root {
         Ok(root)
     }
 
-    /// Makes the mount point, which may lie in an earlier volume.
+    /// Creates the mount point, which may be inside an earlier volume.
     fn bind(&mut self, source: PathBuf, target: &Path) -> Result<()> {
         let at = resolve(&self.path, target)?;
         let mut earlier = self.binds.iter().rev();
@@ -170,7 +170,7 @@ impl Root {
     }
 }
 
-/// Makes a volume as a copy of `source`, or empty if there is none. No power failure takes it away.
+/// Creates a volume as a copy of `source`, or empty if that is missing. It is synced, so it survives a power failure.
 fn fill(place: &Path, source: &Path) -> Result<()> {
     let folder = place.parent().context("it has no name")?;
     fs::create_dir_all(folder)?;

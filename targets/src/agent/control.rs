@@ -3,28 +3,28 @@
 use std::env;
 use std::net::IpAddr;
 
-/// In the environment of an agent behind ssh: what sshd puts into `SSH_CONNECTION`.
+/// The environment variable that passes sshd's `SSH_CONNECTION` value to an agent started over ssh.
 pub(crate) const VARIABLE: &str = "SQUALL_CONTROL";
 
-/// The connection by which the controller reaches this machine, seen from here. Faults leave it alone: a controller may
-/// run on one of the nodes, or come by way of one.
+/// The controller's connection to this machine, as this machine sees it. Faults must spare it, because the controller
+/// may run on one of the nodes or connect through one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ControlPath {
-    /// Where it comes from.
+    /// The source address.
     pub from: IpAddr,
-    /// From which port.
+    /// The source port.
     pub from_port: u16,
-    /// To which port.
+    /// The destination port.
     pub to_port: u16,
 }
 
 impl ControlPath {
-    /// The one of this agent; none where it is not reached through a network.
+    /// This agent's control connection. `None` if the agent is not reached over a network.
     pub fn own() -> Option<ControlPath> {
         ControlPath::parse(&env::var(VARIABLE).ok()?)
     }
 
-    /// `10.0.0.1 50000 10.0.0.2 22`
+    /// Parses a value such as `10.0.0.1 50000 10.0.0.2 22`.
     fn parse(text: &str) -> Option<ControlPath> {
         let words: Vec<&str> = text.split(' ').collect();
         let [from, from_port, _to, to_port] = words[..] else { return None };

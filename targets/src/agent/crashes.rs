@@ -1,4 +1,4 @@
-//! Notices crashes on a node: processes that end unasked, and log lines that match a pattern.
+//! Detects crashes on a node: processes that exit unexpectedly, and log lines that match a pattern.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,20 +15,20 @@ use squall_history::text::printable;
 
 use super::logs;
 
-/// How much of a log is searched at a time. Of a log that grows faster, only the newest part is searched.
+/// The most bytes of a log that are searched at a time. If a log grows faster, only the newest part is searched.
 const SEARCH_MAX: u64 = 4 << 20;
 
 /// How far before the end of a log the cause of an exit is looked for. The stacks of all threads may follow a panic.
 const CAUSE_MAX: u64 = 1 << 20;
 
-/// How long after its message an expected exit may come.
+/// An exit counts as expected if it follows an exit message within this time.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
 
 /// The number of lines that are quoted, and their greatest length in characters.
 const LINES: usize = 3;
 const LINE_MAX: usize = 240;
 
-/// An error line further from the end of the log is probably not the cause of the exit.
+/// An error more than this many lines before the end of the log is probably not the cause of the exit.
 const ERROR_WITHIN: usize = 30;
 
 /// Further matching lines within this time belong to the same report, such as a panic and its backtrace.
@@ -48,21 +48,21 @@ pub(crate) struct Noticed {
     pub(crate) crashes: Vec<(u64, Crash)>,
     /// The same for named processes that exited with a code. Only the controller knows which of them are set-up jobs.
     pub(crate) exits: Vec<(u64, Crash)>,
-    /// The processes whose logs have lost their middle.
+    /// The processes whose logs were trimmed in the middle.
     pub(crate) trimmed: Vec<String>,
 }
 
 /// The logs of a node's processes, and the crashes that the controller has not fetched yet.
 #[derive(Default)]
 pub(super) struct Crashes {
-    /// Texts that make a log line a crash. A leading `^` ties one to the start of the line.
+    /// Substrings that mark a log line as a crash. A leading `^` anchors the pattern to the start of the line.
     pub(super) patterns: Vec<String>,
     /// Texts that make a log line harmless.
     pub(super) ignore: Vec<String>,
     /// Texts with which a process announces that it exits on purpose.
     pub(super) exit_messages: Vec<String>,
     logs: BTreeMap<String, Log>,
-    /// Each with whether it belongs to [`Noticed::exits`].
+    /// Crashes not fetched yet. The flag says whether the entry belongs in [`Noticed::exits`].
     waiting: Vec<(Instant, Crash, bool)>,
     /// Whether the end of a process was recorded since the last start.
     has_ended: bool,
@@ -75,7 +75,7 @@ struct Log {
     /// The session that this process leads.
     session: i32,
     searched: u64,
-    /// The length at the last look.
+    /// The length of the log at the last check.
     length: u64,
     /// The last line that announced an exit, and when it was seen.
     exit_message: Option<(Instant, String)>,
@@ -86,13 +86,13 @@ struct Log {
 /// Why processes end at the moment, as far as the agent knows.
 #[derive(Clone, Copy)]
 pub(super) enum Cause {
-    /// The agent is not ending them.
+    /// The agent is not stopping the processes, so they exit by themselves.
     Itself,
     Terminated,
     Killed,
 }
 
-/// The end of a process that nobody asked for.
+/// A process exit that the agent did not request.
 pub(super) struct Exit {
     /// `None` for an orphan, such as a server that has put itself into the background.
     pub(super) name: Option<String>,
@@ -102,13 +102,13 @@ pub(super) struct Exit {
     pub(super) is_last: bool,
 }
 
-/// Whether a process died of a failure of its program.
+/// Whether a process died of a signal that indicates a program failure, such as SIGSEGV.
 pub(super) fn is_fatal(status: ExitStatus) -> bool {
     FATAL.iter().any(|&signal| status.signal() == Some(signal as i32))
 }
 
 impl Crashes {
-    /// A process that writes to this log is about to start.
+    /// Registers the log of a process that is about to start.
     pub(super) fn starts(&mut self, name: &str, file: File) {
         self.tend();
         let start = file.metadata().map_or(0, |metadata| metadata.len());
@@ -128,7 +128,7 @@ impl Crashes {
         self.has_ended = false;
     }
 
-    /// The process has started, in this session.
+    /// Records the session of the process that has just started.
     pub(super) fn leads(&mut self, session: i32, name: &str) {
         self.logs.get_mut(name).into_iter().for_each(|log| log.session = session);
     }
@@ -170,7 +170,7 @@ impl Crashes {
     /// Records the end of a process.
     pub(super) fn ended(&mut self, exit: &Exit) {
         let Exit { status, is_last, .. } = *exit;
-        // Servers leave helpers behind, which end as they like.
+        // Servers leave helper processes behind, and these may exit at any time.
         if exit.name.is_none() && !is_fatal(status) && (!is_last || self.has_ended) {
             return;
         }
@@ -203,7 +203,7 @@ impl Crashes {
         self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
     }
 
-    /// Hands over what was noticed since the last call.
+    /// Returns the crashes detected since the last call.
     pub(super) fn take(&mut self) -> Noticed {
         self.tend();
         let trimmed = self.logs.iter().filter(|(_, log)| log.is_trimmed).map(|(name, _)| name.clone());
@@ -222,13 +222,13 @@ fn crash(process: &str, log: Vec<String>) -> Crash {
     crash
 }
 
-/// A part of a file; nothing if it cannot be read.
+/// Reads a byte range of a file. The result is empty if the read fails.
 fn read(file: &File, from: u64, to: u64) -> Vec<u8> {
     let mut bytes = vec![0; to.saturating_sub(from) as usize];
     if bytes.is_empty() || file.read_exact_at(&mut bytes, from).is_ok() { bytes } else { Vec::new() }
 }
 
-/// The start of the first line that holds a pattern and nothing to ignore.
+/// The offset of the first line that contains one of `patterns` and none of `ignore`.
 fn first_match(text: &[u8], patterns: &[String], ignore: &[String]) -> Option<usize> {
     let first = |pattern: &String| {
         let anchored = pattern.strip_prefix('^');

@@ -1,4 +1,4 @@
-//! How the processes of a node end: by themselves, asked to, or killed.
+//! Reaping, terminating and killing the processes of a node.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
@@ -19,13 +19,13 @@ use super::crashes::{Cause, Exit, is_fatal};
 use super::node::Node;
 use super::process_table::{self, Entry};
 
-/// How long a killed process may take to be gone: longer only in uninterruptible sleep or in a frozen cgroup.
+/// How long a killed process may take to disappear. It takes longer only in uninterruptible sleep or a frozen cgroup.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often to look whether it is.
+/// The interval between checks whether a process is gone.
 const POLL: Duration = Duration::from_millis(2);
 
 impl Node {
-    /// Reaps the target's processes that ended, orphans too. Those of the faults are left to the faults.
+    /// Reaps the target's exited processes, including orphans. Faults reap their own processes.
     pub(super) fn reap(&mut self, cause: Cause) {
         let own = getpid().as_raw();
         for entry in process_table::started().into_iter().filter(|e| e.is_zombie() && e.parent == own) {
@@ -69,8 +69,8 @@ impl Node {
         Ok(Receipt::confirmed(evidence).with("pids", killed))
     }
 
-    /// Asks the target to end, as a service manager does: SIGTERM goes to the processes that it was started with, not
-    /// to their children. What is left when they have ended, or after the grace time, is killed.
+    /// Stops the target gracefully, as a service manager does: SIGTERM goes to the top-level processes, not to their
+    /// children. Once those have exited or the grace period is over, all remaining processes are killed.
     pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
         self.ended.clear();
         let own = getpid().as_raw();
@@ -87,7 +87,8 @@ impl Node {
                 signal(pid, Signal::SIGTERM)?;
             }
         }
-        // Gone is who can be reaped: a process may be a zombie while one of its threads still waits for the disk.
+        // A process is gone only once it is reaped: it may be a zombie while one of its threads still waits for the
+        // disk.
         let is_gone = |ended: &BTreeMap<i32, ExitStatus>, pid: &i32| {
             ended.contains_key(pid) || (adopted::is_there() && !process_table::lives(*pid))
         };
@@ -122,8 +123,8 @@ impl Node {
             .with("killed", killed))
     }
 
-    /// Sends SIGKILL to every process of the target, and tells to which. A manager that would start them again is told
-    /// not to.
+    /// Sends SIGKILL to every process of the target and returns their pids. Also stops the service in its service
+    /// manager, which might otherwise restart the processes.
     fn kill_all(&mut self) -> Result<Vec<i32>> {
         adopted::goes_down()?;
         if let Some(container) = &self.managed {
@@ -140,7 +141,7 @@ impl Node {
         Ok(killed)
     }
 
-    /// Sends SIGKILL until no process of the target is left, and tells to which.
+    /// Sends SIGKILL until no process of the target is left, and returns the pids that were killed.
     fn kill_live(&mut self) -> Result<Vec<i32>> {
         let mut killed: Vec<i32> = Vec::new();
         let deadline = Instant::now() + KILL_TIMEOUT;
@@ -164,7 +165,7 @@ impl Node {
     }
 }
 
-/// Whether the process was there to get it.
+/// Sends a signal. Returns `false` if the process no longer exists.
 fn signal(pid: i32, signal: Signal) -> Result<bool> {
     match kill(Pid::from_raw(pid), signal) {
         Ok(()) => Ok(true),

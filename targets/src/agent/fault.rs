@@ -9,44 +9,45 @@ use squall_history::Receipt;
 
 use super::calls::Answers;
 
-/// A fault as it acts on one node (or on the switch between them), run by the agent there.
+/// The node side of a fault. It runs in the agent of one node, or of the switch between the nodes.
 ///
-/// One instance lives as long as its agent, so it may hold resources (a resident `nft`, a mount), but only from its
-/// first injection on: it is made before the agent moves into its node. Dropping it must leave nothing behind.
+/// An instance lives as long as its agent, so it may hold resources (a resident `nft`, a mount). It may acquire them
+/// only from its first injection on, because it is created before the agent enters its node. Dropping it must leave
+/// nothing behind.
 ///
-/// Processes that a fault starts stay in the agent's own session, which is how the agent tells them from the target's:
-/// they are neither killed with the target nor among `pids`, and the fault must wait for them itself.
+/// Processes that a fault starts stay in the agent's session, which is how the agent distinguishes them from the
+/// target's. They are not killed with the target and are not listed in `pids`, and the fault must reap them itself.
 ///
-/// An error that is an [`Unavailable`](crate::cluster::Unavailable) says that this machine cannot do it; it reaches the
-/// controller as such.
+/// An [`Unavailable`](crate::cluster::Unavailable) error means that this machine does not support the fault. The error
+/// keeps that type when it reaches the controller.
 pub trait NodeFault: Send {
-    /// Its kind, as requests name it: `signal`, `cut` …
+    /// The name of the fault in requests: `signal`, `cut` …
     fn kind(&self) -> &'static str;
 
-    /// Called once, in the node, before any process of the target: `data` is the node's data directory. If the run is
-    /// going to need this fault ([`Setup::prepare`](super::Setup)) it makes what must be there before the target, such
-    /// as a file system under its data.
+    /// Called once, inside the node, before any process of the target starts. `data` is the node's data directory. If
+    /// the run needs this fault ([`Setup::prepare`](super::Setup)), sets up everything that must exist before the
+    /// target starts, such as a file system under its data.
     fn settle(&mut self, _data: &Path, _needed: bool) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// Who answers system calls of the target on behalf of this fault. Asked once, after `settle`.
+    /// The handler that answers the target's system calls for this fault. Called once, after `settle`.
     fn calls(&self) -> Option<Arc<dyn Answers>> {
         None
     }
 
-    /// What a helper process of this fault does, until its standard input ends: see [`helper`](super::helper).
+    /// The main function of this fault's helper process. It runs until stdin closes: see [`helper`](super::helper).
     fn help(&mut self) -> anyhow::Result<()> {
         bail!("the fault {} has no helper", self.kind())
     }
 
-    /// Tries whether this machine can do what `inject` with such arguments would, and does nothing else.
+    /// Checks that `inject` with these arguments can work on this machine, without injecting anything.
     fn probe(&mut self, _args: &Value) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// Applies it, replacing what an earlier call applied, and measures that it took effect.
-    /// `pids` are the live processes of the node, the agent itself excluded.
+    /// Applies the fault, replacing any earlier injection, and verifies that it took effect. `pids` are the live
+    /// processes of the node, without the agent.
     fn inject(&mut self, args: &Value, pids: &[i32]) -> anyhow::Result<Receipt>;
 
     /// Whether [`starting`](NodeFault::starting) shall be called for each process of the target that is started.
@@ -54,22 +55,23 @@ pub trait NodeFault: Send {
         false
     }
 
-    /// A process of the target is about to be started: it stands, traced by this thread, before its first instruction.
+    /// Called for a new process of the target. The process is stopped before its first instruction, and this thread
+    /// ptraces it.
     fn starting(&mut self, _pid: i32) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// What can be seen of what it acts on, whether it is in force or not: `null` if there is nothing to see. `pids` as
-    /// above.
+    /// Reports the state that the fault acts on, whether or not the fault is active; `null` if there is nothing to
+    /// report. `pids` is as for `inject`.
     fn observe(&mut self, _pids: &[i32]) -> anyhow::Result<Value> {
         Ok(Value::Null)
     }
 
-    /// Undoes it, and reports what was measured while it lasted. Idempotent: healing what is healthy is fine.
+    /// Undoes the fault and reports what was measured while it was active. Idempotent: the fault need not be active.
     fn heal(&mut self, pids: &[i32]) -> anyhow::Result<Receipt>;
 
-    /// Removes what an agent that was killed left of this fault on a machine that outlives it, and tells what that was.
-    /// Called while no agent acts there.
+    /// Removes the leftovers of this fault after an agent was killed on a persistent machine, and returns a description
+    /// of each. Called only while no agent is active on the machine.
     fn sweep(&mut self) -> anyhow::Result<Vec<String>> {
         Ok(Vec::new())
     }

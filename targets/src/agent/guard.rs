@@ -1,4 +1,4 @@
-//! What outlives an agent on a machine that others use too.
+//! The processes that clean up after an agent on a shared machine.
 
 use std::fs;
 use std::io::{self, PipeReader, Read, pipe};
@@ -28,42 +28,41 @@ use crate::isolation::mounts;
 use crate::sys;
 use crate::unavailable::Unavailable;
 
-/// Held by the agent and its guard: a network has one agent at a time. The kernel keeps such names by network
-/// namespace.
+/// The abstract socket name that the agent and its guard hold as a lock, so that a network has one agent at a time.
+/// Abstract socket names are scoped to the network namespace.
 const CLAIM: &[u8] = b"squall-agent";
-/// How long to wait for an agent that is just ending, as one does whose controller was killed.
+/// How long to wait for a previous agent that is still shutting down, for example after its controller was killed.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long processes may take to be gone after SIGKILL.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What is beside an agent on a machine that is not ours alone, and outlives it: there nothing else removes what it
-/// leaves.
+/// Supervises an agent on a shared machine and outlives it, because nothing else would clean up there.
 ///
-/// Where it may (as root), the agent becomes the init of a pid namespace, with its own mounts, so that the kernel ends
-/// every process and mount with it. Elsewhere orphans come to the *guard*, its parent, who ends them. The agent ends
-/// with its guard. When it has ended, in whatever way, the *executor*, a process in a group of its own,
-/// [sweeps](NodeFault::sweep) after each fault and removes the scratch directory.
+/// If permitted (as root), the agent becomes the init of a pid namespace with private mounts, so the kernel removes all
+/// its processes and mounts when it exits. Otherwise orphans are reparented to the *guard*, the agent's parent, which
+/// kills them. The agent dies if its guard dies. However the agent ends, the *executor*, a process in a separate
+/// process group, then [sweeps](NodeFault::sweep) up after each fault and removes the scratch directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guard {
-    /// Removed with all that is in it, logs and data of the node among that.
+    /// The scratch directory. It is removed with all its content, including the node's logs and data.
     pub scratch: PathBuf,
-    /// Leaves it there.
+    /// Keeps the scratch directory instead of removing it.
     #[serde(default)]
     pub keep: bool,
 }
 
 impl Guard {
-    /// Splits this process, which must have one thread, in three, and returns in the one that is to be the agent.
+    /// Forks this single-threaded process into guard, executor and agent. Returns only in the agent.
     pub(super) fn enter(&self, faults: &mut [Box<dyn NodeFault>], service: Option<&Adopted>) -> Result<()> {
         let claim = claim(service)?;
-        // In case all three were killed, and the machine still runs.
+        // An earlier agent may have been killed together with its guard and executor, without a reboot since.
         sweep(faults);
-        // The processes of a system that runs there already are in none of its own.
+        // An adopted system's processes would not be visible from a new pid namespace.
         let namespaces = service.is_none() && may_make_namespaces()?;
         let mut awaited: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
         awaited.add(Signal::SIGCHLD);
         sys::default(Signal::SIGCHLD)?;
-        // The executor keeps this mask: it must not be hurried.
+        // The executor keeps these signals blocked, so that they cannot interrupt its cleanup.
         let mask = awaited.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         if service.is_none() {
             prctl::set_child_subreaper(true)?;
@@ -87,16 +86,16 @@ impl Guard {
             if service.is_none() {
                 end_offspring(executor);
             }
-            // An error means that it was reaped with the others.
+            // An error means that the executor was already reaped with the other children.
             let _ = waitpid(executor, None);
             if self.scratch.exists() && !self.keep {
-                // It was killed.
+                // The executor was killed before it could clean up.
                 self.clean(faults, service);
             }
             exit(code);
         }
         drop(guard_lives);
-        // The agent holds them as long as it lives, so that no other comes before it has healed.
+        // The agent holds both for its whole life, so that no other agent starts before this one has healed its faults.
         std::mem::forget((claim, agent_lives));
         prctl::set_pdeathsig(Signal::SIGKILL)?;
         let mut ends = [PollFd::new(lifeline.as_fd(), PollFlags::empty())];
@@ -110,7 +109,7 @@ impl Guard {
         Ok(())
     }
 
-    /// What the executor does, once nobody holds the other end of the pipe any more.
+    /// The executor's main function: waits until the write end of the pipe is closed everywhere, then cleans up.
     fn execute(
         &self,
         mut until_dead: PipeReader,
@@ -144,7 +143,7 @@ impl Guard {
             }
             sleep(Duration::from_millis(50));
         }
-        // The directory of the run, if this was its last node here.
+        // Remove the run's directory too, if this was its last node on this machine.
         if let Some(run) = self.scratch.parent() {
             let _ = fs::remove_dir(run);
         }
@@ -163,8 +162,8 @@ fn sweep(faults: &mut [Box<dyn NodeFault>]) {
     }
 }
 
-/// Makes sure that no other agent acts on this machine's network, or on that of a container on it; or on this node,
-/// where several share a network.
+/// Takes the lock that keeps other agents off this network, which is the machine's or a container's. If several nodes
+/// share the network, the lock covers only this node.
 fn claim(service: Option<&Adopted>) -> Result<UnixListener> {
     let own = match (service.and_then(Adopted::own_name), service.and_then(Adopted::network)) {
         (Some(name), _) => format!("-node-{name}"),
@@ -188,7 +187,7 @@ fn claim(service: Option<&Adopted>) -> Result<UnixListener> {
     }
 }
 
-/// Tries it in a child: half of it would be worse than none.
+/// Tries to create the namespaces in a child process, because a partial success would be worse than none.
 fn may_make_namespaces() -> Result<bool> {
     if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
         return Ok(waitpid(child, None)? == WaitStatus::Exited(child, 0));
@@ -204,14 +203,14 @@ fn may_make_namespaces() -> Result<bool> {
     exit(i32::from(!tried().unwrap_or(false)))
 }
 
-/// Mounts of this process alone, with a `/proc` of its pid namespace.
+/// Gives this process a private mount namespace, with a `/proc` for its pid namespace.
 fn own_mounts() -> Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("making a mount namespace")?;
     mounts::private()?;
     mounts::proc()
 }
 
-/// Ends what the agent left, without a pid namespace: orphans, stopped ones too. All but this one.
+/// Without a pid namespace, kills the orphans that the agent left, even stopped ones. Spares `but` and its children.
 fn end_offspring(but: Pid) {
     let deadline = Instant::now() + END_TIMEOUT;
     loop {

@@ -1,4 +1,4 @@
-//! Helper processes of faults: the agent's own program, at work for one fault.
+//! Helper processes: extra instances of the agent's binary, each of which works for one fault.
 
 use std::process::Command;
 use std::{env, io};
@@ -7,12 +7,12 @@ use anyhow::{Context, Result};
 
 use super::{COMMAND, NodeFault};
 
-/// In the environment of a helper: the kind of its fault.
+/// The environment variable that gives a helper the kind of its fault.
 const KIND: &str = "SQUALL_HELPER";
 
-/// A command that runs this program as a helper of the fault of that kind: its [`help`](NodeFault::help). For what must
-/// not be done in the agent's own process, such as serving a file system that the agent looks into. The helper must end
-/// when its standard input does, so that it never outlives the agent.
+/// A command that re-executes this binary to run [`help`](NodeFault::help) of the fault `kind`. Use it for work that
+/// must not run in the agent's process, such as serving a file system that the agent accesses. The helper must exit
+/// when its standard input closes, so that it never outlives the agent.
 pub fn helper(kind: &str) -> Command {
     let mut command = Command::new("/proc/self/exe");
     std::os::unix::process::CommandExt::arg0(&mut command, "squall");
@@ -20,7 +20,7 @@ pub fn helper(kind: &str) -> Command {
     command
 }
 
-/// Does what a helper does, if this process is one.
+/// Runs the fault's `help` if this process is a helper. Returns `None` otherwise.
 pub(super) fn help(faults: &mut [Box<dyn NodeFault>]) -> Option<Result<()>> {
     let kind = env::var(KIND).ok()?;
     let fault = faults.iter_mut().find(|fault| fault.kind() == kind);

@@ -1,4 +1,4 @@
-//! The agent's end of the line to the controller.
+//! The agent's end of the line-based connection to the controller.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -7,17 +7,17 @@ use std::os::fd::{AsFd, BorrowedFd};
 use nix::unistd::{dup2_stdin, dup2_stdout};
 use serde::Serialize;
 
-/// Lines in and out over what were standard input and output when the agent started.
+/// Reads and writes lines on the agent's original standard input and output.
 pub(super) struct Lines {
     input: File,
     output: File,
-    /// Read, but not yet a whole line.
+    /// Bytes that have been read but do not form a complete line yet.
     partial: Vec<u8>,
 }
 
 impl Lines {
-    /// Takes standard input and output away from everything else in this process and from its children: they read
-    /// nothing, and what they print goes to standard error.
+    /// Takes over standard input and output. From then on, other code in this process and its children read from
+    /// `/dev/null`, and their output goes to standard error.
     pub(super) fn take() -> io::Result<Lines> {
         let input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
@@ -26,13 +26,12 @@ impl Lines {
         Ok(Lines { input, output, partial: Vec::new() })
     }
 
-    /// What to poll for input.
+    /// The descriptor to poll for input.
     pub(super) fn input(&self) -> BorrowedFd<'_> {
         self.input.as_fd()
     }
 
-    /// Reads once, which blocks unless there is input, and returns the whole lines that there are now. `None` at the
-    /// end of the input.
+    /// Reads once, blocking if there is no input, and returns the lines that are now complete. `None` at end of input.
     pub(super) fn read(&mut self) -> io::Result<Option<Vec<Vec<u8>>>> {
         let mut buffer = [0; 16 << 10];
         let length = match self.input.read(&mut buffer) {

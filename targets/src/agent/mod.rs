@@ -1,8 +1,8 @@
 //! The agent: the only thing that acts on a node.
 //!
 //! It spawns and supervises the target's processes and applies faults. Locally it is the init of the node's
-//! namespaces. Requests and replies are JSON lines on its standard input and output. When its input closes it heals
-//! everything it did, ends what it spawned, and exits; so it does when its controller has been silent for too long.
+//! namespaces. Requests and replies are JSON lines on its standard input and output. When its input closes, or the
+//! controller has been silent for too long, the agent heals all its faults, kills the processes it spawned, and exits.
 
 mod adopted;
 pub mod calls;

@@ -1,4 +1,4 @@
-//! The network of the system under test, where that is not the agent's, as for most containers.
+//! The network namespace of the system under test, if it differs from the agent's, as it does for most containers.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
@@ -11,12 +11,12 @@ use nix::sched::{CloneFlags, setns};
 
 use super::process_table::{is_adopted, target_pids};
 
-/// A network that the agent is not in.
+/// A network namespace that the agent is not in.
 #[derive(Clone, Debug)]
 pub struct Network {
-    /// Held open, so that it can be entered after its processes have ended.
+    /// Held open, so that the namespace can be entered after its processes have exited.
     namespace: Arc<File>,
-    /// As the kernel names it.
+    /// The kernel's name for the namespace, such as `net:[4026531840]`.
     name: PathBuf,
 }
 
@@ -29,7 +29,7 @@ impl PartialEq for Network {
 impl Eq for Network {}
 
 impl Network {
-    /// That of the system under test; nothing if it is the agent's own. A container has another one after each start.
+    /// The namespace of the system under test; `None` if it is the agent's. A container gets a new one at each start.
     pub fn of_target() -> Option<Network> {
         if !is_adopted() {
             return None;
@@ -37,7 +37,7 @@ impl Network {
         Network::of(*target_pids().first()?)
     }
 
-    /// That of a process, if it is another one.
+    /// The namespace of a process; `None` if it is the agent's.
     pub(super) fn of(pid: i32) -> Option<Network> {
         let namespace = File::open(format!("/proc/{pid}/ns/net")).ok()?;
         let name = fs::read_link(format!("/proc/self/fd/{}", namespace.as_raw_fd())).ok()?;
@@ -45,23 +45,23 @@ impl Network {
         is_other.then(|| Network { namespace: Arc::new(namespace), name })
     }
 
-    /// Its name, as a word.
+    /// The inode number of the namespace, as a string.
     pub(super) fn name(&self) -> String {
         self.name.to_string_lossy().chars().filter(char::is_ascii_digit).collect()
     }
 
-    /// Whether it is the same one, by whatever process it was found.
+    /// Whether both are the same namespace, regardless of the process through which each was found.
     pub fn is(&self, other: &Network) -> bool {
         self.name == other.name
     }
 
-    /// Does something in it. What is started there stays there.
+    /// Runs `act` inside the namespace. Processes that `act` starts stay in the namespace.
     ///
     /// # Errors
-    /// If this process may not enter it.
+    /// If this process is not permitted to enter the namespace.
     pub fn within<T: Send>(&self, act: impl FnOnce() -> T + Send) -> Result<T> {
         let done = thread::scope(|scope| {
-            // Only this thread enters it.
+            // Only this thread enters the namespace.
             let inside = scope.spawn(|| setns(&self.namespace, CloneFlags::CLONE_NEWNET).map(|()| act()));
             inside.join()
         });

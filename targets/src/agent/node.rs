@@ -1,4 +1,4 @@
-//! A node in its agent's hands: its processes, its data, its faults.
+//! The agent's state for its node: the processes, the data directory and the faults.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -36,15 +36,15 @@ pub(super) struct Node {
     stamps: Option<LogStamps>,
     /// Names of the processes that were spawned and have not been reaped.
     pub(super) spawned: BTreeMap<i32, String>,
-    /// How those of the processes that the last `kill` or `terminate` met ended.
+    /// The exit statuses of the processes reaped since the last `kill` or `terminate` began.
     pub(super) ended: BTreeMap<i32, ExitStatus>,
     pub(super) crashes: Crashes,
-    /// How processes are started that were prepared, by their names.
+    /// The start settings of each prepared process, by process name.
     manners: BTreeMap<String, Manner>,
     faults: Vec<Box<dyn NodeFault>>,
     /// System calls of the target that faults answer.
     calls: Calls,
-    /// The same calls and those of crash points, for processes that faults do not spare.
+    /// The same calls plus the calls that are crash points. Used for processes that faults do not spare.
     observed_calls: Calls,
     /// `None` unless the run records crash points.
     points: Option<Arc<Points>>,
@@ -74,9 +74,9 @@ impl Node {
             }
         }
         match &service {
-            // What it starts there lives on without it.
+            // Processes that the agent starts for an adopted system outlive the agent, so it is not their subreaper.
             Some(service) => service.adopt(),
-            // An init gets its orphans anyway. The session may be its own already.
+            // An init process inherits orphans anyway. `setsid` below fails if the agent already leads its session.
             None => prctl::set_child_subreaper(true)?,
         }
         let _ = setsid();
@@ -201,7 +201,7 @@ impl Node {
             Request::Pids => Ok(Reply::Pids { pids: process_table::target_pids() }),
             Request::Commands => Ok(Reply::Commands { commands: process_table::target_commands() }),
             Request::Wipe => self.wipe().map(|()| Reply::Done),
-            // It is not made by a fault: whoever asks wants to know whether it may.
+            // `kill` is not a `NodeFault`, but callers probe it like one to learn whether it is possible.
             Request::Probe { fault, .. } if fault == "kill" => Ok(Reply::Done),
             Request::Probe { fault, args } => self.fault(&fault)?.probe(&args).map(|()| Reply::Done),
             Request::Inject { fault, args } => {
@@ -222,7 +222,7 @@ impl Node {
         }
     }
 
-    /// Heals every fault, kills every process, and then takes away what the faults were made of.
+    /// Heals every fault, kills every process, and then releases the faults' resources.
     pub(super) fn end(&mut self) {
         for fault in &mut self.faults {
             if let Err(error) = fault.heal(&process_table::target_pids()) {
@@ -242,7 +242,7 @@ impl Node {
         cores::collect(&self.data, &logs::path_of(&self.logs));
     }
 
-    /// Ends what faults leave alone, too. A system that somebody else started is left as it was.
+    /// Kills all processes, including the spared ones. An adopted system is restored to its original state instead.
     fn end_spared(&mut self) -> Result<()> {
         if adopted::is_there() {
             adopted::restore();
@@ -253,7 +253,7 @@ impl Node {
     }
 
     fn start_adopted(&mut self) -> Result<i32> {
-        // The engine prints only the container's name, which is no output of the system.
+        // The engine prints only the container's name, which is not output of the system under test.
         let output = log(&self.logs, if self.managed.is_some() { "agent" } else { "service" })?;
         let started = adopted::start(output);
         self.managed.as_mut().map(ManagedContainer::follow_restart).transpose()?;
@@ -299,7 +299,7 @@ impl Node {
         let faults = &mut self.faults;
         let started = start.run(watched.then(|| Box::new(|pid| show(pid, faults)) as BeforeFirst<'_>));
         let pid = started.with_context(|| self.cannot_start(program))?;
-        // Not the arguments, which may hold a secret.
+        // The arguments are not logged, because they may contain a secret.
         eprintln!("{} started as pid {pid}: {program}", spawn.name);
         self.crashes.leads(pid, &spawn.name);
         self.spawned.insert(pid, spawn.name.clone());
@@ -323,7 +323,7 @@ impl Node {
             let path = entry?.path();
             remove(&path).with_context(|| format!("deleting {}", path.display()))?;
         }
-        // So that no power failure brings it back.
+        // Sync the directory, so that a power failure cannot bring the data back.
         File::open(&self.data).and_then(|data| data.sync_all()).context("saving that the data is gone")
     }
 
@@ -345,7 +345,7 @@ fn show(pid: i32, faults: &mut [Box<dyn NodeFault>]) {
     }
 }
 
-/// Shows the faults their node.
+/// Calls `settle` on each fault, after checking that all the requested faults exist.
 fn settle(setup: &Setup, faults: &mut [Box<dyn NodeFault>]) -> Result<()> {
     let known: Vec<&str> = faults.iter().map(|fault| fault.kind()).collect();
     if let Some(unknown) =

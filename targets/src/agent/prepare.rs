@@ -1,4 +1,4 @@
-//! What a process needs before it starts: files, data that a command sets up, a user, a folder of programs.
+//! Prepares a process for its start: its files, its initial data, its user and its program folder.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -28,17 +28,17 @@ const CHECK_OUTPUT: &str = "/run/health-check";
 /// The most bytes that [`output`] reads from each stream.
 const OUTPUT_MAX: u64 = 4096;
 
-/// Permissions of files: some hold secrets, and programs refuse those that others can read.
+/// The mode of generated files. Some hold secrets, and programs reject such files if other users can read them.
 const OWN: u32 = 0o600;
 
-/// How a process is started, besides what its [`Spawn`] says.
+/// The settings for starting a process, in addition to its [`Spawn`].
 #[derive(Default)]
 pub(super) struct Manner {
     user: Option<User>,
     path: String,
-    /// Whether faults leave it alone.
+    /// Whether faults skip the process.
     pub(super) spared: bool,
-    /// The image in which it runs.
+    /// The image in which the process runs.
     pub(super) root: Option<Root>,
 }
 
@@ -54,7 +54,7 @@ impl Manner {
             Some(path) => Command::new(path),
             None => Command::new(program),
         };
-        // It may start others from there.
+        // The program may start other programs from the same folder.
         let folder = found.and_then(|path| Some(path.parent()?.to_owned()));
         let folders =
             folder.into_iter().chain(programs::folders(&self.path)).filter(|folder| folder.is_dir());
@@ -65,7 +65,7 @@ impl Manner {
         command
     }
 
-    /// Makes the command run as the user. The last that is asked of it.
+    /// Makes the command run as the configured user, or in the image. Call this last when building the command.
     pub(super) fn apply(&self, command: &mut Command) {
         if let Some(root) = &self.root {
             root.enter(command);
@@ -75,7 +75,7 @@ impl Manner {
     }
 }
 
-/// Makes what is missing below `data`, and returns how the process is to be started.
+/// Creates any missing files and initial data below `data`, and returns the settings for starting the process.
 pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Manner> {
     let place = data.to_string_lossy();
     for (name, text) in &wanted.files {
@@ -94,7 +94,7 @@ pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Mann
         let argv: Vec<String> = wanted.init.iter().map(|word| word.replace(DATA_DIR, &place)).collect();
         set_up_data(&manner, wanted, &argv, data, logs)?;
         File::create(&done)?;
-        // It was there long before the run: no power failure takes it away.
+        // The initial data counts as written long before the run, so a power failure must not remove it.
         save(data).context("saving what was set up")?;
     }
     Ok(manner)
@@ -144,7 +144,7 @@ pub(super) fn check(manner: &Manner, argv: &[String], limit: Duration) -> Result
     })
 }
 
-/// Runs a short command as its process would be run. Returns its standard output, followed by its standard error.
+/// Runs a short command with the settings of its process. Returns its standard output, followed by its standard error.
 pub(super) fn output(manner: &Manner, spawn: &Spawn, data: &Path, limit: Duration) -> Result<String> {
     let fill = |word: &String| word.replace(DATA_DIR, &data.to_string_lossy());
     let [program, arguments @ ..] = &spawn.argv[..] else { bail!("the command has no program") };
@@ -186,7 +186,7 @@ fn wait_within(mut child: Child, limit: Duration) -> Result<Option<ExitStatus>> 
     Ok(None)
 }
 
-/// Makes a file below `data`, unless it is there: the process may have changed it since.
+/// Creates a file below `data`. An existing file is kept, because the process may have changed it.
 fn make(data: &Path, name: &str, text: &str) -> Result<()> {
     let plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
     ensure!(plain && !name.is_empty(), "a file lies in the data directory, such as conf/server.conf");
@@ -203,7 +203,7 @@ fn make(data: &Path, name: &str, text: &str) -> Result<()> {
     }
 }
 
-/// Saves every file of a folder, and the folder.
+/// Recursively fsyncs a folder and every file in it.
 fn save(folder: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let (path, kind) = entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))?;

@@ -1,4 +1,4 @@
-//! What `/proc` says about processes.
+//! Reads the process table from `/proc`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getsid};
 
-/// One line of the table.
+/// One process in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) pid: i32,
@@ -30,25 +30,26 @@ fn spared() -> MutexGuard<'static, BTreeSet<i32>> {
     SPARED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// From now on the process that leads this session, and what it starts, is none of the [`target`].
+/// Excludes the processes of this session from the [`target`] from now on.
 pub(super) fn spare(session: i32) {
     spared().insert(session);
 }
 
-/// From now on every process is one of the [`target`].
+/// Includes all spared processes in the [`target`] again.
 pub(super) fn spare_none() {
     spared().clear();
 }
 
-/// The first processes of a system that somebody else started.
+/// Returns the root processes of the adopted system, if there is one.
 static ADOPTED: OnceLock<fn() -> Vec<i32>> = OnceLock::new();
 
-/// From now on faults act on these processes and their children, whoever started them.
+/// Makes faults act on the processes that `roots` returns and on their descendants, even if the agent did not start
+/// them.
 pub(super) fn act_on(roots: fn() -> Vec<i32>) {
     let _ = ADOPTED.set(roots);
 }
 
-/// Whether somebody else started them.
+/// Whether the target is an adopted system, which the agent did not start.
 pub(super) fn is_adopted() -> bool {
     ADOPTED.get().is_some()
 }
@@ -63,8 +64,9 @@ pub(super) fn target() -> Vec<Entry> {
     started().into_iter().filter(|entry| !spared.contains(&entry.session)).collect()
 }
 
-/// All processes of the system under test: the agent's descendants, zombies included, without those in the agent's own
-/// session, which are the helpers of its faults. Processes of `squall shell` are in session 0, which lies outside.
+/// All processes of the system under test: the agent's descendants, including zombies but excluding the helpers of
+/// faults, which are in the agent's session. Processes of `squall shell` appear in session 0, because their session is
+/// outside the pid namespace.
 pub(super) fn started() -> Vec<Entry> {
     let own = getsid(None).unwrap_or(getpid()).as_raw();
     let all = all();
@@ -84,7 +86,7 @@ pub(super) fn offspring() -> Vec<Entry> {
     all.into_iter().filter(|entry| ours.contains(&entry.pid)).collect()
 }
 
-/// These processes and their descendants that live, but for the agent's own.
+/// The live processes among `roots` and their descendants, excluding those in the agent's session.
 pub(super) fn family(roots: &[i32]) -> Vec<Entry> {
     let own = getsid(None).unwrap_or(getpid()).as_raw();
     let all = all();
@@ -94,12 +96,12 @@ pub(super) fn family(roots: &[i32]) -> Vec<Entry> {
     all.into_iter().filter(is_one).collect()
 }
 
-/// Whether a process is there and has not ended.
+/// Whether a process exists and is not a zombie.
 pub(super) fn lives(pid: i32) -> bool {
     entry(pid).is_some_and(|entry| !entry.is_zombie())
 }
 
-/// A process and all above it.
+/// A process and all its ancestors.
 pub(super) fn above(pid: i32) -> BTreeSet<i32> {
     let mut found = BTreeSet::new();
     let mut next = Some(pid);
@@ -109,11 +111,12 @@ pub(super) fn above(pid: i32) -> BTreeSet<i32> {
     found
 }
 
-/// The process that is being started; 0 is none.
+/// The pid of the process that is being started, or 0 if there is none.
 static STARTING: AtomicI32 = AtomicI32::new(0);
 
-/// A process that is being started, from its fork until this is dropped. Faults that watch the target do not see it:
-/// one that stopped it before its program runs would wait for the agent, and the agent for the program.
+/// Marks a process as starting, from its fork until this value is dropped, which hides it from faults that watch the
+/// target. A fault that stopped it before its exec would deadlock: the fault would wait for the agent, and the agent
+/// for the exec.
 pub(super) struct Starting;
 
 impl Starting {
@@ -129,13 +132,13 @@ impl Drop for Starting {
     }
 }
 
-/// The ids of the target's live processes, for faults that watch them: without one that is only being started.
+/// The pids of the target's live processes, for faults that watch them. Excludes a process that is still starting.
 pub fn target_pids() -> Vec<i32> {
     let live = target().into_iter().filter(|entry| !entry.is_zombie()).map(|entry| entry.pid);
     live.filter(|&pid| pid != STARTING.load(Ordering::Acquire)).collect()
 }
 
-/// Lets the agent's own children go on that somebody has stopped. None of them is the target's.
+/// Resumes any stopped helper processes of the agent. The target's processes are not affected.
 pub(super) fn wake_helpers() {
     let (session, own) = (getsid(None).unwrap_or(getpid()).as_raw(), getpid().as_raw());
     let stopped = |entry: &Entry| entry.state == 'T' && entry.session == session && entry.parent == own;
@@ -162,12 +165,12 @@ fn all() -> Vec<Entry> {
     table
 }
 
-/// `None` if it is gone.
+/// `None` if the process no longer exists.
 fn entry(pid: i32) -> Option<Entry> {
     parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
-/// proc_pid_stat(5). The name, in parentheses, may itself hold blanks and parentheses.
+/// Parses the format of proc_pid_stat(5). The name, in parentheses, may itself contain spaces and parentheses.
 fn parse(pid: i32, stat: &str) -> Option<Entry> {
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
     let state = fields.next()?.chars().next()?;

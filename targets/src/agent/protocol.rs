@@ -13,61 +13,61 @@ use super::{Guard, Service};
 use crate::isolation::node::LocalNode;
 use crate::unavailable::Unavailable;
 
-/// In the arguments and environment values of a [`Spawn`], what stands for the node's data directory:
-/// `--data {data}`. The process also finds the directory in the environment variable `SQUALL_DATA`, and starts in it.
-/// It is what `wipe` empties.
+/// The placeholder for the node's data directory in the arguments and environment values of a [`Spawn`], as in `--data
+/// {data}`. The process also finds the directory in the environment variable `SQUALL_DATA`, and starts in it. `wipe`
+/// empties this directory.
 pub const DATA_DIR: &str = "{data}";
 
-/// A message with the number that a reply shares with its request.
+/// A message with a request id. A reply carries the id of its request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Numbered<T> {
-    /// The number.
+    /// The request id.
     pub id: u64,
     /// The request or the reply.
     #[serde(flatten)]
     pub message: T,
 }
 
-/// What an agent must know before anything else.
+/// The configuration that an agent receives in its first request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setup {
     /// The node's name.
     pub node: String,
-    /// The node's data directory, made if it is not there.
+    /// The node's data directory. It is created if missing.
     pub data: PathBuf,
-    /// Where the logs go, made if it is not there: `<name>.log` for each process, `agent.log` for the agent itself.
+    /// The log folder, created if missing. It holds `<name>.log` for each process and `agent.log` for the agent.
     pub logs: PathBuf,
     /// Kinds of faults that the run needs and that must be prepared before the target starts, such as a file system
     /// under its data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prepare: Vec<String>,
-    /// The namespaces to make and to become the init of; without, the agent acts where it is.
+    /// The namespaces that the agent creates and becomes the init of. If `None`, the agent stays in its current ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enter: Option<LocalNode>,
-    /// On a machine that others use too: what makes sure that nothing is left there.
+    /// On a shared machine, the guard that cleans up after the agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
-    /// After so long without a request, in milliseconds, the controller counts as lost: the agent heals everything and
-    /// ends. Without it only the end of the input does that.
+    /// The lease in milliseconds. If no request arrives for this long, the agent considers the controller lost, heals
+    /// all faults and exits. Without a lease, the agent waits until its input closes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
 }
 
 impl Setup {
-    /// Of a node of this name, with nothing said about it.
+    /// A default setup for the node with this name.
     pub(crate) fn of(node: impl Into<String>) -> Setup {
         Setup { node: node.into(), ..Setup::default() }
     }
 }
 
-/// A process to start on a node, in the node's data directory, which it finds in `SQUALL_DATA`. Its standard input is
-/// empty, and it leads a session of its own.
+/// A process to start on a node. It runs in the node's data directory, which is also in `SQUALL_DATA`. Its standard
+/// input is empty, and it is the leader of a new session.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Spawn {
     /// Names the process within the node; its output goes to `<name>.log`.
     pub name: String,
-    /// The program and its arguments. The program `squall` is this very binary. In arguments
-    /// [`DATA_DIR`](crate::cluster::DATA_DIR) becomes the node's data directory.
+    /// The program and its arguments. The program name `squall` means the agent's own binary. In arguments,
+    /// [`DATA_DIR`](crate::cluster::DATA_DIR) is replaced by the node's data directory.
     pub argv: Vec<String>,
     /// Environment variables in addition to the agent's; [`DATA_DIR`](crate::cluster::DATA_DIR) as in arguments.
     #[serde(default)]
@@ -75,54 +75,54 @@ pub struct Spawn {
 }
 
 impl Spawn {
-    /// A process of that name: the program and its arguments.
+    /// Creates a process description from a name and a command line.
     pub fn new<S: Into<String>>(name: impl Into<String>, argv: impl IntoIterator<Item = S>) -> Spawn {
         let argv = argv.into_iter().map(Into::into).collect();
         Spawn { name: name.into(), argv, ..Spawn::default() }
     }
 }
 
-/// What a process needs before it starts. What is there already stays as it is.
+/// The files and settings that a process needs before it starts. Existing files are left unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepare {
-    /// The name of the process, as its [`Spawn`] will give it.
+    /// The name of the process, as in its later [`Spawn`].
     pub name: String,
-    /// Texts of files in the node's data directory; [`DATA_DIR`](crate::cluster::DATA_DIR) as in arguments.
+    /// The contents of files to create in the data directory. [`DATA_DIR`](crate::cluster::DATA_DIR) is expanded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
-    /// The user as whom the process sees itself, since some programs refuse to run as root.
+    /// The user that the process appears to run as. Some programs refuse to run as root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The folder in which its program is looked for first; `*` stands for the name of any folder.
+    /// The folder that is searched first for the program. `*` matches any folder name.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub path: String,
-    /// A program and its arguments that set up the data, run once in a data directory.
+    /// A command that initializes the data. It runs once per data directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub init: Vec<String>,
-    /// Environment variables for that.
+    /// Environment variables for the `init` command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// Whether faults leave the process alone: it is none of those that other requests count, pause or kill.
+    /// Whether faults skip the process. If so, other requests do not list, pause or kill it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spared: bool,
 }
 
-/// What the controller asks of an agent. One JSON object a line, with an `id` beside it that the reply repeats.
+/// A request from the controller to an agent: one JSON object per line, with an `id` that the reply repeats.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum Request {
-    /// Settle in. The first request, and only the first. Reply: `Done`.
+    /// Set up the node. This must be the first request, and may be sent only once. Reply: `Done`.
     Setup(Setup),
-    /// Are you there? I am. Reply: `Done`.
+    /// A heartbeat in both directions. Reply: `Done`.
     Ping,
     /// Start a process. Reply: `Pid`.
     Spawn(Spawn),
     /// Kill every process of the node with SIGKILL and wait until they are gone. Reply: `Receipt`, naming the pids.
     Kill,
-    /// Ask the node's processes to end, with SIGTERM, and kill what is left after a time. Reply: `Receipt`, with how
-    /// each ended and how long that took.
+    /// Send SIGTERM to the node's processes, and kill any that remain after a grace period. Reply: `Receipt`, with the
+    /// exit status of each process and the time taken.
     Terminate {
-        /// How long they may take, in milliseconds.
+        /// The grace period in milliseconds.
         grace_ms: u64,
     },
     /// The live processes of the node. Reply: `Pids`.
@@ -133,39 +133,39 @@ pub enum Request {
     Wipe,
     /// Can a fault be applied? Reply: `Done`, `Unavailable` or `Error`.
     Probe {
-        /// Its kind.
+        /// The kind of fault.
         fault: String,
-        /// Its arguments.
+        /// The fault's arguments.
         args: Value,
     },
     /// Apply a fault. Reply: `Receipt`.
     Inject {
-        /// Its kind.
+        /// The kind of fault.
         fault: String,
-        /// Its arguments.
+        /// The fault's arguments.
         args: Value,
     },
-    /// Look at what a fault acts on, whether it is in force or not. Reply: `Observed`.
+    /// Report the state that a fault acts on, whether or not the fault is active. Reply: `Observed`.
     Observe {
-        /// Its kind.
+        /// The kind of fault.
         fault: String,
     },
     /// Undo a fault. Reply: `Receipt`.
     Heal {
-        /// Its kind.
+        /// The kind of fault.
         fault: String,
     },
-    /// Undo every fault and kill every process, as at the end of the input: the logs are whole then. Reply: `Done`.
+    /// Undo every fault and kill every process, as at end of input, so that the logs are complete. Reply: `Done`.
     End,
 }
 
-/// A line to an agent: a [`Request`], which every agent serves, or one that only some targets need.
+/// A message to an agent: a [`Request`], which every agent serves, or a message that only some targets need.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Message {
-    /// Settle in beside a system that runs already, in place of `Setup`. Then `spawn` starts that system again,
-    /// whatever it names, and nothing is prepared or wiped. Reply: `Done`.
+    /// Adopt a system that is already running. Sent instead of `Setup`. Afterwards every `spawn` restarts that system,
+    /// regardless of its arguments, and nothing is prepared or wiped. Reply: `Done`.
     Adopt {
         /// The node.
         #[serde(flatten)]
@@ -173,19 +173,19 @@ pub enum Message {
         /// The system on which faults act.
         service: Service,
     },
-    /// The adopted system is this container: have its engine kill it, and record its output. Sent again after
-    /// the engine has restarted it. Reply: `Done`.
+    /// Declare that the adopted system is this container, so that the agent kills it through its engine and records its
+    /// output. Sent again after the engine has restarted the container. Reply: `Done`.
     #[doc(hidden)]
     Manage {
         /// The container's name.
         container: String,
     },
-    /// Make what a process needs before it starts. Reply: `Done`.
+    /// Create the files and data that a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
     /// From now on, start a process in this image. Reply: `Observed`, with a file outside of its volumes, or null.
     #[doc(hidden)]
     Container(Container),
-    /// Run a command in the image of the process with its name. Reply: `Observed`, with why it failed, or null.
+    /// Run a command in the image of the process of the same name. Reply: `Observed`, with the failure or null.
     #[doc(hidden)]
     Check {
         /// The command.
@@ -193,8 +193,8 @@ pub enum Message {
         /// Its time limit in milliseconds.
         limit_ms: u64,
     },
-    /// Run a short command with the folders, user and image of the process with its name. Reply: `Observed`, with its
-    /// output.
+    /// Run a short command with the folders, user and image of the process of the same name. Reply: `Observed`, with
+    /// the command's output.
     #[doc(hidden)]
     Output {
         /// The command.
@@ -204,9 +204,9 @@ pub enum Message {
     },
     /// From now on, search the logs for crashes. Reply: `Done`.
     WatchLogs {
-        /// Texts that make a line a crash.
+        /// Substrings that mark a line as a crash.
         patterns: Vec<String>,
-        /// Texts that make a line harmless.
+        /// Substrings that mark a line as harmless.
         ignore: Vec<String>,
         /// Texts with which a process announces that it exits on purpose.
         exit_messages: Vec<String>,
@@ -233,11 +233,11 @@ pub enum Message {
     Request(Request),
 }
 
-/// What an agent answers.
+/// An agent's reply to a request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub enum Reply {
-    /// It is done.
+    /// The request succeeded.
     Done,
     /// A process was started.
     Pid {
@@ -254,18 +254,18 @@ pub enum Reply {
         /// Process ids, each with program and arguments.
         commands: Vec<(i32, Vec<String>)>,
     },
-    /// What was seen.
+    /// The result of a query.
     Observed {
-        /// By the fault's own description.
+        /// The result, in a format that the fault or the request defines.
         what: Value,
     },
     /// A fault was applied or undone.
     Receipt(Receipt),
-    /// The node's machine cannot do it.
+    /// The node's machine does not support the request.
     Unavailable(Unavailable),
-    /// It could not be done.
+    /// The request failed.
     Error {
-        /// Why, and what to do.
+        /// The reason, and how to fix it.
         message: String,
     },
 }

@@ -19,15 +19,15 @@ use super::{Message, NodeFault, Numbered, Reply, Request, helper};
 use crate::sys;
 use crate::unavailable::Unavailable;
 
-/// How long a request may take. The controller has given up on it long before, or is gone itself.
+/// The time limit for one request. By then the controller has long since timed out, or is gone.
 const BUSY_MAX: Duration = Duration::from_secs(60);
 
-/// How often the logs are searched for crashes and held to their size.
+/// How often the logs are searched for crashes and trimmed.
 const TEND_EVERY: Duration = Duration::from_millis(100);
 
-/// Runs the agent: settles in, serves requests, and returns when its input closes, its lease runs out, or SIGTERM,
-/// SIGHUP or SIGINT asks it to end, with everything healed and every process of the target gone. The process must have
-/// one thread.
+/// Runs the agent: sets up the node and serves requests. Returns when the input closes, the lease expires, or SIGTERM,
+/// SIGHUP or SIGINT arrives. By then all faults are healed and all processes of the target are gone. The calling
+/// process must be single-threaded.
 pub fn run(mut faults: Vec<Box<dyn NodeFault>>) -> Result<()> {
     if let Some(helped) = helper::help(&mut faults) {
         return helped;
@@ -50,11 +50,11 @@ pub fn run(mut faults: Vec<Box<dyn NodeFault>>) -> Result<()> {
     served
 }
 
-/// A node, how long its controller may be silent, and the lines that came too early.
+/// The node, the controller's lease, and any further requests that were read together with the first.
 type Settled = (Node, Option<Duration>, Vec<Vec<u8>>);
 
-/// Answers the first request, which must be `setup`. Nothing if the input closed, or if the node could not be set up,
-/// which the controller then knows.
+/// Answers the first request, which must be `setup` or `adopt`. Returns `None` if the input closed, or if the setup
+/// failed, in which case the controller has received the error.
 fn settle(lines: &mut Lines, faults: Vec<Box<dyn NodeFault>>) -> Result<Option<Settled>> {
     let mut early = loop {
         match lines.read()? {
@@ -95,7 +95,7 @@ fn serve(
             Err(errno) => return Err(errno.into()),
         }
         let [input, signalled] = ends.map(|end| end.any().unwrap_or(true));
-        // What came while a request kept this thread busy is there to be read, and counts.
+        // Input that arrived while this thread was busy with a request also renews the lease.
         if input {
             heard = Instant::now();
         } else if lease.is_some_and(|lease| heard.elapsed() > lease) {
@@ -120,13 +120,13 @@ fn serve(
 
 /// How long the main loop may sleep: until the lease runs out, or the logs are to be tended.
 fn next_wake(lease: Option<Duration>, heard: Instant, has_logs: bool) -> PollTimeout {
-    // Rounded up, so that it is over then.
+    // Rounded up, so that the lease has expired when the loop wakes.
     let left = lease.map(|lease| lease.saturating_sub(heard.elapsed()) + Duration::from_millis(1));
     let wake = left.into_iter().chain(has_logs.then_some(TEND_EVERY)).min();
     wake.map_or(PollTimeout::NONE, |wake| PollTimeout::try_from(wake).unwrap_or(PollTimeout::MAX))
 }
 
-/// Takes the signals that came; whether all of them were about children.
+/// Drains the pending signals, and returns whether all of them were SIGCHLD.
 fn only_children(signals: &mut File) -> bool {
     let mut bytes = [0; 64];
     let mut only = true;

@@ -1,28 +1,29 @@
-//! How a system that runs on the node already is found, ended and started.
+//! The commands that find, stop and start a system that is already running on the node.
 
 use std::process::{Command, Stdio};
 
 use serde::{Deserialize, Serialize};
 
-/// Shell commands for a system that runs on the node already.
+/// Shell commands that control a system that is already running on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
-    /// Prints the ids of its processes; their children belong to it, too. Without it no fault acts on processes.
+    /// Prints the system's pids; their children are included too. Without this command, no fault acts on processes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub pids: String,
-    /// Prints the address at which other nodes reach it, where that is not the machine's.
+    /// Prints the address at which other nodes reach the system, if that differs from the machine's.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Starts it. Without it nothing ends it.
+    /// Starts the system. Without this command, squall never kills the system.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub start: String,
-    /// Has its manager end it and leave it down.
+    /// Stops the system through its service manager, so that it stays down.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stop: String,
-    /// The folder in which `pids`, `start` and `stop` run; `/` without it.
+    /// The folder in which `pids`, `start` and `stop` run. The default is `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<String>,
-    /// Whether other nodes share its network, each with an agent of its own: then faults act on its processes alone.
+    /// Whether other nodes, each with its own agent, share this node's network. If so, faults act only on its
+    /// processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_network: bool,
 }
@@ -38,25 +39,25 @@ impl Service {
         self.folder.as_deref().unwrap_or("/")
     }
 
-    /// A shell that runs one of its commands.
+    /// A shell that runs one of the service's commands.
     pub(super) fn shell(&self, command: &str) -> Command {
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).current_dir(self.folder()).stdin(Stdio::null());
         shell
     }
 
-    /// A script that starts it from any folder.
+    /// A script that starts the system and can be run from any folder.
     pub(super) fn start_script(&self) -> String {
         format!("cd '{}' || exit; {}", self.folder().replace('\'', r"'\''"), self.start)
     }
 
-    /// Why a command would surely fail, found without running it: by its syntax, or by its first program.
+    /// Checks a command's syntax and its first program without running it. Returns the reason if it is certain to fail.
     pub(super) fn flaw(&self, command: &str) -> Option<String> {
         let fails = |shell: &mut Command| !shell.output().is_ok_and(|output| output.status.success());
         if fails(Command::new("sh").args(["-n", "-c", command])) {
             return Some("sh cannot parse it".to_owned());
         }
-        // It may fall back on another program, or look for it elsewhere.
+        // Such a command may fall back on another program or search a different path.
         if command.contains("||") || command.contains("PATH=") {
             return None;
         }

@@ -1,4 +1,4 @@
-//! Starting a process of the target, whatever signals come meanwhile.
+//! Starts a process of the target safely, even if signals arrive during the start.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::Shutdown;
@@ -15,25 +15,25 @@ use super::process_table;
 use super::tracee::{Stop, Tracee};
 use crate::sys;
 
-/// How long a process may stand before its program runs. Then it is told to go on, and after twice that time killed.
+/// How long a process may stall before its exec. It then gets SIGCONT, and is killed after twice this time.
 const STANDS_MAX: Duration = Duration::from_secs(3);
 
-/// How often to look whether a process was stopped before it could say its pid.
+/// How often to check whether a process was stopped before it could report its pid.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// What acts on a process while it stands before the first instruction of its program.
+/// A callback that acts on a process while it is stopped before the first instruction of its program.
 pub(super) type BeforeFirst<'a> = Box<dyn FnMut(i32) + Send + 'a>;
 
-/// The start of a process. `Command::spawn` returns when the program runs, and until then nobody could do anything for
-/// a process that was stopped, least of all its tracer if that is the thread that waits. So a second thread attends to
-/// the process: it knows its pid before anybody else does, and traces it if something is to act on it.
+/// The start of a process. `Command::spawn` blocks until the exec, so the calling thread can neither resume a child
+/// that is stopped before then nor act as its tracer. A second thread therefore supervises the child: it learns the pid
+/// first, and ptraces the child if a fault needs to act on it.
 pub(super) struct Start {
     command: Command,
     line: UnixStream,
 }
 
 impl Start {
-    /// Must be made before anything else is asked of the command to do in the new process.
+    /// Call this before adding any other `pre_exec` step to the command.
     pub(super) fn new(mut command: Command) -> Result<Start> {
         let (line, its) = UnixStream::pair()?;
         sys::announce(&mut command, its.into());
@@ -41,14 +41,14 @@ impl Start {
         Ok(Start { command, line })
     }
 
-    /// What else the new process is to do before its program runs.
+    /// The command, for adding steps that the new process runs before its exec.
     pub(super) fn command(&mut self) -> &mut Command {
         &mut self.command
     }
 
-    /// Starts it, and returns its pid. It may have ended by then, as a process may at any time.
+    /// Starts the process and returns its pid. The process may already have exited by then.
     pub(super) fn run(mut self, before_first: Option<BeforeFirst<'_>>) -> Result<i32> {
-        // The child begins with this mask: its signals are its own only once it has given up the agent's handlers.
+        // The child inherits this mask, which blocks all signals until the child has reset the agent's signal handlers.
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_SETMASK)?;
         let line = &self.line;
         let (spawned, attended) = thread::scope(|scope| {
@@ -60,7 +60,7 @@ impl Start {
                 Err(error) => return (Err(error), Ok(())),
             };
             let spawned = self.command.spawn();
-            // Nobody speaks any more.
+            // The child will send nothing more, so unblock the supervising thread.
             let _ = line.shutdown(Shutdown::Both);
             let attended =
                 attendant.join().unwrap_or_else(|_| Err(anyhow!("the thread that starts it panicked")));
@@ -72,10 +72,10 @@ impl Start {
     }
 }
 
-/// Stays with a new process until its program runs or it has ended.
+/// Supervises a new process until its exec or its exit.
 fn attend(line: &UnixStream, before_first: Option<BeforeFirst<'_>>) -> Result<()> {
     let Some(pid) = announced(line)? else { return Ok(()) };
-    // Until it runs it is nobody else's: see there.
+    // Hide the process from faults until its exec: see `Starting`.
     let _starting = process_table::Starting::new(pid);
     let done = match before_first {
         Some(act) => trace(pid, line, act),
@@ -87,7 +87,7 @@ fn attend(line: &UnixStream, before_first: Option<BeforeFirst<'_>>) -> Result<()
     done
 }
 
-/// The pid of the new process; nothing if it ended before it could say it, or was never made.
+/// Reads the pid of the new process. `None` if the process exited before sending it, or was never created.
 fn announced(mut line: &UnixStream) -> Result<Option<i32>> {
     line.set_read_timeout(Some(LOOK))?;
     let mut pid = [0; 4];
@@ -95,7 +95,7 @@ fn announced(mut line: &UnixStream) -> Result<Option<i32>> {
         match line.read_exact(&mut pid) {
             Ok(()) => return Ok(Some(i32::from_ne_bytes(pid))),
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
-            // Stopped by somebody who stops whatever there is, since nobody knows its pid yet.
+            // Its pid is not known yet, so only a stop signal sent to all processes can have stopped it.
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 process_table::wake_helpers();
             }
@@ -104,7 +104,7 @@ fn announced(mut line: &UnixStream) -> Result<Option<i32>> {
     }
 }
 
-/// Lets it go on to its program, with each signal as it comes; acts while it stands there.
+/// Runs the traced process up to its exec, forwarding signals, and calls `act` while it is stopped there.
 fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()> {
     let process = Tracee::seize(pid)?;
     line.write_all(&[1])?;
@@ -115,7 +115,7 @@ fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()
             Stop::Exec => break,
             Stop::Ended => return Ok(()),
             Stop::Signal(signal) => process.go_on(signal)?,
-            // A process that is stopped as a whole stands again when it is let go.
+            // A process in a group-stop stops again when it is detached.
             Stop::Interrupt => process.go_on(0)?,
         }
     }
@@ -123,7 +123,7 @@ fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()
     Ok(())
 }
 
-/// Waits until the program runs, which ends the line. One that was stopped may stand for a while, but not for ever.
+/// Waits for the exec, which closes the socket. A stopped process is resumed after a while; the wait is bounded.
 fn watch(pid: i32, mut line: &UnixStream) -> Result<()> {
     line.set_read_timeout(Some(STANDS_MAX))?;
     line.write_all(&[1])?;

@@ -12,40 +12,40 @@ use nix::unistd::Pid;
 
 use crate::sys::{self, Resume};
 
-/// For so long a process that runs is looked at again and again, since most of them stop at once; then every so often.
+/// Most processes stop at once, so `wait` spins for this long. After that it polls every `LOOK`.
 const AT_ONCE: Duration = Duration::from_micros(500);
 const LOOK: Duration = Duration::from_micros(200);
 
-/// Signals that a thread causes itself, as a mask. The kernel takes away the handler of one that comes while it is
-/// blocked.
+/// The mask of synchronous signals, which a thread causes itself. If one of them is raised while it is blocked, the
+/// kernel resets its handler.
 const OWN_FAULTS: u64 = {
     let [trap, segv, bus, ill, fpe, sys] =
         [libc::SIGTRAP, libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGSYS];
     1 << (trap - 1) | 1 << (segv - 1) | 1 << (bus - 1) | 1 << (ill - 1) | 1 << (fpe - 1) | 1 << (sys - 1)
 };
 
-/// Why a traced process stands.
+/// The reason why a traced process is stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
     /// Before the first instruction of a new program.
     Exec,
-    /// It is about to get this signal. The tracer decides whether it does.
+    /// The process is about to receive this signal. The tracer decides whether it is delivered.
     Signal(i32),
-    /// It was interrupted, or a signal stops the whole process: then it stands again once it is no longer traced.
+    /// The process was interrupted, or is in a group-stop. In the latter case it stops again when it is detached.
     Interrupt,
-    /// It does not: it has ended. Its exit status is left for its parent.
+    /// The process is not stopped but has exited. Its exit status is left for its parent to collect.
     Ended,
 }
 
 /// A thread of a process, traced by the calling thread until this is dropped.
 ///
-/// Only a thread that stands can be let go. Use this in a thread that ends soon: the kernel lets go of whatever a
-/// thread traces when that thread ends.
+/// Only a stopped thread can be detached. Use this type in a short-lived thread: when a thread exits, the kernel
+/// detaches all its tracees.
 #[derive(Debug)]
 pub struct Tracee(Pid);
 
 impl Tracee {
-    /// Traces a thread. It goes on running, and stands when it executes a program.
+    /// Starts tracing a thread. The thread keeps running, and stops at its next exec.
     pub fn seize(thread: i32) -> Result<Tracee> {
         let thread = Pid::from_raw(thread);
         ptrace::seize(thread, ptrace::Options::PTRACE_O_TRACEEXEC)
@@ -53,15 +53,15 @@ impl Tracee {
         Ok(Tracee(thread))
     }
 
-    /// Its id, for the requests of ptrace(2) that are not here.
+    /// The thread id, for ptrace(2) requests that this type does not wrap.
     pub fn id(&self) -> Pid {
         self.0
     }
 
-    /// Has it stand, where no signal can be lost.
+    /// Stops the thread in such a way that no signal is lost.
     ///
     /// # Errors
-    /// If it does not within that time, or ends.
+    /// If the thread exits, or does not stop in time.
     pub fn interrupt(&self, within: Duration) -> Result<()> {
         ptrace::interrupt(self.0)?;
         loop {
@@ -74,10 +74,10 @@ impl Tracee {
         }
     }
 
-    /// Waits until it stands.
+    /// Waits until the thread stops.
     ///
     /// # Errors
-    /// If it does not within that time.
+    /// If the thread does not stop in time.
     pub fn wait(&self, within: Duration) -> Result<Stop> {
         let began = Instant::now();
         loop {
@@ -92,10 +92,10 @@ impl Tracee {
         }
     }
 
-    /// Why it stands, if it does.
+    /// Returns why the thread is stopped, or `None` if it is running.
     fn look(&self) -> io::Result<Option<Stop>> {
         let Some((code, status)) = (match sys::child_state(self.0.as_raw()) {
-            // Somebody has waited for it.
+            // The process has already been reaped.
             Err(error) if error.raw_os_error() == Some(libc::ECHILD) => return Ok(Some(Stop::Ended)),
             state => state?,
         }) else {
@@ -109,13 +109,13 @@ impl Tracee {
         }))
     }
 
-    /// Lets it go on, with this signal if it is not 0.
+    /// Resumes the thread, and delivers `signal` unless it is 0.
     pub fn go_on(&self, signal: i32) -> io::Result<()> {
         gone_is_fine(sys::resume(self.0.as_raw(), Resume::Run, signal))
     }
 
-    /// Lets it do one instruction, and waits until it is done: [without signals](Tracee::without_signals). One that
-    /// stops the process takes effect when it is no longer traced.
+    /// Executes one instruction and waits for it to finish. Call this inside
+    /// [`without_signals`](Tracee::without_signals). A SIGSTOP takes effect when the thread is detached.
     pub fn step(&self, within: Duration) -> Result<()> {
         let mut signal = 0;
         loop {
@@ -130,7 +130,7 @@ impl Tracee {
         }
     }
 
-    /// Holds back the signals that others send while `act` is at work on a thread that stands.
+    /// Blocks asynchronous signals to the stopped thread while `act` runs.
     pub fn without_signals<T>(&self, act: impl FnOnce() -> Result<T>) -> Result<T> {
         let blocked = sys::swap_signal_mask(self.0.as_raw(), !OWN_FAULTS)?;
         let done = act();
@@ -141,12 +141,12 @@ impl Tracee {
 
 impl Drop for Tracee {
     fn drop(&mut self) {
-        // One that runs or has ended is let go when this thread ends.
+        // A thread that is running or has exited is detached when the tracing thread exits.
         let _ = ptrace::detach(self.0, None);
     }
 }
 
-/// SIGKILL needs no tracer.
+/// Ignores ESRCH: SIGKILL can end a tracee at any time, without the tracer's consent.
 fn gone_is_fine(done: io::Result<()>) -> io::Result<()> {
     match done {
         Err(error) if error.raw_os_error() == Some(Errno::ESRCH as i32) => Ok(()),

@@ -1,4 +1,4 @@
-//! The limit on whatever an agent does.
+//! A watchdog that limits how long any operation of the agent may take.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-/// How many times a limit is looked at before it is over. Time in which the agent itself was stopped does not count.
+/// The limit is counted in this many ticks, so that time during which the agent itself was stopped does not count.
 const LOOKS: u32 = 60;
 
-/// Notices that one act has lasted too long. An agent that hangs neither hears its controller nor misses it: it would
-/// never end, nor what it started.
+/// Detects an operation that takes too long. A hung agent neither reads requests nor notices that its controller is
+/// gone, so the agent and its processes would run forever.
 pub(super) struct Watchdog(Arc<Mutex<Option<Act>>>);
 
 struct Act {
@@ -19,7 +19,7 @@ struct Act {
 }
 
 impl Watchdog {
-    /// Calls back, from a thread of its own, when an act has lasted so long.
+    /// Starts a thread that calls `late` when an operation has lasted for `limit`.
     pub(super) fn start(limit: Duration, late: impl Fn(&str) + Send + 'static) -> Result<Watchdog> {
         let watchdog = Watchdog(Arc::default());
         let act = Arc::downgrade(&watchdog.0);
@@ -39,7 +39,7 @@ impl Watchdog {
         Ok(watchdog)
     }
 
-    /// Does something under the limit.
+    /// Runs `act` under the time limit.
     pub(super) fn over<T>(&self, what: &str, act: impl FnOnce() -> T) -> T {
         *locked(&self.0) = Some(Act { what: what.to_owned(), looks: 0 });
         let done = act();
@@ -48,7 +48,7 @@ impl Watchdog {
     }
 }
 
-/// Nothing panics while it holds the lock.
+/// No code panics while holding the lock, so poisoning is ignored.
 fn locked(act: &Mutex<Option<Act>>) -> MutexGuard<'_, Option<Act>> {
     act.lock().unwrap_or_else(PoisonError::into_inner)
 }

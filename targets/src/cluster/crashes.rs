@@ -28,9 +28,9 @@ const PATTERNS: [&str; 26] = [
     "] Check failed: ",
     "^terminate called ",
     "*** stack smashing detected",
-    // A shell or PostgreSQL, about a child
+    // A shell or PostgreSQL, reporting the crash of a child
     "Segmentation fault",
-    // Sanitizers; the last is that of undefined behaviour
+    // Sanitizers; the last one is the undefined behaviour sanitizer
     "AddressSanitizer: ",
     "LeakSanitizer: ",
     "ThreadSanitizer: ",
@@ -55,9 +55,9 @@ const PATTERNS: [&str; 26] = [
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct CrashRules {
-    /// More texts that make a log line a crash. A leading `^` ties one to the start of the line.
+    /// Additional substrings that mark a log line as a crash. A leading `^` anchors one to the start of the line.
     pub patterns: Vec<String>,
-    /// Texts that make a log line harmless.
+    /// Substrings that mark a log line as harmless.
     pub ignore: Vec<String>,
     /// Exit codes with which the target ends on purpose.
     pub exit_codes: Vec<i32>,
@@ -66,7 +66,7 @@ pub struct CrashRules {
 }
 
 impl NodeHandle {
-    /// Has the agent search the node's logs for crashes.
+    /// Makes the agent search the node's logs for crashes.
     #[doc(hidden)]
     pub async fn watch_logs(&self, rules: &CrashRules) -> Result<()> {
         let patterns = PATTERNS.map(str::to_owned).into_iter().chain(rules.patterns.clone()).collect();

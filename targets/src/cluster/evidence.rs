@@ -1,4 +1,4 @@
-//! The requests by which the controller has an agent keep evidence: the times of log lines, and the node's data.
+//! Requests that make an agent keep evidence: the timestamps of log lines, and a copy of the node's data.
 
 use anyhow::Result;
 
@@ -10,7 +10,7 @@ use crate::agent::{CopiedData, Message};
 const READINGS: usize = 3;
 
 impl NodeHandle {
-    /// Has the agent of a remote node stamp its logs on the controller's clock, exact to half a round trip.
+    /// Makes a remote node's agent timestamp its logs on the controller's clock, accurate to half a round trip.
     #[doc(hidden)]
     pub async fn stamp_logs(&self) -> Result<()> {
         let mut best = (i64::MAX, 0);
@@ -23,7 +23,7 @@ impl NodeHandle {
         self.accepted(self.agent.send_message(Message::StampLogs { offset_ns: best.1 }).await?).map(drop)
     }
 
-    /// Has the agent copy the node's data to `data` in its log folder.
+    /// Makes the agent copy the node's data to `data` in its log folder.
     #[doc(hidden)]
     pub async fn keep_data(&self, bytes_max: u64) -> Result<CopiedData> {
         self.observed("keep-data", Message::KeepData { bytes_max }).await

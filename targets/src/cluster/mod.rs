@@ -28,13 +28,13 @@ use crate::agent::points::PointsRequest;
 pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{Message, Prepare, Reply, Request, Spawn};
 
-/// The line to an agent.
+/// The connection to an agent.
 #[async_trait]
 pub trait AgentLink: Send + Sync {
-    /// Sends a request and waits for its reply, within a bound. An agent that is gone is an error.
+    /// Sends a request and waits for its reply, with a timeout. Returns an error if the agent is gone.
     async fn call(&self, request: Request) -> Result<Reply>;
 
-    /// The same for any message. By default a line carries requests alone.
+    /// Like `call`, for any message. The default implementation supports only [`Request`]s.
     async fn send_message(&self, message: Message) -> Result<Reply> {
         match message {
             Message::Request(request) => self.call(request).await,
@@ -42,17 +42,17 @@ pub trait AgentLink: Send + Sync {
         }
     }
 
-    /// Brings the node's logs to where the controller keeps them, if they are not there already.
+    /// Copies the node's logs to the controller's log folder, unless they are already there.
     async fn fetch_logs(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Ends the agent, which first heals and ends everything that it did, and waits until it is gone. What goes wrong
-    /// with it is printed.
+    /// Shuts the agent down and waits until it is gone. The agent first heals its faults and kills its processes.
+    /// Errors are printed.
     async fn close(&self) {}
 }
 
-/// A node and the line to its agent. Cheap to clone.
+/// A node and the connection to its agent. Cheap to clone.
 #[derive(Clone)]
 pub struct NodeHandle {
     /// Name and address.
@@ -61,7 +61,7 @@ pub struct NodeHandle {
     wanted: Arc<Mutex<Wanted>>,
 }
 
-/// The nodes of a run and what connects them.
+/// The nodes of a run and the switch between them.
 #[derive(Clone)]
 pub struct Cluster {
     /// The nodes, in order.
@@ -100,12 +100,12 @@ impl Cluster {
 }
 
 impl NodeHandle {
-    /// A node behind a line to its agent.
+    /// Creates a handle from a node and the connection to its agent.
     pub fn new(node: Node, agent: Arc<dyn AgentLink>) -> NodeHandle {
         NodeHandle { node, agent, wanted: Arc::default() }
     }
 
-    /// The same node with another line to its agent, made of the one that it has.
+    /// A handle for the same node whose agent connection is wrapped by `line`.
     pub fn behind(&self, line: impl FnOnce(Arc<dyn AgentLink>) -> Arc<dyn AgentLink>) -> NodeHandle {
         NodeHandle { agent: line(self.agent.clone()), ..self.clone() }
     }
@@ -115,7 +115,7 @@ impl NodeHandle {
         &self.node.name
     }
 
-    /// Makes what a process needs before it starts.
+    /// Creates the files and data that a process needs before it starts.
     pub async fn prepare(&self, wanted: Prepare) -> Result<()> {
         match self.accepted(self.agent.send_message(Message::Prepare(wanted)).await?)? {
             Reply::Done => Ok(()),
@@ -128,7 +128,7 @@ impl NodeHandle {
         self.observed("container", Message::Container(container)).await
     }
 
-    /// Tells the agent that the system which it has adopted is this container.
+    /// Informs the agent that its adopted system is this container.
     pub(crate) async fn manage(&self, container: String) -> Result<()> {
         self.accepted(self.agent.send_message(Message::Manage { container }).await?).map(drop)
     }
@@ -138,7 +138,7 @@ impl NodeHandle {
         self.observed("check", Message::Check { command, limit_ms: limit.as_millis() as u64 }).await
     }
 
-    /// Runs a short command as the process of its name is run, and returns its output if it succeeds.
+    /// Runs a short command with the settings of the process of the same name. Returns the output if it succeeds.
     pub(crate) async fn output(&self, command: Spawn, limit: Duration) -> Result<String> {
         self.observed("output", Message::Output { command, limit_ms: limit.as_millis() as u64 }).await
     }
@@ -155,19 +155,18 @@ impl NodeHandle {
         }
     }
 
-    /// From now on `by` holds the target down here: [`bring_up`](crate::interface::bring_up) leaves it so until that
-    /// one, and each other that does, [lets it run](NodeHandle::let_run). Ends nothing.
+    /// Records that `by` holds the target down on this node. [`bring_up`](crate::interface::bring_up) does not start
+    /// the target until every holder has called [`let_run`](NodeHandle::let_run). Does not stop any process.
     pub fn hold_down(&self, by: &str) {
         self.wanted().hold(Some(by));
     }
 
-    /// `by` no longer holds the target down. Starts nothing.
+    /// Releases the hold of `by` on the target. Does not start any process.
     pub fn let_run(&self, by: &str) {
         self.wanted().release(by);
     }
 
-    /// Nothing holds the target down any more: all faults are healed, or another machine has taken the place of this
-    /// one.
+    /// Releases all holds on the target, because all faults are healed or another machine has replaced this one.
     pub fn let_run_for_all(&self) {
         self.wanted().release_all();
     }
@@ -177,46 +176,46 @@ impl NodeHandle {
         self.wanted().holders()
     }
 
-    /// Has the target run with these flags beside its usual ones, from its next start on.
+    /// Sets extra flags for the target, which apply from its next start.
     pub fn set_flags(&self, flags: &[String]) {
         self.wanted().set_flags(flags.to_vec());
     }
 
-    /// The flags with which the target should run here, beside its usual ones.
+    /// The extra flags with which the target should run on this node.
     pub fn flags(&self) -> Vec<String> {
         self.wanted().flags()
     }
 
-    /// Remembers which processes run, since the node is well: one of them that has ended later is missed.
+    /// Records the running processes of a healthy node, so that the later exit of any of them is noticed.
     pub async fn is_well(&self) -> Result<()> {
         let pids = self.pids().await?;
         self.wanted().is_well(&pids);
         Ok(())
     }
 
-    /// Whether all processes that should run are among these.
+    /// Whether `pids` contains all the processes that should be running.
     pub(crate) fn is_whole(&self, pids: &[i32]) -> bool {
         self.wanted().is_whole(pids)
     }
 
-    /// Nothing panics while it holds the lock.
+    /// No code panics while holding the lock, so poisoning is ignored.
     fn wanted(&self) -> MutexGuard<'_, Wanted> {
         self.wanted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Kills every process of the node. Whether they should run stays as it was.
+    /// Kills every process of the node. Does not change whether the target is held down.
     pub async fn kill_processes(&self) -> Result<Receipt> {
         self.receipt("kill", Request::Kill).await
     }
 
-    /// Asks the node's processes to end, with SIGTERM; what is left after the grace time is killed. Whether they should
-    /// run stays as it was.
+    /// Sends SIGTERM to the node's processes, and kills any that remain after the grace period. Does not change whether
+    /// the target is held down.
     pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
         let grace_ms = grace.as_millis() as u64;
         self.receipt("terminate", Request::Terminate { grace_ms }).await
     }
 
-    /// Kills every process of the node, and holds it down until a process is started there by hand.
+    /// Kills every process of the node, and holds the target down until a process is spawned there explicitly.
     pub async fn kill(&self) -> Result<Receipt> {
         self.wanted().hold(None);
         self.kill_processes().await
@@ -227,19 +226,19 @@ impl NodeHandle {
         self.kill_processes().await
     }
 
-    /// Whether something [holds it down](NodeHandle::held_down_by): what is missing there is missing on purpose.
+    /// Whether the target is [held down](NodeHandle::held_down_by), which means that missing processes are expected.
     pub fn was_killed(&self) -> bool {
         !self.held_down_by().is_empty()
     }
 
-    /// Asks the node's processes to end, as [`end_processes`](NodeHandle::end_processes) does, and holds it down until
-    /// a process is started there by hand.
+    /// Stops the node's processes like [`end_processes`](NodeHandle::end_processes), and holds the target down until a
+    /// process is spawned there explicitly.
     pub async fn terminate(&self, grace: Duration) -> Result<Receipt> {
         self.wanted().hold(None);
         self.end_processes(grace).await
     }
 
-    /// The live processes of the node: their ids there and their command lines.
+    /// The pids and command lines of the node's live processes.
     pub async fn commands(&self) -> Result<Vec<(i32, Vec<String>)>> {
         match self.call(Request::Commands).await? {
             Reply::Commands { commands } => Ok(commands),
@@ -252,12 +251,12 @@ impl NodeHandle {
         self.wanted().was_started()
     }
 
-    /// Whether processes were started on the node, and none lives.
+    /// Whether processes were started on the node and all have exited.
     pub async fn has_ended(&self) -> Result<bool> {
         Ok(self.wanted().was_started() && self.pids().await?.is_empty())
     }
 
-    /// The live processes of the node, by their ids there.
+    /// The pids of the node's live processes, as the node sees them.
     pub async fn pids(&self) -> Result<Vec<i32>> {
         match self.call(Request::Pids).await? {
             Reply::Pids { pids } => Ok(pids),
@@ -273,7 +272,7 @@ impl NodeHandle {
         }
     }
 
-    /// Brings the node's logs to where the controller keeps them.
+    /// Copies the node's logs to the controller's log folder.
     pub async fn fetch_logs(&self) -> Result<()> {
         self.agent.fetch_logs().await
     }
@@ -281,7 +280,7 @@ impl NodeHandle {
     /// Whether a fault of this kind can be applied on the node.
     ///
     /// # Errors
-    /// [`Unavailable`] if its machine cannot do it.
+    /// [`Unavailable`] if the node's machine does not support the fault.
     pub async fn probe(&self, fault: &str, args: Value) -> Result<()> {
         match self.call(Request::Probe { fault: fault.to_owned(), args }).await? {
             Reply::Done => Ok(()),
@@ -294,7 +293,7 @@ impl NodeHandle {
         self.receipt("inject", Request::Inject { fault: fault.to_owned(), args }).await
     }
 
-    /// What can be seen on the node of what a fault of this kind acts on; `null` if there is nothing to see.
+    /// Reports the state that a fault of this kind acts on; `null` if there is nothing to report.
     pub async fn observe(&self, fault: &str) -> Result<Value> {
         match self.call(Request::Observe { fault: fault.to_owned() }).await? {
             Reply::Observed { what } => Ok(what),
@@ -332,7 +331,7 @@ impl NodeHandle {
         self.accepted(self.agent.call(request).await?)
     }
 
-    /// Turns a refusal into an error.
+    /// Converts an `Error` or `Unavailable` reply into an error.
     fn accepted(&self, reply: Reply) -> Result<Reply> {
         match reply {
             Reply::Error { message } => bail!("{}: {message}", self.node.name),

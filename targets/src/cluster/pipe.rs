@@ -1,4 +1,4 @@
-//! The controller's end of the line to an agent that is a child process, local or through ssh.
+//! The controller's end of the connection to an agent that runs as a child process, locally or through ssh.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -19,27 +19,27 @@ use crate::agent::{Message, Numbered, Reply, Request};
 
 /// How long an agent may take to answer. Killing may take 10 s.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// An agent that has not answered a request for so long hangs. Killing may take 20 s.
+/// An agent that has not answered a request for this long counts as hung. Killing may take 20 s.
 const HANGS: Duration = Duration::from_secs(25);
-/// How long a call waits for an agent that hangs: healing goes through many calls, and each would wait as long as the
-/// first.
+/// How long a new call waits for a hung agent. It is short because healing makes many calls, each of which would
+/// otherwise wait for the full timeout.
 const HANGING_MAX: Duration = Duration::from_secs(2);
-/// How often it looks whether the agent has answered.
+/// The interval between checks whether a hung agent has answered.
 const LOOK: Duration = Duration::from_millis(50);
 /// How long an agent may take to heal and end.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A line to an agent over the pipes of the child process that runs it. Dropping it closes the agent's input, upon
-/// which the agent heals and ends.
+/// A connection to an agent over the pipes of its child process. Dropping it closes the agent's input, which makes the
+/// agent heal its faults and exit.
 pub struct PipeLink {
     node: String,
     next_id: AtomicU64,
     child: tokio::sync::Mutex<Child>,
-    /// To a task that writes, so that a caller that gives up never leaves half a line. `None` once closed.
+    /// The channel to the writer task, so that a cancelled caller never leaves half a line. `None` once closed.
     lines: Mutex<Option<UnboundedSender<Vec<u8>>>>,
-    /// What was sent and not answered; `None` once the agent is gone.
+    /// The requests that have no reply yet; `None` once the agent is gone.
     waiting: Arc<Mutex<Option<Waiting>>>,
-    /// Tells why the agent is gone.
+    /// Returns the reason why the agent is gone.
     epitaph: Box<dyn Fn() -> String + Send + Sync>,
 }
 
@@ -47,7 +47,7 @@ type Waiting = BTreeMap<u64, Sent>;
 
 /// A request that has no reply yet, whether or not its caller still waits for one.
 struct Sent {
-    /// As errors show it.
+    /// The request as shown in error messages.
     request: String,
     at: Instant,
     caller: oneshot::Sender<Reply>,
@@ -67,8 +67,8 @@ impl PipeLink {
         Ok(PipeLink::over(node, child, output, || "see the node's agent.log".to_owned()))
     }
 
-    /// The same, over a child whose input is a pipe and whose output has been read up to where the agent speaks.
-    /// `epitaph` tells why the agent is gone, once it is.
+    /// Like `start`, for a running child whose input is a pipe and whose output has been read up to the agent's first
+    /// line. `epitaph` is called after the agent has gone, and returns the reason.
     pub(super) fn over(
         node: String,
         mut child: Child,
@@ -90,7 +90,7 @@ impl PipeLink {
         }
     }
 
-    /// Waits for an agent that hangs, but not long. What is sent to one is done when nobody expects it any more.
+    /// Fails if the agent stays hung for a short while. A request sent to a hung agent would run at an unexpected time.
     async fn hangs_not(&self) -> Result<()> {
         let began = Instant::now();
         loop {
@@ -117,21 +117,21 @@ impl PipeLink {
 async fn write(mut input: ChildStdin, mut lines: UnboundedReceiver<Vec<u8>>) {
     while let Some(line) = lines.recv().await {
         if input.write_all(&line).await.is_err() {
-            // The agent is gone: the end of its output tells those who wait.
+            // The agent is gone. Waiting callers notice this when its output ends.
             break;
         }
     }
 }
 
-/// Hands each reply to who waits for it, until the agent's output ends.
+/// Delivers each reply to its waiting caller, until the agent's output ends.
 async fn receive(output: impl AsyncBufRead + Unpin, waiting: Arc<Mutex<Option<Waiting>>>) {
     let mut lines = output.lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        // Something that is no reply came from no agent: the line is not to be trusted any more.
+        // A line that is not a reply did not come from the agent, so the connection can no longer be trusted.
         let Ok(Numbered { id, message }) = serde_json::from_str::<Numbered<Reply>>(&line) else { break };
         let sent = locked(&waiting).as_mut().and_then(|waiting| waiting.remove(&id));
         if let Some(sent) = sent {
-            // A caller that timed out listens no more.
+            // The caller may have timed out and dropped its receiver.
             let _ = sent.caller.send(message);
         }
     }
@@ -174,13 +174,13 @@ impl AgentLink for PipeLink {
         locked(&self.lines).take();
         let mut child = self.child.lock().await;
         if timeout(CLOSE_TIMEOUT, child.wait()).await.is_err() {
-            // It hangs. Its node goes with it, so this is the last resort and enough.
+            // The agent hangs. Killing it is the last resort, and is enough because its node dies with it.
             let _ = child.kill().await;
         }
     }
 }
 
-/// Nothing panics while it holds one of these locks.
+/// No code panics while holding one of these locks, so poisoning is ignored.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use crate::agent::logs::stamps::unix_ns;
 use crate::engine::Engine;
 
-/// Runs a command until its own input closes, so that the command ends with the agent however that ends.
+/// A script that runs a command until the script's stdin closes, so the command ends with the agent however it dies.
 const WHILE_INPUT_IS_OPEN: &str = r#""$@" & read -r _; kill $! 2> /dev/null; wait"#;
 
 pub(in crate::agent) struct ManagedContainer {
@@ -50,7 +50,7 @@ impl ManagedContainer {
     }
 
     fn stop_following(&mut self) {
-        // Waiting closes its input first.
+        // `wait` closes the follower's stdin first, which makes it exit.
         let _ = self.follower.take().map(|mut follower| follower.wait());
     }
 }

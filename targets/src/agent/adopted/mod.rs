@@ -1,7 +1,7 @@
-//! A system that runs on the node already: which processes it has, and who ends and starts it.
+//! An adopted system, which was already running on the node: finding its processes, stopping it and starting it.
 //!
-//! Nothing of it is the agent's. What the agent stopped goes on and what it ended is started again when the agent ends,
-//! in whatever way: see [`Guard`](super::Guard).
+//! The agent does not own this system. However the agent ends, the processes that it paused are resumed, and the system
+//! is started again if the agent stopped it: see [`Guard`](super::Guard).
 
 mod managed;
 
@@ -25,34 +25,34 @@ use super::service::Service;
 use crate::sys;
 use crate::unavailable::Unavailable;
 
-/// Stands for the processes of a node that nobody watches, in replies to `pids`.
+/// A placeholder pid in replies to `pids`, for a node whose processes are not monitored.
 pub(crate) const UNWATCHED: i32 = 0;
 
-/// How long its processes are remembered while one of them lives, and while none does: the command may take a while.
+/// How long the pids are cached while one of them is alive, and while none is. The command that lists them may be slow.
 const KNOWN_FOR: [Duration; 2] = [Duration::from_secs(2), Duration::from_millis(250)];
-/// How long it may take to start, below the 30 s for which the controller waits.
+/// The time limit for starting the system. It is below the controller's timeout of 30 s.
 const START_MAX: Duration = Duration::from_secs(25);
 const LOOK: Duration = Duration::from_millis(20);
 
-/// The system that this agent acts on, where that is not what it started.
+/// The adopted system, if the agent acts on one instead of on processes that it started.
 static ADOPTED: Mutex<Option<Adopted>> = Mutex::new(None);
 
 fn adopted() -> MutexGuard<'static, Option<Adopted>> {
     ADOPTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A system, and what is known of it.
+/// An adopted system and its cached pids.
 #[derive(Clone)]
 pub(super) struct Adopted {
     service: Service,
-    /// A file that is there while squall holds the system down; its text starts the system again.
+    /// A marker file that exists while squall keeps the system down. It contains the script that restarts the system.
     down: PathBuf,
     pids: Vec<i32>,
     looked: Option<Instant>,
 }
 
 impl Adopted {
-    /// Of a node that has its data there.
+    /// `data` is the node's data directory.
     pub(super) fn new(service: Service, data: &Path) -> Adopted {
         Adopted { service, down: data.with_file_name("service-is-down"), pids: Vec::new(), looked: None }
     }
@@ -63,19 +63,19 @@ impl Adopted {
         process_table::act_on(|| adopted().as_mut().map(Adopted::look).unwrap_or_default());
     }
 
-    /// A name that other nodes on its network do not have, if there are any.
+    /// A name that distinguishes this node from others on the same network. `None` if the network is not shared.
     pub(super) fn own_name(&self) -> Option<String> {
         let mut hasher = DefaultHasher::new();
         self.service.pids.hash(&mut hasher);
         self.service.shares_network.then(|| format!("{:x}", hasher.finish()))
     }
 
-    /// Its network, if that is not the agent's.
+    /// The system's network namespace, if it differs from the agent's.
     pub(super) fn network(&self) -> Option<Network> {
         self.ask().into_iter().find_map(Network::of)
     }
 
-    /// The ids that its command prints.
+    /// Runs the service's `pids` command and returns the pids that it prints.
     fn ask(&self) -> Vec<i32> {
         if self.service.pids.is_empty() {
             return Vec::new();
@@ -83,11 +83,11 @@ impl Adopted {
         let asked = self.service.shell(&self.service.pids).output();
         let printed = asked.map(|output| output.stdout).unwrap_or_default();
         let words = String::from_utf8_lossy(&printed);
-        // 0 is what systemctl says of a service without processes.
+        // systemctl prints 0 for a service without processes.
         words.split_whitespace().filter_map(|word| word.parse().ok()).filter(|&pid| pid > 0).collect()
     }
 
-    /// Its processes on which signals may act. Those above the agent are none: it would stop itself.
+    /// The pids that may be signalled. Pid 1 and the agent's ancestors are excluded, or the agent would stop itself.
     fn look(&mut self) -> Vec<i32> {
         let lives = self.pids.iter().any(|&pid| process_table::lives(pid));
         if self.looked.is_none_or(|looked| looked.elapsed() > KNOWN_FOR[usize::from(!lives)]) {
@@ -98,7 +98,7 @@ impl Adopted {
         self.pids.iter().copied().filter(|pid| *pid != 1 && !above.contains(pid)).collect()
     }
 
-    /// Lets it go on, and starts it if squall has ended it.
+    /// Resumes the system's processes, and starts the system if squall has stopped it.
     pub(super) fn restore(&mut self) {
         self.looked = None;
         for Entry { pid, .. } in process_table::family(&self.look()) {
@@ -111,7 +111,7 @@ impl Adopted {
         }
     }
 
-    /// Starts it, and returns the first of its processes.
+    /// Starts the system and returns its first pid.
     fn start(&mut self, log: Option<File>) -> Result<i32> {
         let start = self.service.start.clone();
         ensure!(!start.is_empty(), "nobody said how to start it");
@@ -124,7 +124,7 @@ impl Adopted {
         let mut starting = command.spawn().context("starting sh")?;
         let began = Instant::now();
         loop {
-            // It may be the system itself, and never end.
+            // The start command may be the server itself, in which case it never exits.
             if let Some(status) = starting.try_wait()? {
                 ensure!(status.success(), "`{start}` failed ({status})");
             }
@@ -145,7 +145,7 @@ pub(super) fn is_there() -> bool {
     adopted().is_some()
 }
 
-/// The processes of the adopted system that live, those too on which no fault can act.
+/// The live processes of the adopted system, including those on which no fault can act.
 pub(super) fn pids() -> Vec<i32> {
     let mut adopted = adopted();
     let Some(adopted) = adopted.as_mut() else { return Vec::new() };
@@ -159,7 +159,7 @@ pub(super) fn pids() -> Vec<i32> {
     pids
 }
 
-/// Says, before the adopted system is ended, that squall does it. Nothing if there is none.
+/// Records that squall is about to stop the adopted system. Does nothing if no system is adopted.
 pub(super) fn goes_down() -> Result<()> {
     if let Some(adopted) = adopted().as_mut() {
         let start = &adopted.service.start;
@@ -171,8 +171,7 @@ pub(super) fn goes_down() -> Result<()> {
     Ok(())
 }
 
-/// Has the manager of the adopted system end it and leave it down, and waits for that at most so long. Whether there is
-/// a command for it.
+/// Runs the service's stop command and waits at most `within` for it. Returns `false` if there is no stop command.
 pub(super) fn stop(within: Duration) -> Result<bool> {
     let service = adopted().as_ref().map(|adopted| adopted.service.clone()).unwrap_or_default();
     let stop = &service.stop;
@@ -194,7 +193,7 @@ pub(super) fn stop(within: Duration) -> Result<bool> {
 
 /// Starts the adopted system again.
 pub(super) fn start(log: File) -> Result<i32> {
-    // Not under the lock: faults that watch its processes go on meanwhile.
+    // The lock is not held during the start, so faults that watch the system's processes keep running.
     let Some(mut service) = adopted().clone() else { bail!("no system was adopted") };
     let started = service.start(Some(log));
     adopted().iter_mut().for_each(|adopted| adopted.looked = None);
@@ -207,7 +206,7 @@ pub(super) fn restore() {
     service.into_iter().for_each(|mut service| service.restore());
 }
 
-/// Says beforehand why a fault of this kind could not act on the adopted system.
+/// Checks in advance that a fault of this kind can act on the adopted system. The error gives the reason if not.
 pub(super) fn probe(fault: &str) -> Result<()> {
     let Some(mut adopted) = adopted().clone() else { return Ok(()) };
     let unavailable = |what: String, remedy: &str| Err(Unavailable::new(what, remedy).into());
@@ -256,7 +255,7 @@ pub(super) fn probe(fault: &str) -> Result<()> {
     }
 }
 
-/// Removes the agent's own program and its folder, where it was brought along.
+/// Removes the agent's binary and its folder, if squall copied them to this machine.
 pub(super) fn remove_program() {
     let Ok(program) = std::env::current_exe() else { return };
     let is_ours = |name: Option<&std::ffi::OsStr>| {

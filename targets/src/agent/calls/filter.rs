@@ -1,20 +1,20 @@
-//! The program that selects calls, in the language of the kernel's packet filters (BPF).
+//! Builds the seccomp BPF program that selects the system calls to intercept.
 
 use std::mem::offset_of;
 
 use nix::libc::{self, seccomp_data, sock_filter};
 
-/// A system call to be watched: those with this number that pass all tests.
+/// A system call to intercept. A call matches if it has this number and passes all tests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watched {
     /// The number on this architecture, such as `libc::SYS_fsync`.
     pub number: i64,
-    /// Of its arguments.
+    /// Tests of the call's arguments.
     pub tests: Vec<Test>,
 }
 
 impl Watched {
-    /// Whatever its arguments.
+    /// Matches every call with this number, whatever its arguments.
     pub fn every(number: i64) -> Watched {
         Watched { number, tests: Vec::new() }
     }
@@ -23,33 +23,33 @@ impl Watched {
 /// A test of an argument (0 to 5).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Test {
-    /// Those of its low 32 bits that the mask selects are one of these values.
+    /// The argument's low 32 bits, after masking, equal one of these values.
     OneOf {
-        /// Which.
+        /// The index of the argument.
         argument: usize,
-        /// Which bits.
+        /// The bits to compare.
         mask: u32,
-        /// At least one.
+        /// The accepted values. There must be at least one.
         values: Vec<u32>,
     },
-    /// Its low 32 bits are not this.
+    /// The argument's low 32 bits differ from this value.
     Not {
-        /// Which.
+        /// The index of the argument.
         argument: usize,
-        /// What not.
+        /// The rejected value.
         value: u32,
     },
-    /// It is not 0, nor a null pointer.
+    /// The argument is neither 0 nor a null pointer.
     Something {
-        /// Which.
+        /// The index of the argument.
         argument: usize,
     },
 }
 
-/// A jump to where the next call is looked for.
+/// A placeholder for the jump to the block that tests the next watched call.
 const NEXT: u8 = u8::MAX;
 
-/// Selects these, and lets all others and those of other architectures pass.
+/// Builds a filter that intercepts the `watched` calls and allows all others, including calls of other architectures.
 pub(super) fn program(watched: &[Watched]) -> Vec<sock_filter> {
     const ALLOW: sock_filter = statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW);
     let mut program = vec![load(offset_of!(seccomp_data, arch)), equal(ARCHITECTURE, 1, 0), ALLOW];
@@ -90,7 +90,7 @@ impl Test {
     }
 }
 
-/// Where the low half of an argument lies.
+/// The offset of an argument's low 32 bits in `seccomp_data`.
 fn low(argument: usize) -> usize {
     offset_of!(seccomp_data, args) + 8 * argument + if cfg!(target_endian = "big") { 4 } else { 0 }
 }
@@ -107,7 +107,7 @@ const fn statement(code: u32, k: u32) -> sock_filter {
     sock_filter { code: code as u16, jt: 0, jf: 0, k }
 }
 
-/// As linux/audit.h names it: the number of the machine in ELF, 64-bit, little-endian.
+/// The `AUDIT_ARCH_*` value of linux/audit.h: the ELF machine number with the 64-bit and little-endian flags.
 const ARCHITECTURE: u32 = {
     let machine = if cfg!(target_arch = "aarch64") { libc::EM_AARCH64 } else { libc::EM_X86_64 };
     0xc000_0000 | machine as u32

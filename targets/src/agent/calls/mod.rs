@@ -1,10 +1,10 @@
-//! System calls of the target that a fault answers in the kernel's place, by seccomp user notification (seccomp(2),
+//! Lets a fault answer the target's system calls instead of the kernel, using seccomp user notification (seccomp(2),
 //! `seccomp_unotify(2)`).
 //!
-//! A filter is put into each process of the target before its program starts, and its children inherit it: what it
-//! selects waits until the agent has answered (about 10 µs), all else costs next to nothing. There is no way to take a
-//! filter off: a fault that is not in force lets calls pass. When the agent dies the kernel answers ENOSYS to what was
-//! selected: no matter, since the target dies with its agent.
+//! A filter is installed in each process of the target before its program starts, and children inherit it. A selected
+//! call blocks until the agent has answered (about 10 µs); other calls have almost no overhead. A filter cannot be
+//! removed, so an inactive fault lets calls pass. If the agent dies, selected calls fail with ENOSYS. That is harmless,
+//! because the target dies with its agent.
 
 mod filter;
 mod supervisor;
@@ -39,7 +39,7 @@ pub struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// What lies there in the memory of its process.
+    /// Reads `N` bytes at `address` in the caller's memory.
     pub fn read<const N: usize>(&self, address: u64) -> Result<[u8; N], Errno> {
         let mut bytes = [0; N];
         let from = [RemoteIoVec { base: address as usize, len: N }];
@@ -59,7 +59,7 @@ impl Call<'_> {
         Some(bytes)
     }
 
-    /// Puts that there.
+    /// Writes `bytes` at `address` in the caller's memory.
     pub fn write(&self, address: u64, bytes: &[u8]) -> Result<(), Errno> {
         self.still_waits()?;
         let to = [RemoteIoVec { base: address as usize, len: bytes.len() }];
@@ -67,30 +67,31 @@ impl Call<'_> {
         if written == bytes.len() { Ok(()) } else { Err(Errno::EFAULT) }
     }
 
-    /// Otherwise its thread may have ended, and another may have its id.
+    /// Checks that the call is still pending. If not, its thread may have exited and the thread id may have been
+    /// reused.
     pub(super) fn still_waits(&self) -> Result<(), Errno> {
         if sys::call_waits(self.listener, self.id) { Ok(()) } else { Err(Errno::ESRCH) }
     }
 }
 
-/// What is answered to a call.
+/// The answer to an intercepted call.
 pub enum Answer {
-    /// The kernel does it.
+    /// The kernel executes the call.
     Pass,
-    /// The kernel does it when this has returned, which may take its time: it has a thread of its own.
+    /// The kernel executes the call after this closure returns. The closure runs on a separate thread and may block.
     PassAfter(Box<dyn FnOnce() + Send>),
-    /// It is done, and this is what it returns.
+    /// The call returns this value, without the kernel executing it.
     Return(i64),
-    /// It fails.
+    /// The call fails with this error.
     Fail(Errno),
 }
 
-/// Who answers calls. While one is answered, others of the same process wait.
+/// A handler of intercepted calls. While it handles one call, other calls of the same process wait.
 pub trait Answers: Send + Sync {
-    /// Those that are to come here.
+    /// The calls that this handler receives.
     fn watched(&self) -> Vec<Watched>;
 
-    /// Answers one of them.
+    /// Answers a watched call.
     fn answer(&self, call: &Call<'_>) -> Answer;
 }
 
@@ -99,17 +100,17 @@ pub(super) type Wait = Box<dyn FnOnce() + Send>;
 
 /// Sees calls before they are answered, and may hold them.
 pub(super) trait Observer: Send + Sync {
-    /// The calls to be seen.
+    /// The calls that this observer receives.
     fn watched(&self) -> Vec<Watched>;
 
-    /// Sees a call. If it returns a wait, that runs on a thread of its own, and the call is answered afterwards.
+    /// Observes a call. A returned [`Wait`] runs on a separate thread, and the call is answered after it returns.
     fn observe(&self, call: &Call<'_>) -> Option<Wait>;
 }
 
 /// The receivers of calls.
 #[derive(Default)]
 struct Table {
-    /// By the number of the call.
+    /// The handlers, by system call number.
     answers: BTreeMap<i64, Arc<dyn Answers>>,
     observer: Option<Arc<dyn Observer>>,
 }
@@ -122,15 +123,15 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// Each call of these goes to the one who asked for it.
+    /// Routes each watched call to the handler that watches it.
     ///
     /// # Errors
-    /// If two ask for the same.
+    /// If two handlers watch the same system call.
     pub fn new(all: impl IntoIterator<Item = Arc<dyn Answers>>) -> Result<Calls> {
         Calls::observed(all, None)
     }
 
-    /// The same with an observer, which may watch calls that a fault answers.
+    /// Like `new`, with an observer. The observer may watch calls that a fault also answers.
     pub(super) fn observed(
         all: impl IntoIterator<Item = Arc<dyn Answers>>,
         observer: Option<Arc<dyn Observer>>,
@@ -147,13 +148,12 @@ impl Calls {
         Ok(Calls { filter: filter::program(&watched), answers: Arc::new(Table { answers, observer }) })
     }
 
-    /// Whether there are none.
+    /// Whether no call is watched.
     pub fn is_empty(&self) -> bool {
         self.answers.answers.is_empty() && self.answers.observer.is_none()
     }
 
-    /// Has them watched in the process that this command starts, and in those that it starts: until the last one has
-    /// ended.
+    /// Intercepts the calls in the process that `command` starts and in its descendants, until the last of them exits.
     pub fn watch(&self, command: &mut Command) -> Result<()> {
         let (own, its) = socketpair(AddressFamily::Unix, SockType::Datagram, None, SockFlag::SOCK_CLOEXEC)?;
         supervisor::start(own, self.answers.clone())?;
@@ -161,7 +161,7 @@ impl Calls {
         Ok(())
     }
 
-    /// Tries whether calls can be watched here: a child makes one, which is answered.
+    /// Checks that calls can be intercepted on this machine, by answering a call from a test child.
     pub fn probe() -> Result<()> {
         let tried = || -> Result<()> {
             let calls = Calls::new([Arc::new(Rehearsal) as Arc<dyn Answers>])?;
@@ -181,7 +181,7 @@ impl Calls {
     }
 }
 
-/// Answers a call in a way in which the kernel never would.
+/// The handler for that check. It answers with an error that the kernel would never return for the test call.
 struct Rehearsal;
 
 impl Rehearsal {

@@ -12,7 +12,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use super::{Answer, Call, Table};
 use crate::sys::{self, Reply};
 
-/// Starts it: it waits for the listener to come through this socket.
+/// Starts the thread, which first receives the seccomp listener descriptor over `socket`.
 pub(super) fn start(socket: OwnedFd, answers: Arc<Table>) -> Result<()> {
     let thread = thread::Builder::new().name("calls".into()).spawn(move || {
         let served = sys::receive_descriptor(&socket).and_then(|listener| match listener {
@@ -27,7 +27,7 @@ pub(super) fn start(socket: OwnedFd, answers: Arc<Table>) -> Result<()> {
     thread.map(drop).context("starting a thread for system calls")
 }
 
-/// Until the last process with this filter has ended.
+/// Answers calls until the last process with this filter has exited.
 fn serve(listener: Arc<OwnedFd>, answers: &Arc<Table>) -> std::io::Result<()> {
     sys::wake_at_once(listener.as_fd());
     loop {
@@ -40,7 +40,7 @@ fn serve(listener: Arc<OwnedFd>, answers: &Arc<Table>) -> std::io::Result<()> {
         if !ends[0].revents().is_some_and(|events| events.contains(PollFlags::POLLIN)) {
             return Ok(());
         }
-        // Nothing if its thread was killed or interrupted meanwhile.
+        // `None` if the calling thread was killed or interrupted in the meantime.
         let Some(waiting) = sys::next_call(listener.as_fd())? else { continue };
         let wait =
             answers.observer.as_ref().and_then(|observer| observer.observe(&call(&listener, &waiting)));

@@ -13,8 +13,8 @@ const CORE_MAX: u64 = 256 << 20;
 
 const COPY_MAX: Duration = Duration::from_secs(10);
 
-/// The start of the name of a dump, if the kernel writes dumps into the working directory of a process. Dumps that go
-/// to a program or to a folder of the machine are left to the machine's own settings.
+/// The file name prefix of core dumps, if the kernel writes them into the working directory of the process. Dumps that
+/// go to a program or to a fixed folder are left to the machine's own settings.
 fn prefix() -> Option<String> {
     let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").ok()?;
     let prefix = pattern.trim().split('%').next()?;

@@ -29,7 +29,7 @@ pub struct CopiedData {
     pub left_out: Vec<String>,
 }
 
-/// Copies the regular files below `data` to `to`, those that were modified last first.
+/// Copies the regular files below `data` to `to`, the most recently modified first.
 pub(in crate::agent) fn copy(data: &Path, to: &Path, bytes_max: u64) -> CopiedData {
     let (mut files, mut copied, deadline) = (Vec::new(), CopiedData::default(), Instant::now() + COPY_MAX);
     list(data, Path::new(""), &mut files);

@@ -11,10 +11,10 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 
-/// A log that grows beyond this size loses its middle.
+/// A log that grows beyond this size has its middle cut out.
 const LOG_MAX: u64 = 64 << 20;
 
-/// How much of its beginning and of its end it keeps.
+/// The number of bytes that a trimmed log keeps at its beginning, and again at its end.
 const KEPT: u64 = 8 << 20;
 
 /// The variable in which the relay of a Maelstrom node finds the log folder.
@@ -52,7 +52,7 @@ pub(crate) fn trim(log: &File) -> Option<u64> {
         return None;
     }
     let marker = format!("\n[squall: this log exceeded {} MiB; lines are missing here]\n", LOG_MAX >> 20);
-    // Cut between lines where there are any: half a secret would not be recognized.
+    // Cut at line boundaries if possible: a secret that is cut in half would not be recognized and redacted.
     let mut part = vec![0; KEPT as usize];
     log.read_exact_at(&mut part, 0).ok()?;
     let head = memchr::memrchr(b'\n', &part).map_or(KEPT, |end| end as u64);

@@ -37,7 +37,8 @@ pub(crate) fn unix_ns() -> i64 {
 pub struct LogStamps(Option<(UnixStream, JoinHandle<()>)>);
 
 impl LogStamps {
-    /// Begins to stamp. The stamps are the present wall time plus `offset_ns`, continued by the monotonic clock.
+    /// Starts recording timestamps. They begin at the current wall time plus `offset_ns` and follow the monotonic
+    /// clock.
     pub fn start(folders: Vec<PathBuf>, offset_ns: i64) -> std::io::Result<LogStamps> {
         let (stop, stopped) = UnixStream::pair()?;
         let clock = (Instant::now(), unix_ns() + offset_ns);
@@ -87,7 +88,7 @@ impl Watch {
 struct Stamper {
     folders: Vec<PathBuf>,
     watch: Option<Watch>,
-    /// An instant, and the stamp that it has.
+    /// A reference instant and its timestamp.
     clock: (Instant, i64),
     /// The file of stamps of each log, and the length in its last stamp.
     logs: HashMap<PathBuf, (File, u64)>,

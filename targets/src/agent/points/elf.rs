@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use nix::libc;
 
-/// A larger section is taken for a sign of a damaged file.
+/// A section larger than this is treated as a sign of a corrupt file.
 const SECTION_MAX: u64 = 1 << 30;
 
 /// Symbol names are cut at this length.

@@ -36,14 +36,14 @@ pub(super) struct GoTable {
 /// A Go function at one of its addresses.
 pub(super) struct GoFrame {
     pub(super) name: String,
-    /// `wal.go:712`
+    /// The source location, such as `wal.go:712`.
     pub(super) line: Option<String>,
     /// The distance from the stack pointer to the return address.
     pub(super) size: Option<u64>,
 }
 
 impl GoTable {
-    /// `None` if the file is no Go program.
+    /// `None` if the file is not a Go program.
     pub(super) fn of(elf: &Elf) -> Option<GoTable> {
         let named = elf.section(".gopclntab").or_else(|| elf.section(".data.rel.ro.gopclntab"));
         let bytes = named.or_else(|| merged_table(elf))?;
@@ -142,8 +142,8 @@ fn merged_table(elf: &Elf) -> Option<Vec<u8>> {
     Some(section.split_off(start))
 }
 
-/// The address of the first Go function. Newer versions leave it out of the table's header, and have it as the 23rd
-/// word of the module's data.
+/// The address of the first Go function. Newer Go versions omit it from the table's header and store it as the 23rd
+/// word of the module data.
 fn text_start(elf: &Elf, in_header: u64) -> Option<u64> {
     let in_module = || number(&elf.section(".go.module")?, 22 * 8, 8).filter(|address| *address != 0);
     Some(in_header)

@@ -35,7 +35,7 @@ pub(super) struct Holds {
 
 #[derive(Default)]
 struct State {
-    /// By the id of the arm, as is `held`.
+    /// Keyed by arm id, like `held`.
     armed: BTreeMap<u64, Armed>,
     held: BTreeMap<u64, Held>,
     is_disarmed: bool,
@@ -79,7 +79,8 @@ impl Holds {
         Ok(state.armed.iter().filter_map(|(id, armed)| Some((*id, armed.reached.clone()?))).collect())
     }
 
-    /// Counts a call for each armed point that it matches. If one of them is due, returns the wait of the call.
+    /// Counts a call for each armed point that it matches. If a point reaches its count, returns the wait that holds
+    /// the call.
     pub(super) fn hold(
         self: &Arc<Self>,
         thread: i32,

@@ -10,7 +10,7 @@ use squall_history::text::glob;
 /// The kinds of system call.
 const CALLS: [&str; 8] = ["write", "fsync", "rename", "unlink", "create", "truncate", "mkdir", "send"];
 
-/// A longer component of a path is cut.
+/// Longer path components are truncated to this length.
 const COMPONENT_MAX: usize = 48;
 
 /// The key of a point. It has the last two components of the path, and the 24 bits of the stack's hash.
@@ -73,7 +73,7 @@ fn is_random(word: &str) -> bool {
     let follows = |first: fn(&u8) -> bool, second: fn(&u8) -> bool| {
         bytes.windows(2).any(|pair| first(&pair[0]) && second(&pair[1]))
     };
-    // The syllables of a name in camel case are longer.
+    // The lowercase runs in a camel-case name are longer than this.
     let has_short_run = word.split(|c: char| !c.is_ascii_lowercase()).any(|run| matches!(run.len(), 1 | 2));
     let has_adjacent_capitals = bytes.len() <= 10 && follows(u8::is_ascii_uppercase, u8::is_ascii_uppercase);
     let has_mixed_case =
@@ -86,19 +86,19 @@ fn is_random(word: &str) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     call: &'static str,
-    /// As it was written, and normalized.
+    /// The file pattern, both as written and normalized.
     file: Option<[String; 2]>,
     hash: Option<u32>,
     nth: u64,
 }
 
 impl Pattern {
-    /// Which of the matching calls of a node is meant, from 1.
+    /// The number of the matching call on a node that the pattern selects, counting from 1.
     pub fn nth(&self) -> u64 {
         self.nth
     }
 
-    /// `file` is normalized. A pattern may have `*`. One without a hash may leave out leading directories.
+    /// `file` must be normalized. A pattern may contain `*`, and a pattern without a hash may omit leading directories.
     pub(super) fn matches(&self, call: &str, file: &str, hash: Option<u32>) -> bool {
         let Some(patterns) = &self.file else { return call == self.call };
         if call != self.call {

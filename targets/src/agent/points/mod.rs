@@ -33,7 +33,7 @@ pub const POINTS: &str = "points";
 /// A node records at most this many points.
 const POINTS_MAX: usize = 2000;
 
-/// At most this many stacks are told apart for one call and file. Further stacks count as one point without a stack.
+/// The most distinct stacks recorded for one call and file. Further stacks count as one point without a stack.
 const STACKS_MAX: usize = 100;
 
 /// The crash points of one node.
@@ -68,7 +68,7 @@ impl Points {
         Points { inspection, counts: Mutex::default(), holds: Arc::default() }
     }
 
-    /// Notes where a process in an image sees folders of the data directory.
+    /// Records the paths at which a process in an image sees folders of the data directory.
     pub(super) fn add_volumes(&self, volumes: &[(PathBuf, PathBuf)]) {
         locked(&self.inspection).0.volumes.extend(volumes.iter().cloned());
     }

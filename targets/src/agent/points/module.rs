@@ -25,13 +25,13 @@ const GO_ROOTS: [&str; 5] =
 /// Go packages that only wrap system calls.
 const GO_WRAPPERS: [&str; 3] = ["syscall.", "internal/", "runtime/internal/"];
 
-/// The facts about one return address.
+/// The function and the unwind rule for one return address.
 pub(super) struct Frame {
     /// The link-time address, which does not depend on where the file is loaded.
     pub(super) address: u64,
     pub(super) name: String,
-    /// Whether the frame is in the C library or in Go's wrappers of system calls. Such frames are left out of stacks:
-    /// they say little, and the C library takes another path once a process has a second thread.
+    /// Whether the frame is in the C library or in Go's system call wrappers. Such frames are left out of stacks: they
+    /// carry little information, and the C library takes a different code path once a process has a second thread.
     pub(super) is_wrapper: bool,
     /// `None` for the outermost frame.
     pub(super) unwind: Option<Unwind>,
@@ -48,7 +48,7 @@ pub(super) struct Unwind {
 /// The caller's stack pointer.
 #[derive(Clone, Copy)]
 pub(super) enum Caller {
-    /// This far above the stack pointer.
+    /// This many bytes above the stack pointer.
     AboveStackPointer(u64),
     /// `offset` above the frame pointer, and at least `least` above the stack pointer.
     AboveFramePointer { offset: u64, least: u64 },
@@ -60,7 +60,7 @@ pub(super) struct Module {
     go: Option<GoTable>,
     /// Read when the first frame outside of Go code needs it.
     native: Option<Native>,
-    /// By file offset.
+    /// Cached frames, by file offset.
     frames: HashMap<u64, Option<Arc<Frame>>>,
 }
 

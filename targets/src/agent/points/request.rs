@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "step", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum PointsRequest {
-    /// Replaces the armed points, and releases unclaimed calls of those that are no longer listed. The first such
-    /// request ends the node's start-up. Reply: a [`Status`].
+    /// Replaces the armed points, and releases the unclaimed calls of points that are no longer listed. The first such
+    /// request ends the node's start-up stage. Reply: a [`Status`].
     Arm {
         /// An entry whose id the agent already has keeps its state.
         arms: Vec<Arm>,

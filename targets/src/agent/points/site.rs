@@ -18,7 +18,7 @@ use crate::sys;
 /// The cache of names is emptied when it has this many entries.
 const NAMES_MAX: usize = 4096;
 
-/// Linux assigns ports from this number on to outgoing connections, so they differ from run to run.
+/// Linux gives outgoing connections ports from this number upwards, so such ports differ from run to run.
 const EPHEMERAL: u16 = 32_768;
 
 /// The kind of a call and its normalized file.
@@ -180,7 +180,7 @@ fn path(call: &Call<'_>, directory: i32, address: u64) -> Option<PathBuf> {
     Some(path)
 }
 
-/// `port-2380`, after the port of the server side. `None` for a socket that is no internet socket.
+/// Names a socket after its server-side port, such as `port-2380`. `None` if it is not an internet socket.
 fn socket_name(call: &Call<'_>) -> Option<String> {
     let status = fs::read_to_string(format!("/proc/{}/status", call.thread)).ok()?;
     let process = status.lines().find_map(|line| line.strip_prefix("Tgid:"))?.trim().parse().ok()?;

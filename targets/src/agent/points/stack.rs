@@ -23,7 +23,7 @@ const STEPS_MAX: usize = 64;
 const CHUNK: usize = 4096;
 const STACK_MAX: usize = 1 << 20;
 
-/// How far above its least possible place a return address is looked for.
+/// How many bytes above its lowest possible address a return address is searched for.
 const SCAN_MAX: u64 = 64 << 10;
 
 /// Each cached thread takes two descriptors. The cache is emptied at this size.
@@ -68,7 +68,7 @@ pub(super) struct Stacks {
     modules: Modules,
 }
 
-/// By device and inode, so that a restarted target finds them. `None` if the file cannot be read.
+/// Keyed by device and inode, so that entries stay valid when the target restarts. `None` if the file cannot be read.
 type Modules = HashMap<String, Option<Module>>;
 
 struct Thread {
@@ -78,7 +78,7 @@ struct Thread {
     memory: File,
     is_interpreter: bool,
     mappings: Vec<Mapping>,
-    /// By run-time address.
+    /// Cached frames, by run-time address.
     frames: HashMap<u64, Option<Arc<Frame>>>,
 }
 
@@ -219,7 +219,7 @@ impl Thread {
 }
 
 impl Mapping {
-    /// `55d0c0a00000-55d0c0b16000 r-xp 0005c000 fe:00 1234    /usr/bin/redis-server`
+    /// Parses a line such as `55d0c0a00000-55d0c0b16000 r-xp 0005c000 fe:00 1234 /usr/bin/redis-server`.
     fn parse(line: &str) -> Option<Mapping> {
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;

@@ -1,13 +1,14 @@
 //! The local environment: a cluster of namespaces on this machine that cannot outlive its controller.
 //!
 //! [`enter`] moves the program into a *cell* of namespaces; [`LocalCluster::start`] makes nodes inside it. No root is
-//! needed where unprivileged user namespaces are allowed; [`probe`] says what is missing.
+//! needed where unprivileged user namespaces are allowed; [`probe`] reports what is missing.
 //!
-//! After a cut TCP waits up to [`TCP_RTO_MAX_MS`] between retransmissions where the kernel can be told so (Linux 6.15
-//! and later), in the nodes and in the cell. Elsewhere the back-off of a long cut may outlast it by many seconds.
+//! On Linux 6.15 and later, TCP's retransmission timeout is capped at [`TCP_RTO_MAX_MS`] in the nodes and in the cell,
+//! so connections recover quickly after a partition. On older kernels the back-off may outlast a long partition by many
+//! seconds.
 //!
-//! Interfaces in the cell: the bridge [`BRIDGE`], with the controller's own addresses, and one port for each node,
-//! named as the node is. A node sees `lo` and `eth0`.
+//! Interfaces in the cell: the bridge [`BRIDGE`], which has the controller's addresses, and one port for each node,
+//! named after the node. A node sees `lo` and `eth0`.
 
 mod ports;
 mod probe;
@@ -26,7 +27,7 @@ pub use start::{BRIDGE, CONTROLLER_IP, CONTROLLER_IP6, LocalCluster, NODES_MAX, 
 #[doc(hidden)]
 pub use visit::run_in_node;
 
-/// `nft` and its like lie where the path of an ordinary user may not lead.
+/// `PATH` plus the system folders, because `nft` and similar tools may not be on an ordinary user's path.
 pub(crate) fn path_with_sbin() -> String {
     const SYSTEM: &str = "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin";
     match env::var("PATH") {

@@ -1,4 +1,4 @@
-//! What the local environment needs, tried out, each thing in a scratch namespace of its own.
+//! Tests the requirements of the local environment, each in a separate scratch namespace.
 
 use std::fs::File;
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
@@ -27,22 +27,22 @@ use crate::sys;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One thing that the local environment needs, and whether this machine has it.
+/// One requirement of the local environment, and whether this machine meets it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
-    /// What was tried.
+    /// The name of the requirement.
     pub name: String,
-    /// Whether it worked.
+    /// Whether the test succeeded.
     pub ok: bool,
-    /// What was seen.
+    /// The observed result.
     pub detail: String,
-    /// What to do, if it did not work.
+    /// How to fix the problem, if the test failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
 }
 
-/// Tries what the local environment needs. The process must have one thread; it is left as it was. The binary must know
-/// the sub-command [`agent::COMMAND`].
+/// Tests the requirements of the local environment. The calling process must be single-threaded, and is left unchanged.
+/// The binary must support the sub-command [`agent::COMMAND`].
 pub fn probe() -> Vec<Probe> {
     vec![
         attempt("user namespaces", user_namespaces),
@@ -77,7 +77,7 @@ fn own_program() -> anyhow::Result<String> {
     Ok("runs again as an agent".into())
 }
 
-/// Runs a command that reads nothing to its end.
+/// Runs a command to completion, with empty standard input.
 fn run(command: &mut Command) -> anyhow::Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
     command.env("PATH", path_with_sbin()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -88,7 +88,7 @@ fn run(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Does `what` as PID 1 of a scratch cell; the calling process is spent by it.
+/// Runs `what` as PID 1 of a scratch cell. This changes the calling process irreversibly, so call it in a child.
 fn in_scratch(what: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<String> {
     namespaces::unshare_cell()?;
     let (reader, writer) = pipe()?;
@@ -107,7 +107,7 @@ fn in_scratch(what: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<S
     }
 }
 
-/// Tries `what` in a child of its own, within a bound.
+/// Runs `what` in a child process, with a time limit.
 fn attempt(name: &str, what: impl FnOnce() -> anyhow::Result<String>) -> Probe {
     let outcome = attempt_in_child(what).unwrap_or_else(Err);
     let (ok, detail, remedy) = match outcome {
@@ -146,7 +146,7 @@ fn wait_readable(reader: &PipeReader, deadline: Instant) -> anyhow::Result<bool>
     Ok(poll(&mut ends, PollTimeout::from(left))? > 0)
 }
 
-/// How a child tells its outcome, errors as data.
+/// The outcome that a child sends to its parent, with errors in serializable form.
 type Told = Result<String, Unavailable>;
 
 fn report(mut writer: PipeWriter, outcome: anyhow::Result<String>) -> ! {

@@ -1,4 +1,4 @@
-//! Making the nodes of a local cluster.
+//! Creates the nodes of a local cluster.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -21,23 +21,23 @@ use crate::isolation::{cell, neighbours};
 pub const BRIDGE: &str = "squall";
 /// The controller's own address on the bridge.
 pub const CONTROLLER_IP: Ipv4Addr = Ipv4Addr::new(10, 92, 0, 254);
-/// The controller's own second address on the bridge.
+/// The controller's IPv6 address on the bridge.
 pub const CONTROLLER_IP6: Ipv6Addr = Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, 0xfe);
 
 /// The largest number of nodes in a local cluster.
 pub const NODES_MAX: usize = 100;
-/// A file system of its own in each node.
+/// The data directory, which is a separate file system in each node.
 pub(super) const NODE_DATA: &str = "/run/data";
 /// Names the node in the environment of its agent, so that `squall shell` can find the node.
 pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
 const SWITCH_DATA: &str = "/run/squall/switch";
 
-/// The address of the `number`-th node, from 1.
+/// The IPv4 address of the `number`-th node, counting from 1.
 pub fn ip(number: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 92, 0, number)
 }
 
-/// The second address of the `number`-th node, from 1.
+/// The IPv6 address of the `number`-th node, counting from 1.
 pub fn ip6(number: u8) -> Ipv6Addr {
     Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, u16::from(number))
 }
@@ -49,13 +49,13 @@ impl LocalCluster {
     /// Starts nodes `n1`, `n2` …, each a set of namespaces with an agent as its init, connected by a bridge, and an
     /// agent for the switch between them. Logs go to `<log_dir>/<node>/`. One cluster at a time in a cell.
     ///
-    /// A node resolves the names of all nodes (`n1`, and `n1-v6` for the second address) and `controller`. `/tmp`,
-    /// `/run`, `/dev/shm` and the data directory are its own, in memory, and gone with it.
+    /// A node resolves the names of all nodes (`n1`, and `n1-v6` for the IPv6 address) and `controller`. Each node has
+    /// a private, in-memory `/tmp`, `/run`, `/dev/shm` and data directory, which disappear with the node.
     ///
     /// The faults of the kinds in `prepare` are prepared on every node: see [`Setup`].
     ///
     /// # Errors
-    /// [`Unavailable`](crate::cluster::Unavailable) where the machine cannot do it. What was made is unmade.
+    /// [`Unavailable`](crate::cluster::Unavailable) if the machine does not support it. A partial cluster is torn down.
     pub async fn start(nodes: usize, log_dir: &Path, prepare: &[String]) -> Result<Cluster> {
         if !cell::inside() {
             bail!("a local cluster needs the cell: call local::enter first thing in main");
@@ -76,7 +76,7 @@ impl LocalCluster {
         }
         let mut handles = Vec::new();
         while let Some(started) = starting.join_next().await {
-            // Returning drops the links, upon which the agents that came up end.
+            // An early return drops the links, which makes the agents that have already started exit.
             handles.push(started.context("starting an agent")??);
         }
         // The switch has the highest address.
@@ -88,7 +88,7 @@ impl LocalCluster {
 
 fn build_bridge(hosts: &str) -> Result<()> {
     let mut links = Rtnl::open().context("opening a netlink socket")?;
-    // The kernel takes its time over the interfaces of an earlier cluster.
+    // The kernel may not have removed the interfaces of an earlier cluster yet.
     for name in (1..=NODES_MAX as u8).map(name).chain([BRIDGE.to_owned()]) {
         links.remove(&name).with_context(|| format!("removing the old interface {name}"))?;
     }

@@ -23,14 +23,15 @@ const NAMESPACES: [&str; 6] = ["user", "ipc", "uts", "net", "pid", "mnt"];
 /// controller. The calling process must have one thread, and stays in the node's namespaces.
 ///
 /// # Errors
-/// The node is gone or cannot be entered. The command cannot be started: the cause is then an [`std::io::Error`].
+/// If the node is gone or cannot be entered, or if the command cannot be started. In the last case the cause is an
+/// [`std::io::Error`].
 pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &[OsString]) -> Result<i32> {
     let init = find_init(controller, node).with_context(|| format!("the agent of {node} is gone"))?;
     let mut namespaces = Vec::new();
     for name in NAMESPACES {
         let theirs = File::open(init.join("ns").join(name))
             .map_err(|error| anyhow::anyhow!("opening the {name} namespace of {node}: {error}"))?;
-        // A cell that root has made has no user namespace of its own.
+        // A cell that root created has no separate user namespace.
         if theirs.metadata()?.ino() != fs::metadata(format!("/proc/self/ns/{name}"))?.ino() {
             namespaces.push((name, theirs));
         }
@@ -44,7 +45,7 @@ pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &
     let terminal = termios::tcgetattr(stdin());
     let child = command.env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA).spawn();
     let mut child = child.with_context(|| format!("starting {} on {node}", program.display()))?;
-    // The terminal sends these to the command too, which decides what they mean.
+    // The terminal sends these signals to the command too, so leave it to the command to handle them.
     sys::ignore(Signal::SIGINT)?;
     sys::ignore(Signal::SIGQUIT)?;
     sys::ignore(Signal::SIGTTOU)?;

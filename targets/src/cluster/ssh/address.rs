@@ -4,15 +4,15 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// How a node is reached: by ssh, and by the other nodes. As text `[user@]host[:port][/ip…]`; a host that is an IPv6
-/// address stands in brackets.
+/// The addresses at which ssh and the other nodes reach a node. The syntax is `[user@]host[:port][/ip…]`, with an IPv6
+/// host in brackets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SshAddress {
-    /// What `ssh` is given: `user@host`, or a name from the user's configuration.
+    /// The destination argument of `ssh`: `user@host`, or a name from the user's ssh configuration.
     pub destination: String,
-    /// The port, if it is not the one that `ssh` would take.
+    /// The port, if it differs from the one that `ssh` would use.
     pub port: Option<u16>,
-    /// The addresses by which clients and other nodes reach it, if not the one that ssh arrives at.
+    /// The addresses at which clients and other nodes reach the node, if they differ from the one that ssh connects to.
     pub ips: Vec<IpAddr>,
 }
 
@@ -46,7 +46,7 @@ impl FromStr for SshAddress {
         };
         let number = |port: &str| port.parse().ok().filter(|&port| port > 0);
         let port = port.map(|port| number(port).ok_or_else(|| wrong(&format!("{port:?} is no port"))));
-        // ssh would take it for an option.
+        // ssh would parse a leading `-` as an option.
         if host.is_empty() || ssh.starts_with('-') || ssh.contains(char::is_whitespace) {
             return Err(wrong("it names no host"));
         }

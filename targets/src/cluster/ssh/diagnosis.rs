@@ -1,4 +1,4 @@
-//! Why a node cannot be used, and what to do, from what ssh, the node's shell or sudo said.
+//! Turns the error output of ssh, the node's shell or sudo into a diagnosis and a remedy.
 
 use std::env::consts::ARCH;
 
@@ -65,7 +65,7 @@ pub(super) fn of_ssh(
     Unavailable::new(format!("{node} ({address}): {what} (ssh: {line})"), remedy)
 }
 
-/// As what known_hosts has a machine.
+/// The name of the machine as it appears in known_hosts.
 fn known_as(address: &SshAddress) -> String {
     let host = address.host();
     match address.port {
@@ -74,7 +74,7 @@ fn known_as(address: &SshAddress) -> String {
     }
 }
 
-/// The node runs on something else than this binary. `system` is what `uname -s` and `uname -m` say.
+/// Reports a node whose OS or architecture does not match this binary. `system` is the output of `uname -s -m`.
 pub(super) fn of_system(node: &str, address: &SshAddress, system: &str) -> Option<Unavailable> {
     let same = match system.split_once(' ') {
         Some(("Linux", machine)) => match machine {
@@ -96,7 +96,7 @@ pub(super) fn of_system(node: &str, address: &SshAddress, system: &str) -> Optio
     })
 }
 
-/// What sudo says when it refuses: the first five are sudo's words, the others those of sudo-rs.
+/// The messages with which sudo denies access. The first five come from sudo, the others from sudo-rs.
 const SUDO_REFUSALS: [&str; 9] = [
     "password is required",
     "a terminal is required",
@@ -109,7 +109,7 @@ const SUDO_REFUSALS: [&str; 9] = [
     "Authentication required",
 ];
 
-/// A command on the node failed: while the binary was copied, or at the agent's start.
+/// Explains a command that failed on the node while the binary was copied or the agent was started.
 pub(super) fn of_command(node: &str, address: &SshAddress, doing: &str, said: &[String]) -> Unavailable {
     let line = said.last().map_or("no word why", String::as_str);
     let has = |words: &[&str]| said.iter().any(|line| words.iter().any(|word| line.contains(word)));

@@ -1,4 +1,4 @@
-//! What a run that was killed with everything in it, guards too, left on a node.
+//! Finds and removes the leftovers on a node after a run was killed together with its guards.
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use super::{Access, SshOptions, diagnosis};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A node, and what was found there.
+/// The leftovers found on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leftovers {
     /// The node's name.
     pub node: String,
-    /// An agent is at work there: what is there belongs to a run.
+    /// Whether an agent is running on the node. If so, its files and rules belong to an active run.
     pub busy: bool,
-    /// A line each: files, processes, rules, devices.
+    /// One description per leftover: files, processes, firewall rules, devices.
     pub left: Vec<String>,
 }
 
-/// Looks for leftovers on the nodes, and removes them if asked to. A node where an agent is at work is left alone.
+/// Looks for leftovers on the nodes, and removes them if `remove` is set. Nodes with a running agent are skipped.
 ///
 /// # Errors
 /// [`Unavailable`](crate::cluster::Unavailable) for each node that cannot be reached.
@@ -33,7 +33,7 @@ pub async fn leftovers(options: &SshOptions, remove: bool) -> Vec<Result<Leftove
 }
 
 impl Access {
-    /// The same on nodes that ssh may not reach.
+    /// Like the free function `leftovers`, but also for nodes that are reached by other means than ssh.
     pub async fn leftovers(&self, remove: bool) -> Vec<Result<Leftovers>> {
         let options = Arc::new(self.clone());
         let mut looking = JoinSet::new();
@@ -93,7 +93,7 @@ done
             "$t -w 5 -F $c; $t -w 5 -X $c"
         )),
         table = act("nft delete table inet squall"),
-        // Hundredths of seconds since boot, of which `1` before them makes a decimal number, and not an octal one.
+        // The uptime's hundredths get a `1` prefix, so that the shell does not parse a leading zero as octal.
         clock = act(concat!(
             r#"u=$(cut -d' ' -f1 /proc/uptime); n=$((t + ${u%.*} * 1000000000 + (1${u#*.} - 100) * 10000000)); "#,
             r#"date -s "@$((n / 1000000000)).$(printf %09d $((n % 1000000000)))" > /dev/null "#,
@@ -104,7 +104,7 @@ done
         // The folder of the run stays while another node of this machine has its files there.
         files = act(r#"umount -R "$r/data" 2> /dev/null; rm -rf "$r"; rmdir "${r%/*}" 2> /dev/null || :"#),
     );
-    // As root, but in the directory of the user that logs in.
+    // Run as root, but on the directory of the login user.
     let sudo = remote.sudo();
     let script = format!("exec {sudo} sh -c {} sh {place}/squall-$(id -u)\n", shell_quoted(&script));
     let ended = remote.run(&script, Stdio::null(), TIMEOUT).await?;

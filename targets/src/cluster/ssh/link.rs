@@ -13,17 +13,17 @@ use super::machine::Machine;
 use crate::agent::{Message, Reply, Request};
 use crate::cluster::{AgentLink, PipeLink};
 
-/// After so long without a word the agent takes its controller for lost, heals and ends.
+/// After this long without a request, the agent considers its controller lost, heals its faults and exits.
 pub const LEASE: Duration = Duration::from_secs(6);
-/// How often the controller says a word.
+/// The interval between the controller's pings.
 const PING_EVERY: Duration = Duration::from_millis(1500);
 
-/// The line to an agent through ssh.
+/// The connection to an agent through ssh.
 pub(super) struct SshLink {
     link: Arc<PipeLink>,
     machine: Machine,
     pinging: JoinHandle<()>,
-    /// Where the logs are on the node, and where they shall be here.
+    /// The log folder on the node, and its destination on the controller.
     logs: (PathBuf, PathBuf),
 }
 
@@ -35,8 +35,8 @@ impl SshLink {
     }
 }
 
-/// Keeps the lease, as long as there is a link. One ping does not wait for the reply to the one before, since the agent
-/// may be busy.
+/// Renews the lease for as long as the link exists. A ping does not wait for the reply to the previous one, because the
+/// agent may be busy.
 async fn ping(link: Weak<PipeLink>) {
     while let Some(link) = link.upgrade() {
         tokio::spawn(async move { link.call(Request::Ping).await });
