@@ -1,4 +1,4 @@
-//! Asks this machine's container engine, Docker or Podman, through its command line.
+//! Queries this machine's container engine, Docker or Podman, through its command line.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,9 +18,9 @@ const ENGINES: [Engine; 2] = [Engine("docker"), Engine("podman")];
 pub(crate) struct Replica {
     pub(crate) name: String,
     pub(crate) service: String,
-    /// Its number among the containers of its service.
+    /// The container's number within its service.
     pub(crate) number: u32,
-    /// Its addresses by the names of its networks, IPv4 first.
+    /// The container's addresses: IPv4 first, then ordered by network name.
     pub(crate) ips: Vec<IpAddr>,
 }
 
@@ -62,7 +62,7 @@ impl Engine {
         Ok(containers.iter().filter_map(replica).collect())
     }
 
-    /// The present addresses of a container. One that is down, or in the machine's network, has none.
+    /// The current addresses of a container. A container that is down or uses the host network has none.
     pub(crate) fn addresses(self, container: &str) -> Result<Vec<IpAddr>> {
         Ok(self.inspect(&[container])?.first().map(ips).unwrap_or_default())
     }

@@ -1,4 +1,4 @@
-//! What squall breaks: clusters of nodes, the agent on each node, and the systems that run on them.
+//! The systems that squall tests: clusters of nodes, the agent on each node, and the targets that run on them.
 
 pub mod agent;
 pub mod cluster;
@@ -12,7 +12,7 @@ mod sys;
 pub mod systems;
 mod unavailable;
 
-/// The target trait: a system under test; and the targets that squall knows.
+/// The trait for a system under test, and the built-in targets.
 pub mod target {
     pub use crate::interface::{
         BroughtUp, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries, Settling, Target,

@@ -1,4 +1,4 @@
-//! Where programs are.
+//! Finds programs on a search path.
 
 use std::env;
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 /// In a search path, this entry means the user's own folders in `PATH`, such as that of a conda environment.
 const OWN_FOLDERS: &str = "$PATH";
 
-/// The folders of `PATH` other than the system's, where a distribution may keep wrappers of a server's programs.
+/// The folders of `PATH` without the system folders, in which a distribution may keep wrappers of a server's programs.
 fn own_folders() -> Vec<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let is_own = |folder: &PathBuf| {
@@ -23,8 +23,7 @@ pub(crate) fn folders(path: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The folders that a path means in which `*` stands for the name of any folder: that with the highest number first, as
-/// for `/usr/lib/postgresql/*/bin`.
+/// Expands a `*` in a path such as `/usr/lib/postgresql/*/bin` to every folder name, highest version number first.
 fn expand(path: &str) -> Vec<PathBuf> {
     let Some((above, below)) = path.split_once('*') else {
         return if path.is_empty() { Vec::new() } else { vec![PathBuf::from(path)] };

@@ -1,4 +1,4 @@
-//! The targets that squall knows.
+//! The registry of built-in targets.
 
 use anyhow::Result;
 use squall_history::Unknown;
@@ -6,20 +6,20 @@ use squall_history::Unknown;
 use crate::interface::{Target, TargetOptions};
 use crate::systems::{file, maelstrom, refkv};
 
-/// A target that squall knows.
+/// A registered target.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
-    /// Its name, as `-t` takes it.
+    /// The name that `-t` accepts.
     pub name: &'static str,
-    /// What it is, in one sentence.
+    /// A one-sentence description.
     pub about: &'static str,
-    /// Its options: key and meaning.
+    /// The key and the description of each option.
     pub options: &'static [(&'static str, &'static str)],
-    /// Makes it, with options that it knows.
+    /// Builds the target from options that it supports.
     pub build: fn(&TargetOptions) -> Result<Box<dyn Target>>,
 }
 
-/// A target that a file describes.
+/// An entry for a target that a shipped target file defines.
 macro_rules! shipped {
     ($name:literal, $about:literal, $options:expr) => {
         Entry { name: $name, about: $about, options: $options, build: |options| file::make($name, options) }
@@ -147,7 +147,7 @@ pub static ALL: &[Entry] = &[
     ),
 ];
 
-/// What options mean that several systems have. The first value is that without the option.
+/// Descriptions of options that several systems share. The first value listed is the default.
 const FSYNC: &str = "when its log is written to disk: everysec, always or no";
 const POSTGRES: &[(&str, &str)] = &[
     ("autovacuum-naptime", "time between two runs of autovacuum"),
@@ -165,14 +165,14 @@ const ISOLATION: &str = "repeatable-read, serializable or read-committed";
 /// The target of that name.
 ///
 /// # Errors
-/// There is none; the error names the nearest.
+/// If there is no such target. The error suggests the closest name.
 pub fn find(name: &str) -> Result<&'static Entry, Unknown> {
     let found = ALL.iter().find(|entry| entry.name == name);
     found.ok_or_else(|| Unknown::new("target", name, ALL.iter().map(|entry| entry.name)))
 }
 
 impl Entry {
-    /// A target of one's own, without options.
+    /// An entry for a custom target without options.
     pub const fn new(
         name: &'static str,
         about: &'static str,
@@ -181,13 +181,13 @@ impl Entry {
         Entry { name, about, options: &[], build }
     }
 
-    /// Makes it, with these options.
+    /// Builds the target with these options.
     ///
     /// # Errors
-    /// An option that it does not know, or a value that makes no sense.
+    /// If an option is unknown or has an invalid value.
     pub fn make(&self, options: &TargetOptions) -> Result<Box<dyn Target>> {
         if file::shipped(self.name).is_some() {
-            // It says itself what it knows: how its clients log in, besides.
+            // A target file validates its own options, which also include the clients' login options.
             return (self.build)(options);
         }
         let known: Vec<&str> = self.options.iter().map(|(key, _)| *key).collect();

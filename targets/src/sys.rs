@@ -22,14 +22,14 @@ use nix::unistd::{
     ForkResult, Gid, Uid, chdir, fork, getegid, geteuid, getpid, getppid, pivot_root, read, setsid, write,
 };
 
-/// Forks a process that has one thread; with more it is an error, since a lock that another thread holds would stay
-/// locked in the child for ever.
+/// Forks a single-threaded process. With more threads it returns an error, because a lock that another thread holds
+/// would stay locked in the child forever.
 pub(crate) fn fork_single_threaded() -> io::Result<ForkResult> {
     let threads = fs::read_dir("/proc/self/task")?.count();
     if threads != 1 {
         return Err(io::Error::other(format!("cannot fork a process that has {threads} threads")));
     }
-    // SAFETY: this thread is the only one, so the child has everything that the parent has.
+    // SAFETY: this is the only thread, so the child inherits no lock that another thread holds.
     Ok(unsafe { fork() }?)
 }
 
@@ -59,7 +59,7 @@ static NOTES: AtomicI32 = AtomicI32::new(-1);
 extern "C" fn note_signal(signal: libc::c_int) {
     let byte = signal as u8;
     // SAFETY: write(2) is async-signal-safe, the buffer is one live byte, and the descriptor is never closed. A full
-    // pipe loses the byte, but then there are others to wake the reader.
+    // pipe drops the byte, but then the bytes already in it wake the reader.
     unsafe {
         let errno = *libc::__errno_location();
         libc::write(NOTES.load(Ordering::Relaxed), std::ptr::from_ref(&byte).cast(), 1);
@@ -67,8 +67,8 @@ extern "C" fn note_signal(signal: libc::c_int) {
     }
 }
 
-/// From now on each of these signals is a byte, its number, in the pipe returned. A handler rather than a blocked mask
-/// and a signalfd, since children inherit a mask. Once in a process. Both ends are non-blocking.
+/// Installs handlers that write each signal's number as one byte to the returned pipe. A signalfd would need the
+/// signals blocked, and children would inherit that mask. Call this once per process. Both ends are non-blocking.
 pub(crate) fn signals_as_bytes(signals: &[Signal]) -> io::Result<File> {
     let (reader, writer) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC | nix::fcntl::OFlag::O_NONBLOCK)?;
     NOTES.store(writer.into_raw_fd(), Ordering::Relaxed);
@@ -78,9 +78,9 @@ pub(crate) fn signals_as_bytes(signals: &[Signal]) -> io::Result<File> {
     Ok(File::from(reader))
 }
 
-/// Has the process that `command` will start say its pid through the socket, as four bytes, and wait there for a byte
-/// before it does anything else. It ends when the calling thread ends. Must be the first that is asked of the command,
-/// and called with all signals blocked.
+/// Makes the child of `command` send its pid over the socket, as four bytes, and wait for one byte in reply before it
+/// does anything else. The child is killed when the calling thread exits. This must be the command's first `pre_exec`
+/// step, and the command must be spawned with all signals blocked.
 pub(crate) fn announce(command: &mut Command, socket: OwnedFd) {
     let parent = getpid();
     // SAFETY: the closure makes system calls and touches no memory but its own.
@@ -103,14 +103,13 @@ pub(crate) fn announce(command: &mut Command, socket: OwnedFd) {
     }
 }
 
-/// Makes the process that `command` will start the leader of a session of its own, with no signal blocked and none
-/// handled as this process does.
+/// Makes the child of `command` the leader of a new session, with no signal blocked and the agent's handlers reset.
 pub(crate) fn detach(command: &mut Command) {
     // SAFETY: the closure makes system calls and touches no memory but its own.
     unsafe {
         command.pre_exec(|| {
             setsid()?;
-            // Until exec a signal to the child would count as one to the agent.
+            // Until the exec, the inherited handlers would report a signal to the child as a signal to the agent.
             for signal in AGENT_SIGNALS {
                 default(signal)?;
             }
@@ -120,8 +119,8 @@ pub(crate) fn detach(command: &mut Command) {
     }
 }
 
-/// Makes the process that `command` will start see itself as this user, in a user namespace of its own. To files and to
-/// other processes it stays what this process is.
+/// Makes the child of `command` appear to itself as this user, in a new user namespace. For files and other processes
+/// it keeps the identity of the calling process.
 pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
     let maps = [
         (c"/proc/self/setgroups", "deny".to_owned()),
@@ -140,8 +139,8 @@ pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
     }
 }
 
-/// Gives the process that `command` will start its own mounts, with these binds and with `root` as its root.
-/// Unlike after chroot(2), it can still make a user namespace.
+/// Gives the child of `command` a private mount namespace, with these bind mounts and with `root` as its root. Unlike
+/// after chroot(2), the child can still create a user namespace.
 pub(crate) fn enter_root(command: &mut Command, root: &Path, binds: &[(PathBuf, PathBuf)], workdir: &Path) {
     // A path with a zero byte becomes an empty one, which the kernel refuses.
     let text = |path: &Path| CString::new(path.as_os_str().as_bytes()).unwrap_or_default();
@@ -168,17 +167,17 @@ pub(crate) fn enter_root(command: &mut Command, root: &Path, binds: &[(PathBuf, 
     }
 }
 
-/// How a traced thread goes on.
+/// How a traced thread is resumed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Resume {
-    /// Until something happens.
+    /// Until its next stop.
     Run,
     /// For one instruction.
     Step,
 }
 
-/// Lets a thread go on that stands and is traced by this one, with a signal if it is not 0. `nix` has no names for
-/// real-time signals.
+/// Resumes a stopped thread that we ptrace, and delivers `signal` unless it is 0. `nix` is not used, because it cannot
+/// represent real-time signals.
 pub(crate) fn resume(thread: i32, how: Resume, signal: i32) -> io::Result<()> {
     let request = match how {
         Resume::Run => libc::PTRACE_CONT,
@@ -189,21 +188,21 @@ pub(crate) fn resume(thread: i32, how: Resume, signal: i32) -> io::Result<()> {
     Errno::result(unsafe { libc::ptrace(request, thread, address, signal) }).map(drop).map_err(Into::into)
 }
 
-/// Replaces the mask of blocked signals of a thread that stands and is traced by this one. Returns the old one.
+/// Replaces the signal mask of a stopped thread that we ptrace. Returns the old mask.
 pub(crate) fn swap_signal_mask(thread: i32, mask: u64) -> io::Result<u64> {
     let (mut old, size) = (0_u64, size_of::<u64>());
-    // SAFETY: the request writes as many bytes as it is told to a number on this stack.
+    // SAFETY: the request writes `size` bytes to an integer of that size on this stack.
     Errno::result(unsafe { libc::ptrace(libc::PTRACE_GETSIGMASK, thread, size, &raw mut old) })?;
-    // SAFETY: the request reads as many bytes as it is told from a number on this stack.
+    // SAFETY: the request reads `size` bytes from an integer of that size on this stack.
     Errno::result(unsafe { libc::ptrace(libc::PTRACE_SETSIGMASK, thread, size, &raw const mask) })?;
     Ok(old)
 }
 
-/// What waitid(2) says of a child or a traced thread that has stopped or ended, as `si_code` and `si_status`; `None` if
-/// it runs. Takes nothing away from who waits for it.
+/// The `si_code` and `si_status` from waitid(2) for a child or tracee that has stopped or exited; `None` if it is
+/// running. The state is not consumed (`WNOWAIT`), so a later wait still sees it.
 pub(crate) fn child_state(pid: i32) -> io::Result<Option<(i32, i32)>> {
     let options = libc::WEXITED | libc::WSTOPPED | libc::WNOHANG | libc::WNOWAIT | libc::__WALL;
-    // SAFETY: an integer-only structure, for which zeros are a value.
+    // SAFETY: the structure has only integer fields, so all zeros is a valid value.
     let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
     // SAFETY: the structure lives on this stack for the call.
     Errno::result(unsafe { libc::waitid(libc::P_PID, pid as libc::id_t, &raw mut info, options) })?;
@@ -212,9 +211,9 @@ pub(crate) fn child_state(pid: i32) -> io::Result<Option<(i32, i32)>> {
     Ok((found != 0).then_some((info.si_code, status)))
 }
 
-/// A socket to the kernel's routing and link tables, bound to the network namespace of this moment.
+/// Opens a `NETLINK_ROUTE` socket, which stays bound to the current network namespace.
 pub(crate) fn netlink_route_socket() -> io::Result<File> {
-    // SAFETY: plain system call; the descriptor is checked before it is owned, and nobody else has it.
+    // SAFETY: a plain system call. The descriptor is checked before it is wrapped, and has no other owner.
     unsafe {
         let fd = libc::socket(libc::AF_NETLINK, libc::SOCK_RAW | libc::SOCK_CLOEXEC, libc::NETLINK_ROUTE);
         if fd < 0 {
@@ -233,14 +232,14 @@ struct Descriptor {
 
 impl Descriptor {
     fn new(descriptor: libc::c_int) -> Descriptor {
-        // SAFETY: an integer-only structure, for which zeros are a value.
+        // SAFETY: the structure has only integer fields, so all zeros is a valid value.
         let mut header: libc::cmsghdr = unsafe { std::mem::zeroed() };
         (header.cmsg_level, header.cmsg_type) = (libc::SOL_SOCKET, libc::SCM_RIGHTS);
         header.cmsg_len = (size_of::<libc::cmsghdr>() + size_of::<libc::c_int>()) as _;
         Descriptor { header, descriptor }
     }
 
-    /// A message of one byte that carries it, for as long as both live.
+    /// A message header with `data` as payload and this descriptor attached. It is valid as long as both are alive.
     fn message(&mut self, data: &mut libc::iovec) -> libc::msghdr {
         // SAFETY: as above.
         let mut message: libc::msghdr = unsafe { std::mem::zeroed() };
@@ -251,14 +250,14 @@ impl Descriptor {
     }
 }
 
-/// The unused fourth argument of the `sendmsg` that hands over a listener. A filter must let that call pass, since
-/// no process can answer it yet.
+/// A marker in the unused fourth argument of the `sendmsg` that hands over a seccomp listener. A filter must let that
+/// call pass, because no process can answer it yet.
 pub(crate) const OWN_SEND: u32 = 0x5371_616c;
 
 /// A copy of a descriptor of another process (Linux 5.6).
 pub(crate) fn copy_descriptor(process: i32, descriptor: i32) -> io::Result<OwnedFd> {
     let owned = |result: libc::c_long| {
-        // SAFETY: both calls below return a new descriptor, which nobody else owns.
+        // SAFETY: both calls below return a new descriptor that has no other owner.
         Errno::result(result).map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor as i32) })
     };
     // SAFETY: the call takes only numbers.
@@ -278,7 +277,7 @@ fn send_descriptor(socket: &OwnedFd, descriptor: libc::c_int) -> io::Result<()> 
     if sent == 1 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Waits for a descriptor; `None` when nobody can send one any more.
+/// Receives a descriptor, blocking until one arrives. `None` if the peer closed the socket without sending one.
 pub(crate) fn receive_descriptor(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
     let (mut byte, mut carried) = (0_u8, Descriptor::new(-1));
     let mut data = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: 1 };
@@ -292,12 +291,12 @@ pub(crate) fn receive_descriptor(socket: &OwnedFd) -> io::Result<Option<OwnedFd>
             _ => return Ok(None),
         }
     }
-    // SAFETY: the kernel has just made it for this process, and nobody else knows of it.
+    // SAFETY: the kernel has just created the descriptor for this process, so it has no other owner.
     Ok(Some(unsafe { OwnedFd::from_raw_fd(carried.descriptor) }))
 }
 
-/// Makes the process that `command` will start, and its children, wait with those system calls that the filter selects
-/// until they are answered. The listener for them is sent through the socket before the program starts.
+/// Installs a seccomp filter in the child of `command`. In the child and its descendants, each selected system call
+/// blocks until it is answered. The listener descriptor is sent over the socket before the program starts.
 pub(crate) fn be_filtered(command: &mut Command, filter: Vec<libc::sock_filter>, socket: OwnedFd) {
     // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
     unsafe {
@@ -308,8 +307,8 @@ pub(crate) fn be_filtered(command: &mut Command, filter: Vec<libc::sock_filter>,
     }
 }
 
-/// Returns the listener. Who is not root where it lives must give up setuid programs for it. Neither allocates nor
-/// locks.
+/// Installs the filter and returns the listener. An unprivileged caller gets `no_new_privs` set, which disables setuid
+/// programs. Neither allocates nor locks.
 fn install_filter(filter: &[libc::sock_filter]) -> io::Result<libc::c_int> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
     let install = |flags: libc::c_ulong| {
@@ -319,12 +318,12 @@ fn install_filter(filter: &[libc::sock_filter]) -> io::Result<libc::c_int> {
         Errno::result(listener).map(|listener| listener as libc::c_int)
     };
     let plain = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-    // So that an interruption does not begin a call anew that is being answered; since Linux 5.19.
+    // This flag (Linux 5.19) keeps a signal from restarting a call that is being answered.
     let steady = plain | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     let (mut flags, mut may_gain_rights) = (steady, true);
     loop {
         match install(flags) {
-            // An older kernel looks at the flags before it looks at rights.
+            // An older kernel rejects the unknown flag before it checks privileges.
             Err(Errno::EINVAL) if flags == steady => flags = plain,
             Err(Errno::EACCES) if may_gain_rights => {
                 prctl::set_no_new_privs()?;
@@ -335,7 +334,7 @@ fn install_filter(filter: &[libc::sock_filter]) -> io::Result<libc::c_int> {
     }
 }
 
-/// Puts a filter without a listener into the calling thread, and in all that it starts.
+/// Installs a filter without a listener in the calling thread and its descendants.
 #[cfg(test)]
 pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
@@ -345,7 +344,7 @@ pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
     Errno::result(done).map(drop).map_err(Into::into)
 }
 
-/// Makes the process that `command` will start make a system call that fails like this, or not start at all.
+/// Makes the child of `command` issue a test system call. The spawn fails unless that call fails with `answer`.
 pub(crate) fn rehearse_call(command: &mut Command, answer: Errno) {
     // SAFETY: the closure makes one system call, on no file.
     unsafe {
@@ -356,12 +355,12 @@ pub(crate) fn rehearse_call(command: &mut Command, answer: Errno) {
     }
 }
 
-/// Takes the next call that waits for an answer; `None` if it does not wait any more.
+/// Receives the next intercepted call; `None` if that call is no longer pending.
 pub(crate) fn next_call(listener: BorrowedFd<'_>) -> io::Result<Option<libc::seccomp_notif>> {
-    // SAFETY: an integer-only structure, for which zeros are a value; the kernel wants them.
+    // SAFETY: the structure has only integer fields, so all zeros is valid. The kernel requires it to be zeroed.
     let mut call: libc::seccomp_notif = unsafe { std::mem::zeroed() };
     let request = libc::SECCOMP_IOCTL_NOTIF_RECV;
-    // SAFETY: the request's number says how large the structure is, which lives on this stack for the call.
+    // SAFETY: the request number encodes the size of the structure, which lives on this stack during the call.
     let received = unsafe { libc::ioctl(listener.as_raw_fd(), request, &raw mut call) };
     match Errno::result(received) {
         Ok(_) => Ok(Some(call)),
@@ -370,18 +369,18 @@ pub(crate) fn next_call(listener: BorrowedFd<'_>) -> io::Result<Option<libc::sec
     }
 }
 
-/// What the kernel shall do with a call.
+/// The response to an intercepted call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reply {
-    /// What it does anyway.
+    /// Execute the call normally.
     Pass,
-    /// Return this.
+    /// Return this value.
     Value(i64),
-    /// Fail with this number.
+    /// Fail with this errno.
     Error(i32),
 }
 
-/// Answers a call. One that does not wait any more needs none.
+/// Answers a call. It is not an error if the call is no longer pending.
 pub(crate) fn answer_call(listener: BorrowedFd<'_>, id: u64, reply: Reply) -> io::Result<()> {
     let mut response = libc::seccomp_notif_resp { id, val: 0, error: 0, flags: 0 };
     match reply {
@@ -389,7 +388,7 @@ pub(crate) fn answer_call(listener: BorrowedFd<'_>, id: u64, reply: Reply) -> io
         Reply::Value(value) => response.val = value,
         Reply::Error(errno) => response.error = -errno,
     }
-    // SAFETY: as for receiving.
+    // SAFETY: as in `next_call`.
     let sent =
         unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut response) };
     match Errno::result(sent) {
@@ -404,7 +403,7 @@ pub(crate) fn call_waits(listener: BorrowedFd<'_>, id: u64) -> bool {
     unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_ID_VALID, &raw const id) == 0 }
 }
 
-/// Has the kernel switch from who calls to who answers, and back, on one processor, where it can (Linux 6.6).
+/// Asks the kernel to switch directly between the caller and the listener on one CPU, if supported (Linux 6.6).
 pub(crate) fn wake_at_once(listener: BorrowedFd<'_>) {
     const SYNC_WAKE_UP: libc::c_ulong = 1;
     // SAFETY: the argument is a number. Older kernels refuse it, and are slower.

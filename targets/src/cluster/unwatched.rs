@@ -9,7 +9,7 @@ use squall_workloads::Node;
 use super::{AgentLink, Cluster, NodeHandle, Unavailable};
 use crate::agent::{Reply, Request, UNWATCHED};
 
-/// Stands for the agent of a node that has none: the system counts as running there, and nothing is done to it.
+/// A stub for a node without an agent. It reports the system as running and refuses to act on it.
 struct NoAgent;
 
 #[async_trait]
@@ -27,7 +27,7 @@ impl AgentLink for NoAgent {
 }
 
 impl Cluster {
-    /// A cluster that runs already and that only clients reach.
+    /// A cluster that is already running and that squall reaches only through clients.
     pub fn unwatched(nodes: impl IntoIterator<Item = Node>) -> Cluster {
         let nodes = nodes.into_iter().map(|node| NodeHandle::new(node, Arc::new(NoAgent))).collect();
         Cluster { nodes, switch: None }

@@ -1,8 +1,8 @@
-//! What should run on a node: the one place that knows.
+//! The desired state of a node: the single source of truth for what should be running there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The holder's name where a node was killed by somebody who gave none.
+/// The holder name that is recorded when the caller that killed a node gave no name.
 const UNNAMED: &str = "another fault";
 
 /// Whether the target should run on a node, and how. It should, unless a fault holds it down.
@@ -10,9 +10,9 @@ const UNNAMED: &str = "another fault";
 pub(super) struct Wanted {
     holders: BTreeSet<String>,
     flags: Vec<String>,
-    /// The pids of the processes that were started last, by their names.
+    /// The latest pid of each spawned process, by name.
     spawned: BTreeMap<String, i32>,
-    /// The names of those that ran when the node was known to be well.
+    /// The names of the processes that were running when the node was last known to be healthy.
     standing: BTreeSet<String>,
 }
 
@@ -42,7 +42,7 @@ impl Wanted {
         self.flags.clone()
     }
 
-    /// A process was started. Who killed the node without a name has no other way to say that this is over.
+    /// Records a started process. This also releases an unnamed hold, which its holder cannot release in any other way.
     pub(super) fn spawned(&mut self, name: String, pid: i32) {
         self.holders.remove(UNNAMED);
         self.spawned.insert(name, pid);
@@ -52,19 +52,18 @@ impl Wanted {
         !self.spawned.is_empty()
     }
 
-    /// The node is well, and these are its processes.
+    /// Records that the node is healthy with these processes.
     pub(super) fn is_well(&mut self, pids: &[i32]) {
         let lives = |(name, pid): (&String, &i32)| pids.contains(pid).then(|| name.clone());
         self.standing = self.spawned.iter().filter_map(lives).collect();
     }
 
-    /// Whether the process of this name ran when the node was well.
+    /// Whether the process of this name was running when the node was last healthy.
     pub(super) fn is_standing(&self, name: &str) -> bool {
         self.standing.contains(name)
     }
 
-    /// Whether all that should run is among these processes: something at least, and whatever ran when the node was
-    /// well.
+    /// Whether `pids` is not empty and includes every process that was running when the node was last healthy.
     pub(super) fn is_whole(&self, pids: &[i32]) -> bool {
         let lives = |name: &String| self.spawned.get(name).is_some_and(|pid| pids.contains(pid));
         !pids.is_empty() && self.standing.iter().all(lives)

@@ -15,19 +15,19 @@ use super::{ARCHITECTURE, hex, paths};
 const GZIP: &[u8] = &[0x1f, 0x8b];
 const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 
-/// How many indexes may lead to a manifest.
+/// The maximum nesting depth of indexes above a manifest.
 const NESTING_MAX: usize = 4;
 
 pub(super) enum Archive {
     Folder(PathBuf),
     /// The offset and the size of each member.
     Tar(PathBuf, BTreeMap<PathBuf, (u64, u64)>),
-    /// Its files are downloaded into the folder.
+    /// An image in a registry, whose files are downloaded into the folder.
     Registry(Download, PathBuf),
 }
 
-/// Writes a part of an image to a file. It takes `manifests` or `blobs`, and a digest; without one, the image's tag.
-/// It returns the digest by which the part was asked for, if any.
+/// Downloads a part of an image to a file. The arguments are `manifests` or `blobs`, and a digest; without a digest,
+/// the image's tag is used. Returns the digest by which the part was requested, if any.
 pub(crate) type Download = Box<dyn Fn(&str, Option<&str>, &mut File) -> Result<Option<String>> + Send>;
 
 /// The names of an image's files in its archive.
@@ -79,7 +79,7 @@ impl Archive {
             path = scratch.join("archive.tar");
             io::copy(&mut decompressed(file)?, &mut File::create(&path)?).context("decompressing it")?;
         }
-        // The parser's errors quote the bytes that it stumbled over.
+        // The tar parser's error is dropped, because it quotes raw bytes of the file.
         let members = members(&path).ok().context("it is not a complete tar archive")?;
         Ok(Archive::Tar(path, members))
     }

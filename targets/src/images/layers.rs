@@ -14,7 +14,7 @@ use super::paths::{normalized, remove, resolve};
 /// A file `.wh.NAME` deletes `NAME` of the lower layers.
 const WHITEOUT: &str = ".wh.";
 
-/// This file deletes all that the lower layers have in its folder.
+/// This file hides everything that the lower layers have in its folder.
 const OPAQUE: &str = ".wh..wh..opq";
 
 pub(super) fn apply(layer: impl Read, root: &Path) -> Result<()> {
@@ -57,7 +57,7 @@ fn write(entry: &mut Entry<'_, impl Read>, path: &Path, root: &Path) -> Result<(
             let folder = resolve(root, original.parent().unwrap_or(&original))?;
             fs::hard_link(folder.join(original.file_name().unwrap_or_default()), path)?;
         }
-        // A node's /dev is the machine's.
+        // Device files are not needed, because a node uses the machine's /dev.
         EntryType::Char | EntryType::Block | EntryType::Fifo => {}
         _ => drop(entry.unpack(path)?),
     }

@@ -28,7 +28,7 @@ pub(crate) struct Image {
     pub(crate) config: Config,
 }
 
-/// How an image wants to be run. Docker writes `null` for what is not set.
+/// The runtime configuration of an image. Docker writes `null` for unset fields.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Config {
@@ -95,7 +95,7 @@ impl Cache {
     fn open() -> Result<Cache> {
         let own = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
         let own = own.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
-        // Nodes have a /tmp and a /run of their own, and would not see the images there.
+        // Nodes have a private /tmp and /run, and would not see images stored there.
         let own = own.filter(|own| own.is_absolute() && !own.starts_with("/tmp") && !own.starts_with("/run"));
         let is_usable = |folder: &PathBuf| {
             DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
@@ -114,7 +114,7 @@ impl Cache {
         Ok(Cache { folder, _lock: lock })
     }
 
-    /// An empty folder for work in progress. What a killed process left there is removed.
+    /// Creates an empty folder for work in progress, removing any leftovers of a killed process.
     fn scratch(&self, name: &str) -> Result<PathBuf> {
         let path = self.folder.join(name);
         paths::remove(&path)?;

@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 
 use nix::errno::Errno;
 
-/// As many links as Linux follows in one path.
+/// The maximum number of symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;
 
 /// The path without `/`, `.` and `..`.
@@ -22,7 +22,7 @@ pub(crate) fn normalized(path: &Path) -> PathBuf {
     plain
 }
 
-/// Where `path` leads for a process whose root is `root`. The result is below `root`, and need not exist.
+/// Resolves `path` as a process whose root is `root` would. The result is below `root`, and need not exist.
 pub(crate) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
     let (mut done, mut rest, mut links) = (PathBuf::new(), path.to_owned(), 0);
     loop {

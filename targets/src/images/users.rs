@@ -1,4 +1,4 @@
-//! The user as whom an image's program runs.
+//! Determines the user that an image's program runs as.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -46,10 +46,10 @@ impl Image {
             .unwrap_or_default()
     }
 
-    /// The account to which an entry point script changes when it is started as root.
+    /// The account that an entry point script switches to when it is started as root.
     ///
-    /// Without root, a namespace has one user, so that the change would fail. Such scripts also support being started
-    /// as that user, and then skip the change.
+    /// When squall runs without root, its user namespace has only one user, so the switch would fail. Such scripts can
+    /// also be started as that account directly, and then skip the switch.
     pub(crate) fn account_of_script(&self, program: &str, search_path: &str) -> Option<Account> {
         let mut files = search_path.split(':').map(|folder| Path::new(folder).join(program));
         let file = files.find_map(|file| File::open(resolve(&self.root, &file).ok()?).ok())?;

@@ -1,25 +1,25 @@
-//! Starts the target on a node where it should run and does not.
+//! Starts the target on a node where it should be running but is not.
 
 use anyhow::{Context as _, Result};
 
 use super::Target;
 use crate::cluster::{Cluster, NodeHandle};
 
-/// What [`bring_up`] found on a node, or did.
+/// The outcome of [`bring_up`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BroughtUp {
-    /// The target ran already.
+    /// The target was already running.
     Runs,
-    /// It was started.
+    /// The target was started.
     Started,
-    /// It stays down: these faults hold it there.
+    /// The target stays down, because these faults hold it down.
     HeldDown(Vec<String>),
 }
 
-/// Starts the target on a node if it should run there and does not, with the flags that it should have there. The only
-/// way in which faults start anything, so that none of them undoes what another one does.
+/// Starts the target on a node, with the node's extra flags, if it should be running but is not. Faults start the
+/// target only through this function, so that no fault undoes another.
 ///
-/// Where only some of its processes have ended, the others end too: a target is started as a whole.
+/// If only some of the target's processes have exited, the others are killed first: a target is started as a whole.
 pub async fn bring_up(target: &dyn Target, cluster: &Cluster, node: &NodeHandle) -> Result<BroughtUp> {
     let holders = node.held_down_by();
     if !holders.is_empty() {

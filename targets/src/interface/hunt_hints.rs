@@ -21,14 +21,14 @@ pub struct HuntHints {
     pub without: Vec<String>,
     /// Options that do not change what the system promises, each with its values from usual to extreme.
     pub vary: Vec<(String, Vec<String>)>,
-    /// Harmless options as `KEY=VALUE` that shorten the system's time-outs. A hunt that draws its own faults on a few
+    /// Harmless options as `KEY=VALUE` that shorten the system's time-outs. A hunt that picks its own faults on a few
     /// local nodes sets them, so that more failovers fit into a run.
     pub quick: Vec<String>,
-    /// Parts of the lines that nodes log at rare events, such as a snapshot.
+    /// Substrings of the lines that nodes log at rare events, such as a snapshot.
     pub log_events: Vec<String>,
     /// The names of the target's maintenance operations, which the nemesis `maintenance` runs.
     pub maintenance: Vec<String>,
-    /// Whether each client is a process of its own. The hunt then uses few clients.
+    /// Whether each client is a separate process. The hunt then uses few clients.
     pub clients_are_processes: bool,
 }
 

@@ -21,32 +21,31 @@ use crate::cluster::{Cluster, CrashRules, NodeHandle};
 /// A system that can be started on the nodes of a cluster and that clients can talk to.
 ///
 /// Kill, pause and restart need nothing from a target: the agent supervises whatever [`start`](Target::start) spawned,
-/// and a restart is another `start`. What only some systems can do is an optional capability.
+/// and a restart is another `start`. Features that only some systems have are optional capabilities.
 #[async_trait]
 pub trait Target: Send + Sync {
-    /// The op sets that its clients know: see [`squall_workloads::Workload`].
+    /// The op sets that the target's clients support: see [`squall_workloads::Workload`].
     fn op_sets(&self) -> &[&str];
 
-    /// What it promises for an op set: a model of `squall list models`, or a checker where no model says it. Its runs
-    /// are judged by that. `None` promises what workloads check by themselves: linearizability, or strict
-    /// serializability.
+    /// The guarantee that runs of an op set are checked against: a consistency model from `squall list models`, or a
+    /// checker name if no model fits. `None` selects the workload's default: linearizability or strict serializability.
     fn promises(&self, _op_set: &str) -> Option<&str> {
         None
     }
 
-    /// How many nodes it takes, where it cannot do with any number.
+    /// The number of nodes that the target requires, or `None` if any number works.
     fn nodes(&self) -> Option<usize> {
         None
     }
 
-    /// Takes the seed of the run, for random choices of its own. Called before it is started.
+    /// Receives the run's seed for the target's own random choices. Called before the target is started.
     fn seed(&self, _seed: u64) {}
 
-    /// Starts it on a node, whose data may be fresh or left from before. Returns once the process is spawned.
+    /// Starts the target on a node, with fresh or existing data. Returns once the process is spawned.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> anyhow::Result<()>;
 
-    /// Makes one cluster of the nodes, for systems that have to be told. Called once, when it was started on all of
-    /// them.
+    /// Joins the nodes into one cluster, for systems that need an explicit step. Called once, after the target has been
+    /// started on all nodes.
     async fn unite(&self, _cluster: &Cluster) -> anyhow::Result<()> {
         Ok(())
     }
@@ -57,25 +56,24 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
-    /// How long nodes may take to answer after their first start. After faults they have half of that.
+    /// How long nodes may take to answer after their first start. After faults the limit is half as long.
     fn ready_within(&self) -> Duration {
         Duration::from_secs(60)
     }
 
-    /// Whether the node answers clients; `Err` says why not (yet). Polled until it is `Ok` or the start-up time is
-    /// over.
+    /// Checks that the node answers clients; `Err` gives the reason if not. Polled until it succeeds or times out.
     async fn ready(&self, node: &NodeHandle) -> anyhow::Result<()>;
 
-    /// What answers clients on a node where the target was not started yet, such as `port 2379`: a system of somebody
-    /// else's. Clients would talk to that one.
+    /// Detects another system that already serves clients on a node where the target has not been started yet, and
+    /// describes it, such as `port 2379`. Clients would otherwise talk to that system.
     async fn occupied(&self, _node: &NodeHandle) -> Option<String> {
         None
     }
 
-    /// Where its nodes answer clients, in a cluster that runs already. Called before anything else is asked.
+    /// Sets the client addresses of the nodes of a cluster that is already running. Called before any other query.
     ///
     /// # Errors
-    /// If its clients cannot be told.
+    /// If the target's clients cannot be pointed at these addresses.
     fn runs_at(&self, _nodes: &[(Node, SocketAddr)]) -> anyhow::Result<()> {
         anyhow::bail!("this target can only be tested where squall starts it: its `runs_at` is missing")
     }
@@ -85,13 +83,13 @@ pub trait Target: Send + Sync {
         true
     }
 
-    /// How many of the last nodes no fault acts on. No partition or packet fault touches their traffic either.
+    /// The number of nodes at the end of the list that all faults spare, including partitions and packet faults.
     fn spared_nodes(&self) -> usize {
         0
     }
 
-    /// Gets what local nodes need from outside, such as images. Called while the process has one thread and is still in
-    /// the machine's network.
+    /// Downloads anything that local nodes need from outside, such as images. Called while the process is
+    /// single-threaded and still in the machine's network namespace.
     ///
     /// # Errors
     /// An image cannot be loaded.
@@ -100,65 +98,67 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
-    /// Whether clients only ask at these addresses where the server is, as with Redis Sentinel.
+    /// Whether clients use these addresses only to discover the real server, as with Redis Sentinel.
     fn redirects_clients(&self) -> bool {
         false
     }
 
-    /// Warnings to print with the verdict, a sentence each. Asked at the end of a run.
+    /// Warnings to print with the verdict, one sentence each. Called at the end of a run.
     fn warnings(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// The version of the server, which is recorded in the run. Asked once, after [`set_up`](Target::set_up). An error
+    /// The version of the server, which is recorded in the run. Called once, after [`set_up`](Target::set_up). An error
     /// becomes a warning.
     async fn version(&self, _cluster: &Cluster) -> anyhow::Result<Option<String>> {
         Ok(None)
     }
 
-    /// The files that it needs and this machine lacks, and how to get each. Asked when it has failed to start.
+    /// The required files that this machine lacks, and how to get each. Called after the target has failed to start.
     #[doc(hidden)]
     fn missing_files(&self) -> Vec<(String, String)> {
         Vec::new()
     }
 
-    /// The number of messages that its servers have sent to each other, if it counts them. Asked at the end of a run.
+    /// The number of messages that the servers sent to each other, if the target counts them. Called at the end of a
+    /// run.
     #[doc(hidden)]
     async fn messages_between_servers(&self) -> Option<u64> {
         None
     }
 
-    /// The hosts of these nodes as the user names them, by the nodes' names: their certificates are for those.
+    /// Receives each node's name with its host name as the user gave it. TLS certificates are issued for the host
+    /// names.
     fn named(&self, _hosts: &[(String, String)]) {}
 
-    /// A client prototype for an op set of [`op_sets`](Target::op_sets), connected to nothing.
+    /// An unconnected client prototype for one of the [`op_sets`](Target::op_sets).
     fn client(&self, op_set: &str) -> anyhow::Result<Box<dyn Client>>;
 
-    /// The same for a run that keeps the logs of each node in `<logs>/<node>`: a client may leave its own there, as
-    /// `client-<number>.log`.
+    /// Like `client`, for a run that keeps each node's logs in `<logs>/<node>`. A client may write its own log there,
+    /// as `client-<number>.log`.
     fn client_with_logs(&self, op_set: &str, _logs: &Path) -> anyhow::Result<Box<dyn Client>> {
         self.client(op_set)
     }
 
-    /// The same for a run of this name. On a cluster that outlives runs, clients put the name into the keys that they
-    /// use: else a run would read what an earlier one wrote.
+    /// Like `client_with_logs`, for the run of this name. On a cluster that outlives runs, clients include the name in
+    /// their keys, so that a run does not read the data of an earlier one.
     fn client_of_run(&self, op_set: &str, _run: &str, logs: &Path) -> anyhow::Result<Box<dyn Client>> {
         self.client_with_logs(op_set, logs)
     }
 
-    /// Options (`KEY=VALUE`) that change how it works and not what it promises, those of one run each: a search for
-    /// bugs draws from them.
+    /// Sets of options (`KEY=VALUE`) that change the target's behaviour but not its guarantees. A hunt picks one set
+    /// per run.
     fn variations(&self) -> &[&[&str]] {
         &[]
     }
 
-    /// Whether its nodes are written for one workload, so that a search for bugs must not draw others.
+    /// Whether the nodes implement only one workload, so that a hunt must not pick others.
     fn serves_one_workload(&self) -> bool {
         false
     }
 
-    /// Parts of the lines that its nodes log after rare events, such as a snapshot: a search for bugs has faults strike
-    /// right after them.
+    /// Substrings of the lines that nodes log after rare events, such as a snapshot. A hunt injects faults right after
+    /// such lines.
     fn log_events(&self) -> &[&str] {
         &[]
     }
@@ -168,37 +168,37 @@ pub trait Target: Send + Sync {
         HuntHints::default()
     }
 
-    /// Log lines that are crashes besides the usual ones, and exits that are none.
+    /// Additional log lines that count as crashes, and exits that do not.
     fn crash_rules(&self) -> CrashRules {
         CrashRules::default()
     }
 
-    /// Whether an option takes one of a few listed values. Such a value is no secret, whatever the option is called.
+    /// Whether an option takes one of a few listed values. Such a value is not a secret, whatever the option's name.
     fn is_choice(&self, _option: &str) -> bool {
         false
     }
 
-    /// If it knows which nodes lead.
+    /// The capability to report the leaders, if the target has it.
     fn primaries(&self) -> Option<&dyn Primaries> {
         None
     }
 
-    /// If it knows when a cluster has settled after faults.
+    /// The capability to detect that the cluster has settled after faults, if the target has it.
     fn settling(&self) -> Option<&dyn Settling> {
         None
     }
 
-    /// If nodes can be added and removed.
+    /// The capability to add and remove nodes, if the target has it.
     fn membership(&self) -> Option<&dyn Membership> {
         None
     }
 
-    /// If it can be started with other flags than usual.
+    /// The capability to start with extra flags, if the target has it.
     fn flags(&self) -> Option<&dyn Flags> {
         None
     }
 
-    /// If the one that leads can hand that over.
+    /// The capability to transfer leadership, if the target has it.
     fn transfer(&self) -> Option<&dyn Transfer> {
         None
     }
@@ -217,8 +217,8 @@ pub trait Maintenance: Send + Sync {
     /// The names of the operations.
     fn operations(&self) -> Vec<String>;
 
-    /// The choice of nodes on which an operation runs unless a schedule names others, such as `primaries` or `all`.
-    /// `None` is one random node.
+    /// The node selector for an operation when the schedule gives none, such as `primaries` or `all`. `None` means one
+    /// random node.
     fn default_nodes(&self, _operation: &str) -> Option<&str> {
         None
     }
@@ -227,53 +227,53 @@ pub trait Maintenance: Send + Sync {
     fn run(&self, operation: &str, node: &Node) -> MaintenanceJob;
 }
 
-/// The capability to tell which nodes believe that they lead.
+/// The capability to find the nodes that report themselves as leader.
 #[async_trait]
 pub trait Primaries: Send + Sync {
-    /// Names of the nodes that believe that they lead, possibly several; nodes that do not answer are not among them.
+    /// The names of the nodes that report themselves as leader, possibly several. Unresponsive nodes are left out.
     async fn primaries(&self, cluster: &Cluster) -> Vec<String>;
 }
 
-/// The capability to tell when a cluster has settled. Nodes may answer clients while a failover is still to come, which
-/// loses what was written: final reads wait until it is over.
+/// The capability to detect that a cluster has settled. Nodes may answer clients while a failover that loses writes is
+/// still pending, so final reads wait until the cluster has settled.
 #[async_trait]
 pub trait Settling: Send + Sync {
-    /// `Err` says what is still under way.
+    /// Checks that the cluster has settled. `Err` describes the change that is still in progress.
     async fn settled(&self, cluster: &Cluster) -> anyhow::Result<()>;
 
-    /// How long the cluster must stay settled until that is believed.
+    /// How long the cluster must stay settled before the result is trusted.
     fn quiet(&self) -> Duration {
         Duration::from_secs(1)
     }
 }
 
-/// The capability to change which nodes belong.
+/// The capability to change the cluster's membership.
 #[async_trait]
 pub trait Membership: Send + Sync {
     /// Names of the members as one node sees them.
     async fn members(&self, via: &NodeHandle) -> anyhow::Result<Vec<String>>;
 
-    /// Adds a node by asking another.
+    /// Adds `node` to the cluster by sending a request to `via`.
     async fn add(&self, via: &NodeHandle, node: &NodeHandle) -> anyhow::Result<()>;
 
-    /// Removes a node by asking another.
+    /// Removes `node` from the cluster by sending a request to `via`.
     async fn remove(&self, via: &NodeHandle, node: &NodeHandle) -> anyhow::Result<()>;
 }
 
 /// The capability to be started with other flags.
 #[async_trait]
 pub trait Flags: Send + Sync {
-    /// Flags that make a difference and do no harm by themselves, to choose from: those of one start each.
+    /// Sets of flags that change the target's behaviour but are harmless by themselves. Each start uses one set.
     fn choices(&self) -> &[&[&str]];
 
-    /// Starts it on a node as [`Target::start`] does, with these added to its command line.
+    /// Starts the target on a node like [`Target::start`], with `flags` added to its command line.
     async fn start_with(&self, cluster: &Cluster, node: &NodeHandle, flags: &[String]) -> anyhow::Result<()>;
 }
 
 /// The capability to hand leadership over.
 #[async_trait]
 pub trait Transfer: Primaries {
-    /// Asks the node that leads to let another one lead. Returns when it has agreed or refused, which may be before the
-    /// other one leads.
+    /// Asks the leader `from` to transfer leadership to `to`. Returns when the leader has accepted or refused, which
+    /// may be before the transfer is complete.
     async fn transfer(&self, from: &NodeHandle, to: &NodeHandle) -> anyhow::Result<()>;
 }

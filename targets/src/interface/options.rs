@@ -3,7 +3,7 @@
 use anyhow::{Result, anyhow, bail};
 use squall_history::Unknown;
 
-/// The value `env:NAME` of a secret stands for that environment variable.
+/// A secret with the value `env:NAME` is read from the environment variable `NAME`.
 const FROM_VARIABLE: &str = "env:";
 
 /// Whether the name of an option says that its value is a secret.
@@ -26,7 +26,7 @@ fn is_secret(key: &str) -> bool {
         || ENDINGS.iter().any(|ending| letters.ends_with(ending))
 }
 
-/// Options of a target, `key=value` each; a key may come several times.
+/// The `key=value` options of a target. A key may occur several times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TargetOptions(Vec<(String, String)>);
 
@@ -52,7 +52,7 @@ impl TargetOptions {
         items.into_iter().map(pair).collect::<Result<_>>().map(TargetOptions)
     }
 
-    /// An item as it may be stored and printed: the value of a secret is replaced by the name of a variable to read.
+    /// Redacts an item for storing or printing: a secret's value is replaced by a reference to an environment variable.
     #[doc(hidden)]
     pub fn redacted(item: &str) -> String {
         match item.split_once('=') {
@@ -66,7 +66,8 @@ impl TargetOptions {
         }
     }
 
-    /// The values of the secrets. One of fewer than four characters is left out: it would match everywhere.
+    /// The values of the secrets. Values shorter than four characters are left out, because they would match
+    /// everywhere.
     #[doc(hidden)]
     pub fn secrets(&self) -> Vec<String> {
         self.0
@@ -76,7 +77,7 @@ impl TargetOptions {
             .collect()
     }
 
-    /// Adds one.
+    /// Appends an option.
     pub fn push(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.0.push((key.into(), value.into()));
     }
@@ -91,18 +92,18 @@ impl TargetOptions {
         self.all(key).last()
     }
 
-    /// Whether there are none.
+    /// Whether there are no options.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Those whose keys are of a kind, and all others.
+    /// Splits the options into those whose key satisfies `is_one`, and the rest.
     pub fn split(&self, is_one: impl Fn(&str) -> bool) -> (TargetOptions, TargetOptions) {
         let (ones, others) = self.0.iter().cloned().partition(|(key, _)| is_one(key));
         (TargetOptions(ones), TargetOptions(others))
     }
 
-    /// An error if there is a key that is none of these.
+    /// Returns an error if any key is not in `known`.
     pub fn only(&self, known: &[&str]) -> Result<()> {
         match self.0.iter().find(|(key, _)| !known.contains(&key.as_str())) {
             Some((key, _)) => bail!(Unknown::new("target option", key, known.iter().copied())),

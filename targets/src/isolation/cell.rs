@@ -1,9 +1,9 @@
 //! The cell: namespaces that hold a whole local cluster and vanish with it.
 //!
-//! Three processes share the work. The *keeper* is the one that the user started: it waits outside. The *init* is PID 1
-//! of the new pid namespace: it reaps orphans, and when it ends the kernel kills everything inside. It gets SIGKILL
-//! when the keeper ends in whatever way. The *controller* is its child and the only one in which
-//! [`enter`] returns `Inside`.
+//! Three processes are involved. The *keeper* is the process that the user started; it waits outside the cell. The
+//! *init* is PID 1 of the new pid namespace: it reaps orphans, and when it exits the kernel kills everything inside.
+//! The init gets SIGKILL when the keeper dies for any reason. The *controller* is the init's child, and the only
+//! process in which [`enter`] returns `Inside`.
 
 use std::fs;
 use std::io::{PipeReader, pipe};
@@ -25,26 +25,26 @@ use crate::sys;
 
 static INSIDE: AtomicBool = AtomicBool::new(false);
 
-/// Where [`enter`] returned.
+/// The process in which [`enter`] returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// In the process that was started, after everything inside has ended and vanished: exit with this code, which is
-    /// the controller's, or 128 plus the signal that killed it.
+    /// In the original process, after everything in the cell is gone. Exit with this code, which is the controller's
+    /// exit code, or 128 plus the signal that killed the controller.
     Outside {
         /// The exit code.
         code: i32,
     },
-    /// In the cell: go on.
+    /// In the cell. Continue with the program.
     Inside,
 }
 
-/// Makes the cell and goes on inside it. Call it first thing in `main`, while the process has one thread.
+/// Creates the cell and continues inside it. Call this first in `main`, while the process is single-threaded.
 ///
-/// SIGINT, SIGTERM and SIGHUP sent to the process outside reach the one inside, unless they were ignored at the start.
-/// The process inside has a process group of its own, so that a Ctrl-C comes once, by that way.
+/// SIGINT, SIGTERM and SIGHUP are forwarded from the outer process to the inner one, unless they were ignored at the
+/// start. The inner process is in a separate process group, so it gets a Ctrl-C only once, through this forwarding.
 ///
 /// # Errors
-/// [`Unavailable`](crate::cluster::Unavailable), where the machine forbids it. Nothing is left behind then.
+/// [`Unavailable`](crate::cluster::Unavailable) if the machine forbids the namespaces. Nothing is left behind.
 pub fn enter() -> anyhow::Result<Place> {
     if inside() {
         return Ok(Place::Inside);
@@ -57,7 +57,7 @@ pub fn enter() -> anyhow::Result<Place> {
 
     let (parent, ends_with_parent) = (getppid(), prctl::get_pdeathsig()?);
     namespaces::unshare_cell()?;
-    // The kernel forgets it where the credentials change.
+    // The kernel clears the parent-death signal when the credentials change.
     prctl::set_pdeathsig(ends_with_parent)?;
     if ends_with_parent.is_some() && getppid() != parent {
         bail!("the process that started this one was killed while the cell was made");
@@ -91,7 +91,7 @@ fn become_init(lifeline: &PipeReader) -> anyhow::Result<()> {
         bail!("the process that waits for the cell was killed while the cell was made");
     }
     setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
-    // A background process group may write to its terminal only so.
+    // A background process group can always write to its terminal only if it ignores SIGTTOU.
     sys::ignore(Signal::SIGTTOU)?;
     sys::ignore(Signal::SIGTTIN)?;
     mounts::private()?;
@@ -100,12 +100,13 @@ fn become_init(lifeline: &PipeReader) -> anyhow::Result<()> {
     Rtnl::open().and_then(|mut links| links.up("lo")).context("setting the loopback interface up")
 }
 
-/// Passes signals on to `child` and reaps what `reaps` names (as waitpid(2) does) until the child ends; its exit code.
+/// Forwards signals to `child` and reaps the processes that `reaps` selects (as in waitpid(2)), until the child exits.
+/// Returns the child's exit code.
 pub(crate) fn attend(child: Pid, awaited: &SigSet, reaps: Pid) -> anyhow::Result<i32> {
     loop {
         let signal = awaited.wait()?;
         if signal != Signal::SIGCHLD {
-            // It fails only if the child has just ended, which the next round sees.
+            // This fails only if the child has just exited, which the next iteration notices.
             let _ = kill(child, signal);
             continue;
         }
@@ -121,7 +122,7 @@ pub(crate) fn attend(child: Pid, awaited: &SigSet, reaps: Pid) -> anyhow::Result
     }
 }
 
-/// Those of `signals` that this process does not ignore (as under nohup).
+/// The subset of `signals` that this process does not ignore. Under nohup, for example, SIGHUP is ignored.
 fn not_ignored<const N: usize>(signals: [Signal; N]) -> anyhow::Result<Vec<Signal>> {
     let status = fs::read_to_string("/proc/self/status").context("reading /proc/self/status")?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

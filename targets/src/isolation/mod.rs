@@ -12,7 +12,7 @@ use std::{fs, io};
 use anyhow::Context;
 use nix::errno::Errno;
 
-/// A machine without IPv6 gets a cluster without it.
+/// Ignores the errors that mean IPv6 is unavailable, so that such a machine gets an IPv4-only cluster.
 pub(crate) fn tolerate_no_ipv6(result: io::Result<()>) -> io::Result<()> {
     const OFF: [Errno; 4] = [Errno::EOPNOTSUPP, Errno::EAFNOSUPPORT, Errno::EACCES, Errno::EPERM];
     match result {
@@ -24,7 +24,7 @@ pub(crate) fn tolerate_no_ipv6(result: io::Result<()>) -> io::Result<()> {
 /// The longest time between TCP retransmissions, in milliseconds, where the kernel lets it be set.
 pub const TCP_RTO_MAX_MS: u32 = 1_000;
 
-/// Bounds the retransmission back-off in this network namespace. An older kernel cannot, which is no error.
+/// Caps the TCP retransmission back-off in this network namespace. Does nothing on kernels without the setting.
 pub(crate) fn recover_fast() -> anyhow::Result<()> {
     match fs::write("/proc/sys/net/ipv4/tcp_rto_max_ms", TCP_RTO_MAX_MS.to_string()) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

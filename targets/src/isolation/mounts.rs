@@ -12,7 +12,7 @@ use nix::sys::stat::Mode;
 
 use crate::unavailable::Unavailable;
 
-/// What stays visible under the fresh `/run`: places where a person's files may lie.
+/// Folders that stay visible under the fresh `/run`, because the user's files may be there.
 const KEPT: [&str; 2] = ["/run/user", "/run/media"];
 
 /// Stays visible to the controller, which reads images from Docker's store. Nodes do not see it.
@@ -24,7 +24,7 @@ pub(crate) fn private() -> anyhow::Result<()> {
     mount(None::<&str>, "/", None::<&str>, flags, None::<&str>).context("making the mounts private")
 }
 
-/// A `/proc` of this pid namespace.
+/// Mounts a `/proc` for this pid namespace.
 pub(crate) fn proc() -> anyhow::Result<()> {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>).map_err(|errno| match errno {
@@ -37,18 +37,18 @@ pub(crate) fn proc() -> anyhow::Result<()> {
     })
 }
 
-/// An empty file system in memory, with these permissions (octal).
+/// Mounts an empty tmpfs with these permissions (octal).
 pub(crate) fn tmpfs(at: &str, mode: &str) -> anyhow::Result<()> {
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     let options = format!("mode={mode}");
-    // A container of the binary alone has no folders.
+    // The folder may be missing in a container that holds only the binary.
     fs::create_dir_all(at).with_context(|| format!("making {at}"))?;
     mount(Some("squall"), at, Some("tmpfs"), flags, Some(options.as_str()))
         .with_context(|| format!("mounting a tmpfs on {at}"))
 }
 
-/// An empty `/run` that still shows [`KEPT`]. Its lock files must be ours: without root the machine's are closed to us,
-/// and `iptables` will not work without its own.
+/// Mounts an empty `/run` in which [`KEPT`] stays visible. `iptables` needs to write its lock file in `/run`, and
+/// without root the machine's `/run` is not writable.
 pub(crate) fn run() -> anyhow::Result<()> {
     let kept: Vec<_> = KEPT.iter().filter_map(|path| Some((path, fs::File::open(path).ok()?))).collect();
     let docker = open(DOCKER_SOCKET, OFlag::O_PATH | OFlag::O_CLOEXEC, Mode::empty());
@@ -64,8 +64,8 @@ pub(crate) fn run() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An empty `/tmp` that still shows the folder in which squall was started, if that is below it: programs of the user's
-/// may lie there.
+/// Mounts an empty `/tmp`. If squall was started in a folder below `/tmp`, that folder stays visible, because the
+/// user's programs may be there.
 pub(crate) fn tmp() -> anyhow::Result<()> {
     let here =
         std::env::current_dir().ok().filter(|here| here.starts_with("/tmp") && here != Path::new("/tmp"));
@@ -96,7 +96,7 @@ pub(crate) fn overlay(lower: &Path, folder: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Shows `source` at `at` too.
+/// Bind-mounts `source` at `at`.
 pub(crate) fn bind(source: &Path, at: &str) -> anyhow::Result<()> {
     let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
     mount(Some(source), at, None::<&str>, flags, None::<&str>)

@@ -1,4 +1,4 @@
-//! Making the cell's namespaces, and saying why where that is forbidden.
+//! Creates the cell's namespaces, and explains the cause if that is forbidden.
 
 use std::{fs, io};
 
@@ -34,8 +34,8 @@ pub(crate) fn unshare_cell() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Why a file that sets up a user namespace cannot be written. AppArmor on Ubuntu lets a program make the namespace and
-/// takes its rights there, which is told only here: by EACCES for `setgroups`, by EPERM for the maps.
+/// Explains a failed write to a file that sets up a user namespace. AppArmor on Ubuntu lets a program create the
+/// namespace but drops its capabilities there. That shows only here: as EACCES for `setgroups`, and EPERM for the maps.
 fn unwritten(file: &str, error: io::Error) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::PermissionDenied => forbidden(Errno::EPERM).into(),
@@ -43,7 +43,7 @@ fn unwritten(file: &str, error: io::Error) -> anyhow::Error {
     }
 }
 
-/// Why namespaces cannot be made here, as far as the system tells.
+/// Explains why namespaces cannot be created here, as far as the sysctl settings reveal it.
 pub(crate) fn forbidden(errno: Errno) -> Unavailable {
     diagnose(errno, |name| {
         let text = fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok()?;

@@ -18,7 +18,7 @@ pub(crate) fn mac(address: IpAddr) -> Mac {
     [0x02, 0x92, 0, 0, 0, number]
 }
 
-/// Enters every address of a hosts file, except those of loopback and of the interface itself.
+/// Adds a neighbour entry for every address in a hosts file, except loopback and the interface's own addresses.
 pub(crate) fn add_all(links: &mut Rtnl, interface: &str, own: Mac, hosts: &str) -> io::Result<()> {
     let index = links.index(interface)?;
     let addresses = hosts.lines().filter_map(|line| line.split_whitespace().next()?.parse::<IpAddr>().ok());
@@ -29,8 +29,8 @@ pub(crate) fn add_all(links: &mut Rtnl, interface: &str, own: Mac, hosts: &str) 
     Ok(())
 }
 
-/// Sets a key of `net.ipv6.conf.default`, which applies to interfaces that are made later. Such settings only reduce
-/// traffic, so a kernel without them is no error.
+/// Sets a key of `net.ipv6.conf.default`, which applies to interfaces that are created later. These settings only
+/// reduce traffic, so errors are ignored.
 pub(crate) fn set_ipv6_default(key: &str, value: &str) {
     let _ = std::fs::write(format!("/proc/sys/net/ipv6/conf/default/{key}"), value);
 }

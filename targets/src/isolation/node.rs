@@ -1,4 +1,4 @@
-//! A node from inside: the agent makes the node's namespaces and becomes their init.
+//! Sets up a local node from the inside: the agent creates the node's namespaces and becomes their init.
 
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -19,14 +19,14 @@ use super::{mounts, namespaces, neighbours};
 use crate::sys;
 use crate::unavailable::Unavailable;
 
-/// The namespaces of a local node, as its agent is told to make them.
+/// The settings from which an agent creates the namespaces of a local node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalNode {
     /// Host name, and the name of the node's port on the bridge.
     pub name: String,
     /// The address of `eth0`, in a /24.
     pub ip: Ipv4Addr,
-    /// The second address of `eth0`, in a /64.
+    /// The IPv6 address of `eth0`, in a /64.
     pub ip6: Ipv6Addr,
     /// The bridge, in the namespace in which the agent starts.
     pub bridge: String,
@@ -35,8 +35,8 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    /// Moves this process, which must have one thread, into the node: own network, mounts, host name, IPC and process
-    /// tree, of which it returns as PID 1. (The process that called stays behind as its parent, and exits with it.)
+    /// Moves this single-threaded process into new network, mount, UTS, IPC and pid namespaces. The call forks and
+    /// returns in the child, as PID 1. The original process stays behind as the parent, and exits when the child does.
     pub(crate) fn enter(&self, data: &Path) -> anyhow::Result<()> {
         let mut outside = Rtnl::open().context("opening a netlink socket")?;
         let node = CloneFlags::CLONE_NEWNET
@@ -86,7 +86,7 @@ impl LocalNode {
         }
         let hosts = Path::new("/run/hosts");
         fs::write(hosts, &self.hosts).context("writing the node's hosts file")?;
-        // A container of the binary alone has none, and no library that would read it.
+        // A container that holds only the binary has no `/etc/hosts`, and no library that would read it.
         if Path::new("/etc/hosts").exists() {
             mounts::bind(hosts, "/etc/hosts")?;
         }
@@ -95,7 +95,7 @@ impl LocalNode {
     }
 }
 
-/// Why a bridge or a veth pair could not be made.
+/// Explains why a bridge or a veth pair could not be created.
 pub(crate) fn no_virtual_network(error: std::io::Error) -> anyhow::Error {
     if error.raw_os_error() == Some(Errno::EOPNOTSUPP as i32) {
         Unavailable::new(
@@ -108,7 +108,7 @@ pub(crate) fn no_virtual_network(error: std::io::Error) -> anyhow::Error {
     }
 }
 
-/// Waits for the node's init and turns its end into an exit code.
+/// Waits for the node's init and converts its exit status into an exit code.
 fn exit_code(child: Pid) -> i32 {
     loop {
         match waitpid(child, None) {

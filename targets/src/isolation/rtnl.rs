@@ -20,7 +20,7 @@ const IFLA_BRPORT_ISOLATED: u16 = 33;
 /// An Ethernet address.
 pub(crate) type Mac = [u8; 6];
 
-/// A socket to the kernel's link table of one network namespace: the one in which it was opened.
+/// An rtnetlink socket. It acts on the network namespace in which it was opened.
 pub(crate) struct Rtnl {
     socket: File,
     sequence: u32,
@@ -32,7 +32,7 @@ impl Rtnl {
         Ok(Rtnl { socket: sys::netlink_route_socket()?, sequence: 0, buffer: vec![0; 64 << 10] })
     }
 
-    /// Makes a bridge, up.
+    /// Creates a bridge and brings it up.
     pub(crate) fn add_bridge(&mut self, name: &str, mac: Mac) -> io::Result<()> {
         let mut message = Message::new_link(name);
         message.attribute(libc::IFLA_ADDRESS, &mac);
@@ -43,7 +43,8 @@ impl Rtnl {
         self.change(message)
     }
 
-    /// Makes a pair of interfaces: `name` here, up, a port of the bridge `master`; `peer` in the namespace `there`.
+    /// Creates a veth pair. `name` stays here and is brought up as a port of the bridge `master`; `peer` goes into the
+    /// namespace `there`.
     pub(crate) fn add_veth(
         &mut self,
         name: &str,
@@ -68,7 +69,7 @@ impl Rtnl {
         self.change(message)
     }
 
-    /// Removes an interface; one that is not there is fine.
+    /// Removes an interface. A missing interface is not an error.
     pub(crate) fn remove(&mut self, name: &str) -> io::Result<()> {
         let mut message = Message::new(libc::RTM_DELLINK, libc::NLM_F_ACK);
         message.link(0, 0);
@@ -79,7 +80,7 @@ impl Rtnl {
         }
     }
 
-    /// Sets an interface up.
+    /// Brings an interface up.
     pub(crate) fn up(&mut self, name: &str) -> io::Result<()> {
         let mut message = Message::new(libc::RTM_NEWLINK, libc::NLM_F_ACK);
         message.link(0, libc::IFF_UP as u32);
@@ -141,7 +142,7 @@ impl Rtnl {
         self.call(message).map(drop)
     }
 
-    /// Sends a message and returns the first of the answer, which ends there: an acknowledgement or one link.
+    /// Sends a message and returns the reply, which is a single message: an acknowledgement or one link.
     fn call(&mut self, message: Message) -> io::Result<Vec<u8>> {
         self.sequence += 1;
         self.socket.write_all(&message.finish(self.sequence))?;
@@ -196,7 +197,7 @@ impl Message {
         message
     }
 
-    /// A `struct ifinfomsg`: the flags given are set, the others left.
+    /// Appends a `struct ifinfomsg` that sets the given flags and leaves the others unchanged.
     fn link(&mut self, index: i32, flags: u32) {
         self.bytes.extend([0; 4]);
         self.bytes.extend(index.to_ne_bytes());

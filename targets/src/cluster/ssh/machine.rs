@@ -1,4 +1,4 @@
-//! A node's machine from nothing to an agent that answers.
+//! Prepares a node's machine: inspects it, copies the binary, starts the agent, and fetches the logs.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -13,27 +13,27 @@ use super::diagnosis;
 use super::remote::{Binary, Remote, Running};
 use crate::agent::CONTROL_VARIABLE;
 
-/// A look at the machine.
+/// The time limit for inspecting the machine.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(60);
-/// Copying the binary, over a slow line too.
+/// The time limit for copying the binary. It allows for a slow connection.
 const COPY_TIMEOUT: Duration = Duration::from_secs(900);
-/// Fetching logs.
+/// The time limit for fetching logs.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A machine that can run an agent.
 pub(super) struct Machine {
     pub(super) remote: Remote,
-    /// Ours there: binaries, and a directory for each run.
+    /// squall's directory on the machine. It holds the binaries and a subdirectory for each run.
     pub(super) dir: PathBuf,
     /// The user that ssh logs in as.
     pub(super) uid: u32,
-    /// Where ssh arrived, if it says so.
+    /// The machine's address as reported by the service's `address` command, the ssh connection or `hostname -i`.
     pub(super) ip: Option<IpAddr>,
     binary: PathBuf,
 }
 
 impl Machine {
-    /// Looks at a machine, and copies the binary to it if it is not there.
+    /// Inspects a machine, and copies the binary to it unless it is already there.
     pub(super) async fn prepare(remote: Remote, binary: &Binary) -> Result<Machine> {
         let place = shell_quoted(&remote.place().to_string_lossy());
         let (name, sha256) = (binary.name(), &binary.sha256);
@@ -83,9 +83,9 @@ b="$d/{name}"
 
     async fn copy(&self, binary: &Binary) -> Result<()> {
         let (b, sha256) = (shell_quoted(&self.binary.to_string_lossy()), &binary.sha256);
-        // Counted, since some ways to a node do not say when the input ends.
+        // The script reads an exact byte count, because some transports do not signal the end of input.
         let size = binary.open()?.metadata()?.len();
-        // Older ones are of no use any more; those that run do so without their name.
+        // Older binaries are deleted. Any that are still running keep running after the unlink.
         let script = format!(
             r#"b={b}
 t="$b.$$"
@@ -104,7 +104,7 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
         Ok(())
     }
 
-    /// Starts the agent: its input and output are the running script's.
+    /// Starts the agent, which takes over the input and output of the returned script.
     pub(super) async fn start_agent(&self) -> Result<Running> {
         let script = format!(
             "PATH=\"$PATH:/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin\"; export PATH\n\
@@ -115,15 +115,15 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
         self.remote.start(&script, Stdio::piped()).await
     }
 
-    /// Why something failed on it.
+    /// The error for a step that failed on this machine, with a remedy.
     pub(super) fn failed(&self, doing: &str, said: &[String]) -> anyhow::Error {
         diagnosis::of_command(&self.remote.name, &self.remote.address, doing, said).into()
     }
 
-    /// Copies the files in a directory there to one here.
+    /// Copies the files in a directory on the machine to a local directory.
     pub(super) async fn fetch(&self, from: &Path, to: &Path) -> Result<()> {
         let from = shell_quoted(&from.to_string_lossy());
-        // tar writes to no terminal, which some ways to a node are.
+        // tar refuses to write to a terminal, and some `--via` commands allocate one.
         let on = if self.remote.options.via.is_some() { " | cat" } else { "" };
         let script = format!("exec {} tar -C {from} -cf - .{on}\n", self.remote.sudo());
         let fetching = async {
@@ -132,7 +132,7 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
             tar.args(["-xf", "-", "--no-same-owner", "--no-same-permissions", "-C"]).arg(to);
             let mut tar = tar.stdin(Stdio::piped()).kill_on_drop(true).spawn().context("starting tar")?;
             let mut input = tar.stdin.take().expect("its input is a pipe");
-            // If tar has ended, its status says so.
+            // If tar has exited early, its exit status reports the error.
             let _ = tokio::io::copy(&mut running.output, &mut input).await;
             drop(input);
             let (there, here) = (running.child.wait().await?, tar.wait().await?);

@@ -1,10 +1,10 @@
-//! The ssh environment: nodes that are machines of their own, reached through the user's own `ssh`, with its
-//! configuration, agent and jump hosts.
+//! The ssh environment: each node is a separate machine, reached through the user's `ssh` with its configuration, agent
+//! and jump hosts.
 //!
-//! Each node gets the binary (once: it is known by its hash) and one resident agent, over one connection, with a
-//! [guard](crate::agent::Guard) beside it. When the connection ends the agent heals and ends; when it is cut so that it
-//! never ends, the agent does so after a [lease](LEASE) without a word from the controller. Everything of a run lies in
-//! a directory of its own on the node, which goes with the agent.
+//! The binary is copied to each node once, and is identified by its hash. Each node runs one resident agent with a
+//! [guard](crate::agent::Guard), over one connection. When the connection closes, the agent heals its faults and exits.
+//! If the connection is cut without closing, the agent does the same when its [lease](LEASE) expires. All files of a
+//! run are in one directory on the node, which is removed when the agent exits.
 
 mod address;
 mod diagnosis;
@@ -40,15 +40,15 @@ use crate::agent::{Guard, Message, Reply, Request, Service, Setup};
 
 /// The greatest number of nodes.
 pub const NODES_MAX: usize = 99;
-/// So many nodes are brought up at a time: a jump host has its limits.
+/// The number of nodes that are brought up concurrently. Jump hosts limit concurrent connections.
 const AT_A_TIME: usize = 8;
 
 /// How to reach nodes through ssh, and what to do there.
 #[derive(Clone, Debug)]
 pub struct SshOptions {
-    /// Them, in order: they are called `n1`, `n2` and so on.
+    /// The nodes, in order. They are named `n1`, `n2` and so on.
     pub nodes: Vec<SshAddress>,
-    /// The number of the first: 1, but where one of several is meant alone.
+    /// The number of the first node. It is 1 unless these options describe a single node of a larger cluster.
     pub first: usize,
     /// A configuration file for ssh instead of the user's own.
     pub config: Option<PathBuf>,
@@ -56,7 +56,7 @@ pub struct SshOptions {
     pub options: Vec<String>,
     /// Runs the agent with `sudo` where the user is not root.
     pub sudo: bool,
-    /// Where on the nodes binaries and runs lie, in a directory of their own.
+    /// The directory on the nodes under which squall creates its own directory for binaries and runs.
     pub dir: PathBuf,
     /// The program to copy to the nodes, if not this one.
     pub agent: Option<PathBuf>,
@@ -65,10 +65,10 @@ pub struct SshOptions {
 }
 
 impl SshOptions {
-    /// Where binaries and runs lie unless told: it survives a restart, and is not in memory.
+    /// The default for `dir`. It survives a reboot and is not in memory.
     pub const DIR: &str = "/var/tmp";
 
-    /// Nodes at these addresses, and everything else as it is by default.
+    /// Default options for nodes at these addresses.
     pub fn new(nodes: Vec<SshAddress>) -> SshOptions {
         SshOptions {
             nodes,
@@ -82,7 +82,7 @@ impl SshOptions {
         }
     }
 
-    /// One of the nodes, under its name.
+    /// The options for only the node at index `at`, which keeps its name.
     pub fn only(&self, at: usize) -> SshOptions {
         SshOptions { nodes: vec![self.nodes[at].clone()], first: self.first + at, ..self.clone() }
     }
@@ -93,14 +93,14 @@ impl SshOptions {
     }
 }
 
-/// How agents come to nodes, and what they act on there.
+/// How agents are deployed to the nodes, and which system they act on.
 #[derive(Clone, Debug)]
 pub struct Access {
     /// The nodes, and how ssh reaches them.
     pub ssh: SshOptions,
-    /// What reaches them instead of ssh.
+    /// A command that reaches the nodes instead of ssh.
     pub via: Option<Via>,
-    /// The system that runs there already, if squall starts none. Then nothing of squall stays there.
+    /// The system that is already running, if squall starts none. In that case squall leaves no files on the nodes.
     pub service: Option<Service>,
 }
 
@@ -127,7 +127,7 @@ impl SshCluster {
     /// are prepared on every node: see [`Setup`].
     ///
     /// # Errors
-    /// [`Unavailable`] that says which node cannot be used, why, and what to do. What was begun is ended.
+    /// [`Unavailable`], which names the unusable node, the reason and a remedy. Agents that have started are shut down.
     pub async fn start(
         options: &SshOptions,
         run: &str,
@@ -139,7 +139,7 @@ impl SshCluster {
 }
 
 impl Access {
-    /// One of the nodes, under its name.
+    /// The access to only the node at index `at`, which keeps its name.
     pub fn only(&self, at: usize) -> Access {
         Access { ssh: self.ssh.only(at), ..self.clone() }
     }
@@ -147,7 +147,7 @@ impl Access {
     /// Starts an agent on each node: see [`SshCluster::start`].
     ///
     /// # Errors
-    /// As there.
+    /// The same as for [`SshCluster::start`].
     pub async fn start(&self, run: &str, log_dir: &Path, prepare: &[String]) -> Result<Cluster> {
         let started = self.start_agents(run, log_dir, prepare).await;
         if started.is_err() && self.service.is_some() {
@@ -156,7 +156,7 @@ impl Access {
         started
     }
 
-    /// Removes what was copied to nodes on which nothing of squall stays. An agent does so itself.
+    /// Removes the copied binaries from nodes on which squall must leave no files. A running agent does this itself.
     async fn remove_programs(&self) {
         let mut removing = JoinSet::new();
         for (at, address) in self.nodes.iter().cloned().enumerate() {
@@ -214,7 +214,7 @@ impl Access {
     }
 }
 
-/// The commands for one of the nodes.
+/// The service's commands, with the placeholders filled in for one node.
 fn filled(service: &Service, node: &Remote) -> Service {
     let fill = |text: &String| node.filled(text);
     let Service { pids, address, start, stop, .. } = service;
@@ -222,7 +222,7 @@ fn filled(service: &Service, node: &Remote) -> Service {
     Service { pids, address, start: fill(start), stop: fill(stop), ..service.clone() }
 }
 
-/// Makes every node ready to start an agent, some at a time.
+/// Prepares every node for its agent, a few at a time.
 async fn make_ready(options: &Access) -> Result<Vec<Machine>> {
     let binary = Arc::new(Binary::find(options.agent.as_ref()).await?);
     let options = Arc::new(options.clone());
@@ -258,7 +258,7 @@ fn warn_of_missing_rights(machine: &Machine) {
     }
 }
 
-/// Its name, and the addresses by which others reach it.
+/// The node's name, and the addresses at which other nodes reach it.
 fn node(machine: &Machine, of: usize) -> Result<Node> {
     let Remote { name, address, .. } = &machine.remote;
     let remedy =
@@ -317,7 +317,7 @@ async fn start_agent(
         Ok(Reply::Error { message }) => bail!("{}: {message}", node.name),
         Ok(other) => bail!("{}: the agent answered setup with {other:?}", node.name),
         Err(_) => {
-            // What the shell or sudo said may still be on its way.
+            // The error output of the shell or sudo may still be in transit.
             let _ = timeout(Duration::from_secs(1), running.listening).await;
             return Err(machine.failed("starting the agent", &said.lines()));
         }

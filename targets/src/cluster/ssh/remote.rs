@@ -19,9 +19,9 @@ use crate::cluster::Unavailable;
 
 /// How long a node may take to answer at all, ssh's own time-out for connecting included.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long to wait for what a command that ended has said.
+/// How long to wait for the remaining error output of a command that has exited.
 const SAID_TIMEOUT: Duration = Duration::from_secs(1);
-/// Every script prints it first: what comes before is the login shell's, or ssh has failed.
+/// The marker that every script prints first. Any output before it comes from the login shell or from a failed ssh.
 const BEGIN: &str = "squall-begin";
 
 /// A node's machine.
@@ -32,12 +32,12 @@ pub(super) struct Remote {
     pub(super) options: Arc<Access>,
 }
 
-/// A script that has begun.
+/// A script that has started.
 pub(super) struct Running {
     pub(super) child: Child,
     pub(super) output: BufReader<ChildStdout>,
     pub(super) said: Said,
-    /// Ends when nobody can say anything more.
+    /// The task that reads standard error. It ends when all writers have closed the stream.
     pub(super) listening: JoinHandle<()>,
 }
 
@@ -52,7 +52,7 @@ impl Remote {
     /// Starts a POSIX shell script on the node, whatever the user's login shell is.
     ///
     /// # Errors
-    /// [`Unavailable`](crate::cluster::Unavailable) if the node cannot be reached, with what ssh said.
+    /// [`Unavailable`](crate::cluster::Unavailable) with the error output of ssh, if the node cannot be reached.
     pub(super) async fn start(&self, script: &str, input: Stdio) -> Result<Running> {
         let mut child = self
             .ssh(script)
@@ -94,7 +94,7 @@ impl Remote {
         diagnosis::of_ssh(&self.name, &self.address, &self.by_hand(), self.options.via.is_some(), said)
     }
 
-    /// A command of the system on this node: `{node}` is how the node is reached, and `{id}` its number.
+    /// Fills in a service command for this node: `{node}` is the node's destination, and `{id}` is its number.
     pub(super) fn filled(&self, command: &str) -> String {
         command
             .replace("{node}", &self.address.destination)
@@ -107,7 +107,7 @@ impl Remote {
         let script = format!(
             "d={place}/squall-$(id -u); rm -f \"$d\"/squall-????????????????; rmdir \"$d/runs\" \"$d\" 2> /dev/null\n"
         );
-        // A node that cannot be reached has none.
+        // Errors are ignored: nothing was copied to a node that cannot be reached.
         let _ = self.run(&script, Stdio::null(), BEGIN_TIMEOUT).await;
     }
 
@@ -117,13 +117,13 @@ impl Remote {
         self.end(running, within).await
     }
 
-    /// Runs a script that reads this file. It gets nothing before it has begun: some ways to a node would answer with
-    /// an echo.
+    /// Runs a script with this file as its input. The file is sent only after the script has started, because some
+    /// transports would echo it back before then.
     pub(super) async fn feed(&self, script: &str, file: File, within: Duration) -> Result<Ended> {
         let mut running = self.start(script, Stdio::piped()).await?;
         let mut input = running.child.stdin.take().expect("its input is a pipe");
         let mut file = tokio::fs::File::from_std(file);
-        // A script that has ended says why itself.
+        // A write error is ignored: a script that exits early reports its own error.
         let feeding = async move { drop(tokio::io::copy(&mut file, &mut input).await) };
         let (_, ended) = tokio::join!(timeout(within, feeding), self.end(running, within));
         ended
@@ -141,13 +141,13 @@ impl Remote {
         }
     }
 
-    /// Words that do what follows with the rights of root, if that was asked for.
+    /// A command prefix that runs the command as root if `--sudo` was given.
     pub(super) fn sudo(&self) -> &'static str {
-        // Root needs none.
+        // The root user does not need sudo.
         if self.options.sudo { "$([ \"$(id -u)\" = 0 ] || echo 'sudo -n --')" } else { "" }
     }
 
-    /// What a person types to log in there in the same way.
+    /// The command that a user would type to log in to the node in the same way.
     pub(super) fn by_hand(&self) -> String {
         if let Some(via) = &self.options.via {
             return via
@@ -175,14 +175,14 @@ impl Remote {
         if let Some(config) = &self.options.config {
             command.arg("-F").arg(config);
         }
-        // Of each option the first counts: those of the user before ours.
+        // ssh uses the first value of each option, so the user's options go before ours.
         let ours = [
             "BatchMode=yes",
             "ConnectTimeout=10",
             "ServerAliveInterval=5",
             "ServerAliveCountMax=3",
             "ClearAllForwardings=yes",
-            // A connection that the user's own sessions share ends with them, and takes no options of ours.
+            // A connection shared with the user's sessions would end with them, and would ignore our options.
             "ControlMaster=no",
             "ControlPath=none",
             "RemoteCommand=none",
@@ -197,19 +197,19 @@ impl Remote {
         }
         let script = format!("echo {BEGIN}\n{script}");
         command.arg("--").arg(&self.address.destination).arg(for_any_shell(&script));
-        // A Ctrl-C is for the controller: it still needs its nodes to heal them.
+        // Keep Ctrl-C from reaching ssh: the controller still needs the connection to heal the node.
         command.process_group(0).kill_on_drop(false);
         command
     }
 
-    /// A path below the place for runs and binaries.
+    /// The directory on the node under which runs and binaries are stored.
     pub(super) fn place(&self) -> PathBuf {
         self.options.dir.clone()
     }
 }
 
 impl Running {
-    /// Reads up to the script's first word. Otherwise the last line that there was, if there was one.
+    /// Reads up to the `BEGIN` marker and returns `None`. If the output ends first, returns its last line, if any.
     async fn begins(&mut self) -> std::io::Result<Option<Option<String>>> {
         let mut last = None;
         let mut line = Vec::new();
@@ -224,16 +224,16 @@ impl Running {
         Ok(Some(last))
     }
 
-    /// What it said, now that it has ended.
+    /// Waits briefly for the rest of the exited script's error output, and returns its last lines.
     pub(super) async fn hear_out(self) -> Vec<String> {
         let _ = timeout(SAID_TIMEOUT, self.listening).await;
         self.said.lines()
     }
 }
 
-/// A command line that runs a POSIX shell script, whatever shell reads it: sh, fish, csh and others. In single quotes
-/// they differ in a few characters only (csh allows no newline, fish has escapes), so `printf` writes those on the
-/// node.
+/// A command line that runs a POSIX shell script under any login shell: sh, fish, csh and others. These shells treat
+/// only a few characters differently inside single quotes (csh allows no newline, fish has escapes), so such characters
+/// are escaped, and `printf` restores them on the node.
 fn for_any_shell(script: &str) -> String {
     let mut escaped = String::new();
     for byte in script.bytes() {
@@ -254,7 +254,7 @@ pub(super) struct Binary {
 }
 
 impl Binary {
-    /// This one, or the one given.
+    /// Hashes the given binary, or the running one if none is given.
     pub(super) async fn find(given: Option<&PathBuf>) -> Result<Binary> {
         let path = given.cloned().unwrap_or_else(|| "/proc/self/exe".into());
         let file = File::open(&path).with_context(|| format!("opening {}", path.display()))?;
@@ -266,7 +266,7 @@ impl Binary {
         Ok(Binary { path, sha256 })
     }
 
-    /// What it is called on a node.
+    /// The binary's file name on a node.
     pub(super) fn name(&self) -> String {
         format!("squall-{}", &self.sha256[..16])
     }

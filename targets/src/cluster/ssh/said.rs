@@ -10,13 +10,13 @@ use tokio::task::JoinHandle;
 /// How many of the last lines are kept.
 const KEPT: usize = 20;
 
-/// What a command says on its standard error: its last lines. Clones share them.
+/// The last lines of a command's standard error. Clones share the same lines.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Said(Arc<Mutex<VecDeque<String>>>);
 
 impl Said {
-    /// Listens until the command and all that it started are silent, which may be never: wait for the task within a
-    /// bound.
+    /// Reads until the command and all its descendants have closed the stream. That may never happen, so wait for the
+    /// task with a timeout.
     pub(super) fn listen(&self, stderr: ChildStderr) -> JoinHandle<()> {
         let said = self.clone();
         tokio::spawn(async move {

@@ -7,10 +7,11 @@ use tokio::process::Command;
 
 use super::SshAddress;
 
-/// What stands for the node in it.
+/// The placeholder for the node in the command.
 const NODE: &str = "{node}";
 
-/// A command such as `docker exec -i {node}`: it runs on the node what follows it, and joins input and output.
+/// A command such as `docker exec -i {node}`, which runs its further arguments on the node and forwards stdin and
+/// stdout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Via {
     text: String,
@@ -18,19 +19,19 @@ pub struct Via {
 }
 
 impl Via {
-    /// Its words for one node.
+    /// The command line for one node.
     pub(super) fn words(&self, node: &SshAddress) -> Vec<String> {
         self.words.iter().map(|word| word.replace(NODE, &node.destination)).collect()
     }
 
-    /// Runs a POSIX shell script there.
+    /// A command that runs a POSIX shell script on the node.
     pub(super) fn command(&self, node: &SshAddress, script: &str) -> Command {
         let words = self.words(node);
         let mut command = Command::new(&words[0]);
-        // Some ways to a node bring a terminal along, which would change what is said.
+        // Some transports allocate a terminal, which would alter the data unless it is in raw mode.
         let script = format!("[ ! -t 0 ] || stty raw -echo\n{script}");
         command.args(&words[1..]).args(["/bin/sh", "-c", &script]);
-        // A Ctrl-C is for the controller: it still needs its nodes to heal them.
+        // Keep Ctrl-C from reaching the command: the controller still needs the connection to heal the node.
         command.process_group(0).kill_on_drop(false);
         command
     }

@@ -1,5 +1,5 @@
-//! RabbitMQ, by AMQP 0-9-1: messages are published with confirms, and acknowledged once they have been received.
-//! A lock is a queue with one message, which its holder has received and not acknowledged.
+//! The RabbitMQ client (AMQP 0-9-1). Messages are published with confirms, and acknowledged after they are received. A
+//! lock is a queue with one message, which the lock's holder has received but not acknowledged.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
@@ -15,13 +15,13 @@ use crate::systems::stream::Stream;
 pub(super) const PORT: u16 = 5672;
 pub(super) const OP_SETS: &[&str] = &["queue", "mutex"];
 
-/// Kinds of frames, and the byte that ends each.
+/// Frame types, and the frame-end byte.
 const METHOD: u8 = 1;
 const HEADER: u8 = 2;
 const BODY: u8 = 3;
 const END: u8 = 0xce;
 
-/// A method by the numbers of its class and its own.
+/// An AMQP class id and method id.
 type Method = (u16, u16);
 const START: Method = (10, 10);
 const START_OK: Method = (10, 11);
@@ -59,11 +59,11 @@ struct RabbitMq(Purpose);
 /// A connection with one channel, number 1.
 struct Connection {
     stream: BufReader<Stream>,
-    /// The number of the message that stands for the lock, while this client holds it.
+    /// The delivery tag of the lock's message, while this client holds the lock.
     held: Option<Tag>,
 }
 
-/// The number of a delivery on its channel.
+/// A delivery tag, which identifies a delivery on its channel.
 type Tag = Vec<u8>;
 
 fn short(text: &str) -> Vec<u8> {
@@ -110,7 +110,7 @@ impl Connection {
         Ok((kind, payload))
     }
 
-    /// Waits for one of these methods, and returns its arguments. A server that closes says why.
+    /// Waits for one of these methods and returns its arguments. If the server closes instead, its reason is the error.
     async fn await_one(&mut self, wanted: &[Method]) -> Result<(Method, Vec<u8>)> {
         loop {
             let (kind, payload) = self.read_frame().await?;
@@ -135,7 +135,7 @@ impl Connection {
     }
 
     async fn publish(&mut self, queue: &str, text: &[u8]) -> Result<Completion> {
-        // To the queue of that name, and back if there is none.
+        // Publish to the named queue with the mandatory flag, so the message is returned if the queue does not exist.
         self.send(1, PUBLISH, &[&[0, 0, 0][..], &short(queue), &[1]].concat()).await?;
         // A durable message.
         let length = (text.len() as u64).to_be_bytes();
@@ -146,7 +146,7 @@ impl Connection {
         Ok(match answer {
             ACK => Completion::ok(),
             RETURN => {
-                // It is confirmed all the same.
+                // A returned message is still confirmed.
                 self.await_one(&[ACK, NACK]).await?;
                 Completion::fail("there is no such queue")
             }
@@ -154,7 +154,7 @@ impl Connection {
         })
     }
 
-    /// The next message, with the number by which it is acknowledged; `None` if there is none.
+    /// Gets the next message and its delivery tag; `None` if the queue is empty.
     async fn get(&mut self, queue: &str) -> Result<Option<(Tag, Value)>> {
         self.send(1, GET, &[&[0, 0][..], &short(queue), &[0]].concat()).await?;
         let (answer, arguments) = self.await_one(&[GET_OK, GET_EMPTY]).await?;
@@ -171,10 +171,10 @@ impl Connection {
         Ok(Some((tag.to_vec(), serde_json::from_slice(&body)?)))
     }
 
-    /// The next message, which the server then forgets; null if there is none.
+    /// Gets and acknowledges the next message; null if the queue is empty.
     async fn take(&mut self, queue: &str) -> Result<Value> {
         let Some((tag, value)) = self.get(queue).await? else { return Ok(Value::Null) };
-        // Where this does not arrive the message comes once more, but it was received.
+        // If the ack is lost, the message is redelivered, but this dequeue has still succeeded.
         let _ = self.send(1, ACK, &[&tag[..], &[0]].concat()).await;
         Ok(value)
     }
@@ -185,7 +185,7 @@ impl Connection {
         Ok(Completion::ok())
     }
 
-    /// Puts the message back. The server does not answer that, but it does answer what comes next.
+    /// Requeues the lock's message. A reject has no reply, so a following `basic.qos` serves as a barrier.
     async fn release(&mut self) -> Result<Completion> {
         let Some(tag) = self.held.take() else { return Ok(Completion::fail("not held")) };
         const REQUEUE: u8 = 1;
@@ -242,7 +242,7 @@ impl Protocol for RabbitMq {
         }
     }
 
-    /// A message that was not received is given out again.
+    /// A message that the client did not receive is redelivered.
     fn needs_answer(&self, op: &Op) -> bool {
         op.f == "dequeue" || op.f == "acquire"
     }

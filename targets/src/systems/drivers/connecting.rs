@@ -1,4 +1,4 @@
-//! What clients with a connection have in common: when it is made, and what is known when it breaks.
+//! Shared logic of connection-based clients: when to connect, and how an operation completes if the connection breaks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,35 +11,35 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::TIMEOUT;
 
-/// How long to wait before the next try to connect.
+/// The delay between connection attempts.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Error of a cas that found its key changed since it had compared the value. Which value the key had then nobody
-/// knows.
+/// The error of a cas whose key changed after the value was compared. The key's value at that moment is unknown.
 pub(super) const CHANGED: &str = "the key was changed meanwhile";
 
-/// How a system is spoken to.
+/// The client protocol of a system.
 #[async_trait]
 pub(in crate::systems) trait Protocol: Send + Sync + 'static {
     type Connection: Send + Sync;
 
-    /// A connection on which nothing was asked for yet.
+    /// Opens a fresh connection.
     async fn connect(&self, node: &Node) -> Result<Self::Connection>;
 
-    /// Makes what the workload needs, once in a run.
+    /// Creates the tables, queues or keys that the workload needs. Called once per run.
     async fn set_up(&self, _connection: &mut Self::Connection) -> Result<()> {
         Ok(())
     }
 
-    /// Performs an operation. After an error nobody knows whether it took effect, and the connection is of no more use.
+    /// Performs an operation. After an error its effect is unknown, and the connection is discarded.
     async fn perform(&self, connection: &mut Self::Connection, op: &Op) -> Result<Completion>;
 
-    /// Removes everything that the run has written. Whether it can.
+    /// Removes everything that the run has written. Returns `false` if the protocol does not support this.
     async fn clean_up(&self, _connection: &mut Self::Connection) -> Result<bool> {
         Ok(false)
     }
 
-    /// Whether an operation has no effect unless its answer has come.
+    /// Whether an operation has no effect unless its response arrives. If so, a lost response is `fail` instead of
+    /// `info`.
     fn needs_answer(&self, op: &Op) -> bool {
         only_reads(op)
     }
@@ -50,17 +50,17 @@ pub(in crate::systems) trait Protocol: Send + Sync + 'static {
     }
 }
 
-/// A client that connects when it is first asked, and again after an error.
+/// A client that connects lazily, and reconnects after an error.
 pub(in crate::systems) struct Connecting<P: Protocol> {
     protocol: Arc<P>,
     node: Option<Node>,
     connection: Option<P::Connection>,
-    /// Whether the last operation brought no answer.
+    /// Whether the last operation got no response.
     lost_node: bool,
 }
 
 impl<P: Protocol> Connecting<P> {
-    /// A prototype, connected to nothing.
+    /// Creates an unconnected prototype.
     pub(in crate::systems) fn new(protocol: P) -> Connecting<P> {
         Connecting { protocol: Arc::new(protocol), node: None, connection: None, lost_node: false }
     }
@@ -101,7 +101,7 @@ impl<P: Protocol> Client for Connecting<P> {
             match timeout_at(deadline, self.connection()).await {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(error)) => last = Some(error),
-                // The reason of the try before tells more.
+                // The error of the previous attempt is more informative than a timeout.
                 Err(_) => return Err(last.unwrap_or_else(|| anyhow!("connect timeout"))),
             }
             sleep(RETRY).await;
@@ -124,7 +124,7 @@ impl<P: Protocol> Client for Connecting<P> {
             Ok(Err(error)) => format!("{error:#}"),
             Err(_) => "timeout".to_owned(),
         };
-        // What still comes would be taken for the answer to the next operation.
+        // Drop the connection, or a late response would be mistaken for that of the next operation.
         self.connection = None;
         Ok(if self.protocol.needs_answer(op) { Completion::fail(error) } else { Completion::info(error) })
     }
@@ -139,7 +139,7 @@ impl<P: Protocol> Client for Connecting<P> {
     }
 }
 
-/// Whether an operation has no effect, done or not.
+/// Whether an operation is read-only.
 fn only_reads(op: &Op) -> bool {
     match (&*op.f, &op.value) {
         ("read", _) => true,

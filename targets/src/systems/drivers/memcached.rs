@@ -1,4 +1,4 @@
-//! memcached, by its text protocol.
+//! The memcached client, using the text protocol.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::systems::stream::Stream;
 pub(super) const PORT: u16 = 11211;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "counter", "unique-ids", "monotonic"];
 
-/// How often the keys are listed at the end of a run.
+/// The maximum number of times that the clean-up lists the keys.
 const LISTS_MAX: usize = 10;
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
@@ -58,7 +58,7 @@ impl Connection {
         Ok(Some((value, version.to_owned())))
     }
 
-    /// Adds to a number, which is 0 at first.
+    /// Increments a counter, creating it at 0 if it is missing.
     async fn increase(&mut self, key: &str, by: &Value) -> Result<Value> {
         let increase = format!("incr {key} {by}\r\n");
         let mut said = self.say(&increase).await?;
@@ -70,7 +70,7 @@ impl Connection {
     }
 }
 
-/// The key in a line of the crawler, `key=squall%2F1 exp=-1 …`, where signs are written as their numbers.
+/// The percent-decoded key in a line of `lru_crawler metadump`, such as `key=squall%2F1 exp=-1 …`.
 fn listed(line: &str) -> Option<String> {
     let (mut bytes, mut rest) = (Vec::new(), line.strip_prefix("key=")?.split(' ').next()?.as_bytes());
     while let [first, after @ ..] = rest {
@@ -93,7 +93,7 @@ impl Protocol for Memcached {
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));
         let login = &self.0.login;
-        // The login is a `set`, which a server without authentication would store, password and all.
+        // Authentication is a `set` command. A server without authentication would store it, including the password.
         if login.password.is_some() && connection.say("version\r\n").await?.starts_with("CLIENT_ERROR") {
             let who = format!("{} {}", login.user_or("squall"), login.password());
             let said = connection.say(&format!("set login 0 0 {}\r\n{who}\r\n", who.len())).await?;
@@ -102,7 +102,8 @@ impl Protocol for Memcached {
         Ok(connection)
     }
 
-    /// The server lists its keys, but may miss those that move meanwhile: so it is asked until there are none.
+    /// The server's key listing may miss keys that move during the scan, so it is repeated until no key of the run is
+    /// left.
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {
         for _ in 0..LISTS_MAX {
             let mut line = connection.say("lru_crawler metadump all\r\n").await?;

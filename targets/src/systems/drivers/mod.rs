@@ -1,4 +1,4 @@
-//! Clients in Rust for systems that others made, by the name that a target file gives: `driver = "etcd"`.
+//! Built-in clients for third-party systems. A target file selects one by name: `driver = "etcd"`.
 
 mod amqp;
 pub(super) mod connecting;
@@ -29,11 +29,11 @@ use super::endpoints::Endpoints;
 use super::login::Login;
 use super::stream::{self, Stream};
 
-/// How long a client waits for an answer: below the 5 s after which a run gives an operation up, so that a read that
-/// brings nothing is known to have failed.
+/// A client's timeout. It is below the run's 5 s operation timeout, so that the client can record a read without a
+/// response as `fail`.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(4);
 
-/// What a client is made for.
+/// The configuration from which a client is built.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Purpose {
     /// The op set: see [`squall_workloads::Workload`].
@@ -42,37 +42,37 @@ pub(super) struct Purpose {
     pub(super) run: String,
     /// The options of the target.
     pub(super) options: Vec<(String, String)>,
-    /// Where nodes answer, if not at the usual port.
+    /// The nodes' client addresses, where they differ from the default port.
     pub(super) endpoints: Endpoints,
-    /// How to log in.
+    /// The credentials and TLS settings.
     pub(super) login: Login,
     /// The requests or statements that the target file declares.
     pub(super) declared: Arc<declared::Declared>,
 }
 
 impl Purpose {
-    /// The value of an option; nothing if the target has none of that name.
+    /// The value of an option; empty if the target has no such option.
     fn option(&self, name: &str) -> &str {
         self.options.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
     }
 
-    /// The address of a node, whose clients usually use this port.
+    /// The client address of a node. `usual` is the default port.
     fn address(&self, node: &Node, usual: u16) -> SocketAddr {
         self.endpoints.of(node, usual)
     }
 
-    /// A connection to a node, encrypted from the beginning if so wanted.
+    /// Connects to a node, with an immediate TLS handshake if TLS is configured.
     async fn connect(&self, node: &Node, usual: u16) -> Result<Stream> {
         let stream = stream::connect(self.address(node, usual)).await?;
         self.login.secure(stream, &self.endpoints.host(node)).await
     }
 
-    /// What all keys of the run begin with.
+    /// The prefix of all keys of the run.
     fn prefix(&self) -> String {
         self.key("")
     }
 
-    /// The key under which a system keeps this.
+    /// The full key for `name`, with the run's prefix.
     fn key(&self, name: impl std::fmt::Display) -> String {
         match self.run.as_str() {
             "" => format!("squall/{name}"),
@@ -80,7 +80,7 @@ impl Purpose {
         }
     }
 
-    /// The same of the key in an operation's value.
+    /// The full key for a key that appears in an operation's value.
     fn key_of(&self, key: &Value) -> String {
         match key {
             Value::String(name) => self.key(name),
@@ -92,11 +92,11 @@ impl Purpose {
 /// A client for one kind of system.
 pub(super) struct Driver {
     pub(super) name: &'static str,
-    /// The port at which a node usually answers.
+    /// The default client port.
     pub(super) port: u16,
-    /// The op sets that it knows: see [`squall_workloads::Workload`].
+    /// The supported op sets: see [`squall_workloads::Workload`].
     pub(super) op_sets: &'static [&'static str],
-    /// A prototype for one of these, connected to nothing.
+    /// Builds an unconnected client prototype for one of the op sets.
     pub(super) client: fn(Purpose) -> Result<Box<dyn Client>>,
 }
 
@@ -143,7 +143,7 @@ static ALL: &[Driver] = &[
     },
 ];
 
-/// The names of the maintenance operations that drivers implement. They also work beside a client of the user's own.
+/// The names of the maintenance operations that drivers implement. They also work with a user-supplied client.
 pub(super) fn builtin_operations() -> impl Iterator<Item = &'static str> + Clone {
     [etcd::COMPACT].into_iter().chain(nats::maintenance::OPERATIONS.iter().copied())
 }

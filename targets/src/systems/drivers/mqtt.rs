@@ -1,4 +1,4 @@
-//! MQTT 3.1.1: the message that a topic retains is the value of a register.
+//! The MQTT 3.1.1 client. A topic's retained message is the value of a register.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -16,12 +16,12 @@ use crate::systems::stream::Stream;
 pub(super) const PORT: u16 = 1883;
 pub(super) const OP_SETS: &[&str] = &["register"];
 
-/// Kinds of packets, with the flags that each has.
+/// Packet types, including their flags.
 const CONNECT: u8 = 0x10;
 const CONNACK: u8 = 0x20;
-/// With an acknowledgement, to be retained.
+/// QoS 1, retained.
 const PUBLISH: u8 = 0x33;
-/// Without an acknowledgement, and not to be retained.
+/// QoS 0, not retained.
 const PUBLISH_PLAIN: u8 = 0x30;
 const PUBACK: u8 = 0x40;
 const SUBSCRIBE: u8 = 0x82;
@@ -29,10 +29,10 @@ const SUBACK: u8 = 0x90;
 const UNSUBSCRIBE: u8 = 0xa2;
 const UNSUBACK: u8 = 0xb0;
 
-/// The flag of a message that the broker had retained.
+/// The flag that marks a delivered message as retained.
 const RETAINED: u8 = 1;
 
-/// The number of every packet: there is never more than one under way.
+/// The packet id. It is constant, because only one packet is in flight at a time.
 const NUMBER: [u8; 2] = [0, 1];
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
@@ -52,7 +52,7 @@ impl Connection {
         let mut packet = vec![kind];
         let mut left = body.len();
         loop {
-            // Seven bits at a time, the lowest first; the highest bit says that more follow.
+            // Seven bits per byte, lowest first. The top bit is set if more bytes follow.
             packet.push((left % 128) as u8 | if left >= 128 { 128 } else { 0 });
             left /= 128;
             if left == 0 {
@@ -93,10 +93,10 @@ impl Connection {
         }
     }
 
-    /// The retained messages of the topics that match a filter. `topic` is one that matches.
+    /// The retained messages of the topics that match `filter`. `topic` must be one of those topics.
     ///
-    /// Nothing in MQTT says that no message is retained. But the messages of one topic arrive in order (section 4.6),
-    /// so this publishes a marker after the subscription and collects what comes before it.
+    /// MQTT does not signal the absence of a retained message. But the messages of one topic arrive in order (section
+    /// 4.6), so this publishes a marker after subscribing and collects the messages that precede it.
     async fn retained(&mut self, filter: &str, topic: &str) -> Result<Vec<Message>> {
         static MARKERS: AtomicU64 = AtomicU64::new(0);
         let marker = format!("marker-{}-{}", std::process::id(), MARKERS.fetch_add(1, Ordering::Relaxed));
@@ -114,7 +114,7 @@ impl Connection {
         Ok(messages)
     }
 
-    /// Has the broker retain a message, in place of the one before. An empty one takes its place and is not retained.
+    /// Publishes a retained message, which replaces the previous one. An empty payload clears the retained message.
     async fn retain(&mut self, topic: &str, payload: &[u8]) -> Result<()> {
         self.send(PUBLISH, &[&text(topic)[..], &NUMBER, payload].concat()).await?;
         self.until(PUBACK, &mut Vec::new()).await.map(drop)
@@ -145,7 +145,7 @@ impl Protocol for Mqtt {
         static OPENED: AtomicU64 = AtomicU64::new(0);
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));
         let name = format!("squall-{}-{}", std::process::id(), OPENED.fetch_add(1, Ordering::Relaxed));
-        // Version 4, a new session, no time-out; and who the client is.
+        // Protocol level 4, clean session, no keep-alive, then the client id.
         let mut hello = [text("MQTT"), vec![4, 2, 0, 0], text(&name)].concat();
         let flags = text("MQTT").len() + 1;
         let login = &self.0.login;

@@ -1,4 +1,4 @@
-//! MySQL and MariaDB, by their text protocol.
+//! The MySQL and MariaDB client, using the text protocol.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,19 +19,19 @@ use crate::systems::stream::{self, Stream};
 use crate::systems::tls::rsa;
 
 pub(super) const PORT: u16 = 3306;
-/// The user and the database, unless others are given.
+/// The default user and database.
 const USER: &str = "squall";
-/// The proof of a password that every server knows.
+/// The authentication plugin that the client offers first.
 const NATIVE: &str = "mysql_native_password";
 /// Protocol 4.1, with transactions, secure passwords, a database and plugins for authentication.
 const CAPABILITIES: u32 = 0x0200 | 0x2000 | 0x8000 | 0x0008 | 0x0008_0000;
-/// And encrypted from then on.
+/// The capability flag `CLIENT_SSL`, which switches the connection to TLS.
 const ENCRYPTED: u32 = 0x0800;
 /// The packet by which a client of `caching_sha2_password` asks for the server's RSA key.
 const REQUEST_PUBLIC_KEY: u8 = 2;
 
-/// Errors after which a statement had no effect, by the "Server Error Message Reference" of MySQL and "MariaDB Error
-/// Codes". After any other error the outcome is unknown.
+/// Errors after which a statement had no effect, according to MySQL's "Server Error Message Reference" and "MariaDB
+/// Error Codes". After any other error the outcome is unknown.
 const DEFINITE: [u16; 13] = [
     1213, // deadlock, or a failed certification in Galera: the transaction was rolled back
     1205, // lock wait timeout: the statement was rolled back
@@ -44,7 +44,7 @@ const DEFINITE: [u16; 13] = [
     1064, 1146, // bad syntax; no such table
 ];
 
-/// How often the set-up is tried while a Galera node is not ready, and the pause between two tries.
+/// The number of set-up attempts while a Galera node is not ready, and the delay between them.
 const SET_UP_TRIES: usize = 100;
 const SET_UP_PAUSE: Duration = Duration::from_millis(200);
 
@@ -54,13 +54,13 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 struct MySql(Purpose);
 
-/// A connection on which the server waits for a query.
+/// A connection that is ready for a query.
 struct Connection {
     stream: BufReader<Stream>,
     is_discarded: bool,
 }
 
-/// A packet that is read from its beginning.
+/// A packet that is consumed from the front.
 struct Packet(VecDeque<u8>);
 
 impl Packet {
@@ -72,7 +72,7 @@ impl Packet {
         self.0.drain(..count.min(self.0.len())).collect()
     }
 
-    /// An integer whose length depends on its first byte; `None` stands for NULL.
+    /// Reads a length-encoded integer; `None` for NULL.
     fn length(&mut self) -> Option<u64> {
         let first = self.0.pop_front()?;
         let count = match first {
@@ -85,7 +85,7 @@ impl Packet {
         Some(self.bytes(count).iter().rev().fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
 
-    /// A text that ends with a zero.
+    /// Reads a NUL-terminated string.
     fn text(&mut self) -> String {
         let length = self.0.iter().position(|&byte| byte == 0).unwrap_or(self.0.len());
         let text = String::from_utf8_lossy(&self.bytes(length)).into_owned();
@@ -93,7 +93,7 @@ impl Packet {
         text
     }
 
-    /// The 20 random bytes in a server's first packet.
+    /// Reads the 20-byte salt from the server's handshake packet.
     fn salt(&mut self) -> Vec<u8> {
         self.bytes(1);
         self.text();
@@ -104,7 +104,7 @@ impl Packet {
         salt
     }
 
-    /// The number and the text of an error.
+    /// Reads the code and the message of an error packet.
     fn error(&mut self) -> (u16, String) {
         let head = self.bytes(9);
         let number =
@@ -119,7 +119,7 @@ impl Packet {
         }
     }
 
-    /// Whether it ends a list of columns or rows.
+    /// Whether this is an EOF packet, which ends a list of columns or rows.
     fn is_end(&self) -> bool {
         self.first() == 0xfe && self.0.len() < 9
     }
@@ -134,10 +134,10 @@ impl Connection {
         self.stream.write_all(&framed(number, body)).await
     }
 
-    /// Connects to a server that has this host in its certificate, and logs in.
+    /// Connects to a server and authenticates. With TLS, the server's certificate must be valid for `host`.
     async fn open(address: SocketAddr, host: &str, login: &Login) -> Result<Connection> {
         let mut stream = stream::connect(address).await?;
-        // Nothing behind the first packet may be read before both sides encrypt.
+        // Read without buffering: no byte after the first packet may be consumed before the TLS handshake.
         let (_, mut hello) = read(&mut stream).await?;
         if hello.first() == 0xff {
             bail!("{}", hello.error().1);
@@ -169,14 +169,14 @@ impl Connection {
             let answer = match reply.first() {
                 0 => return Ok(connection),
                 0xff => bail!("{}", reply.error().1),
-                // The user's password is proven in another way.
+                // Auth switch request: the user has a different authentication plugin.
                 0xfe => {
                     reply.bytes(1);
                     let way = reply.text();
                     salt = reply.bytes(20);
                     proof(&way, password, &salt)?
                 }
-                // The server has seen the password lately.
+                // caching_sha2_password: fast authentication succeeded.
                 1 if reply.0.get(1) == Some(&3) => continue,
                 1 if login.tls.is_some() => format!("{password}\0").into_bytes(),
                 // Full authentication without TLS: the password is encrypted with the server's public key.
@@ -194,7 +194,7 @@ impl Connection {
     }
 }
 
-/// The proof of a password in the way of this name.
+/// The authentication response for the plugin named `way`.
 fn proof(way: &str, password: &str, salt: &[u8]) -> Result<Vec<u8>> {
     Ok(match way {
         _ if password.is_empty() => Vec::new(),
@@ -206,7 +206,7 @@ fn proof(way: &str, password: &str, salt: &[u8]) -> Result<Vec<u8>> {
     })
 }
 
-/// A packet of this number.
+/// Frames a packet with this sequence number.
 fn framed(number: u8, body: &[u8]) -> Vec<u8> {
     let mut packet = (body.len() as u32).to_le_bytes()[..3].to_vec();
     packet.push(number);
@@ -214,7 +214,7 @@ fn framed(number: u8, body: &[u8]) -> Vec<u8> {
     packet
 }
 
-/// Reads a packet and its number.
+/// Reads a packet and its sequence number.
 async fn read(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<(u8, Packet)> {
     let mut head = [0; 4];
     stream.read_exact(&mut head).await?;
@@ -271,7 +271,7 @@ impl Protocol for MySql {
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let (address, host) = (self.0.address(node, PORT), self.0.endpoints.host(node));
         let mut connection = Connection::open(address, &host, &self.0.login).await?;
-        // Without autocommit the answer to a single write would acknowledge nothing.
+        // Without autocommit, the response to a single write would not mean that the write is committed.
         let mut settings = vec!["SET autocommit = 1".to_owned()];
         let isolation = self.0.option("isolation").replace('-', " ");
         if !isolation.is_empty() {

@@ -26,7 +26,7 @@ impl Answer {
     }
 }
 
-/// The text, cut to a length that suits a history.
+/// Truncates a text to a length that is suitable for a history.
 pub(super) fn shortened(text: &str) -> String {
     const LENGTH_MAX: usize = 200;
     text.chars().take(LENGTH_MAX).chain(text.chars().nth(LENGTH_MAX).map(|_| '…')).collect()

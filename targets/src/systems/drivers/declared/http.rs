@@ -27,14 +27,14 @@ pub(in crate::systems::drivers) const PORT: u16 = 80;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::systems) struct Request {
-    /// The path and query, under the name of the method. Exactly one is set.
+    /// The path and query, in the field that is named after the method. Exactly one of these fields is set.
     get: Option<String>,
     put: Option<String>,
     post: Option<String>,
     patch: Option<String>,
     delete: Option<String>,
     headers: BTreeMap<String, String>,
-    /// The body, under the name of its content type. At most one is set.
+    /// The body, in the field that is named after its content type. At most one of these fields is set.
     json: Option<String>,
     form: Option<String>,
     body: Option<String>,
@@ -164,7 +164,7 @@ impl HttpClient {
             .with_context(|| format!("the target file has no requests for {op_set}"))
     }
 
-    /// The headers of a call. Those of the file override the content type and the login.
+    /// The headers of a call. Headers from the target file override the content type and the login.
     fn headers(&self, call: &Call<'_, Request>) -> Result<HeaderMap> {
         let (mut headers, login) = (HeaderMap::new(), &self.purpose.login);
         if let Some((kind, _)) = call.template.bodies().next() {
@@ -201,7 +201,7 @@ impl HttpClient {
     }
 }
 
-/// The completion that an answer proves; an error if it proves none.
+/// The completion that an answer proves, or an error if the answer is inconclusive.
 fn completion(call: &Call<'_, Request>, op: &Op, answer: &Answer) -> Result<Completion> {
     match call.template.meaning(answer)? {
         Meaning::Fail => Ok(Completion::fail(answer.summary())),

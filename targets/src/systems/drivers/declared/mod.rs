@@ -1,5 +1,5 @@
 //! Clients whose operations a target file declares: as HTTP requests under `[client.http]`, or as SQL statements under
-//! `[client.sql]`. This module has what both share: the operations of each op set, their placeholders and their
+//! `[client.sql]`. This module holds the shared parts: the operations of each op set, their placeholders and their
 //! results.
 
 mod answers;
@@ -28,9 +28,9 @@ pub(super) enum Returns {
     Optional,
     /// A value that always exists.
     Value,
-    /// A number, at first 0.
+    /// A number that starts at 0.
     Sum,
-    /// A list, at first empty.
+    /// A list that starts empty.
     List,
 }
 
@@ -54,7 +54,7 @@ impl Returns {
 #[derive(Debug)]
 pub(super) struct Operation {
     pub(super) name: &'static str,
-    /// The placeholders that it must use.
+    /// The placeholders that the operation's template must use.
     arguments: &'static [&'static str],
     pub(super) returns: Returns,
     is_required: bool,
@@ -73,7 +73,7 @@ pub(super) const SETUP: &str = "setup";
 /// Removes the data of a run from a cluster that outlives the run.
 pub(super) const CLEAN: &str = "clean";
 
-/// Every table may have these.
+/// The optional operations that every table may declare.
 static HOOKS: [Operation; 2] =
     [optional(SETUP, &[], Returns::Nothing), optional(CLEAN, &[], Returns::Nothing)];
 
@@ -118,7 +118,7 @@ static TABLES: &[(&str, &[Operation])] = &[
     ),
 ];
 
-/// Op sets that a table serves besides its own if it has one more operation: op set, table, operation.
+/// Extra op sets that a table serves if it declares one more operation: op set, table, operation.
 const EXTENSIONS: [(&str, &str, &str); 2] =
     [("register-delete", "register", "delete"), ("set-remove", "set", "remove")];
 
@@ -143,7 +143,7 @@ pub(super) trait Template {
     /// The texts in which placeholders are replaced.
     fn texts(&self) -> Vec<&str>;
 
-    /// Checks that it suits an operation with this result.
+    /// Checks that the template is valid for an operation with this kind of result.
     fn check(&self, returns: Returns) -> Result<()>;
 
     fn uses(&self, placeholder: &str) -> bool {
@@ -300,7 +300,7 @@ impl<'a, T: Template> Table<'a, T> {
 
     /// Checks that no operation can see the data of another run.
     pub(super) fn check_isolation(&self) -> Result<()> {
-        // Ids must be unique whatever other runs did.
+        // `generate` is exempt, because ids must be unique whatever other runs did.
         let mut all = self.templates.iter().filter(|(name, _)| ![SETUP, "generate"].contains(&name.as_str()));
         match all.find(|(_, template)| !template.uses(RUN)) {
             Some((name, _)) => bail!(
@@ -375,7 +375,7 @@ pub(super) fn undeclared(op: &Op) -> Completion {
     Completion::fail(format!("the target file does not declare `{name}`"))
 }
 
-/// A single value. Many stores return as text the integers that were written.
+/// Normalizes a single value. Many stores return integers as text.
 fn scalar(value: Value) -> Result<Value> {
     match value {
         Value::Array(_) | Value::Object(_) => bail!("expected a single value, found {value}"),

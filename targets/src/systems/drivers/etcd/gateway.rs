@@ -18,14 +18,14 @@ pub(super) struct Gateway {
     pub(super) purpose: Purpose,
     http: Http,
     node: Option<Node>,
-    /// Whether the calls have a token of the user, if there is one.
+    /// Whether an authentication token has been obtained. Only used if a user is configured.
     has_token: bool,
-    /// Whether the last call brought no answer.
+    /// Whether the last call got no response.
     pub(super) lost_node: bool,
 }
 
 impl Gateway {
-    /// A prototype that leads to no node.
+    /// Creates a prototype that is not bound to a node.
     pub(super) fn new(purpose: Purpose) -> Result<Gateway> {
         let http = Http::new(PORT, TIMEOUT)?.at(purpose.endpoints.clone()).over(purpose.login.tls.clone());
         Ok(Gateway { purpose, http, node: None, has_token: false, lost_node: false })
@@ -44,7 +44,7 @@ impl Gateway {
             self.log_in().await?;
         }
         match self.call_once(method, body.clone()).await {
-            // The token is no longer good, so nothing was done.
+            // The token is no longer valid, so the request had no effect and can be retried.
             Err(Failure { status: Some(401), .. }) => {
                 self.log_in().await?;
                 self.call_once(method, body).await
@@ -62,7 +62,7 @@ impl Gateway {
         Ok(sent.map_err(|failure| anyhow::anyhow!("{failure}"))?.error_for_status()?)
     }
 
-    /// Gets a token, without which nothing is done.
+    /// Authenticates and stores the token. A failure is definite, because the operation has not been sent yet.
     async fn log_in(&mut self) -> Result<(), Failure> {
         let login = &self.purpose.login;
         let who = json!({"name": login.user_or("root"), "password": login.password()});
@@ -99,7 +99,7 @@ pub(super) fn decoded(kv: &Value) -> Result<Value> {
     Ok(serde_json::from_slice(&BASE64.decode(text)?)?)
 }
 
-/// The completion of a write that brought no result: it fails only if no connection was made.
+/// The completion of a write that got no result: `fail` only if no connection was made, otherwise `info`.
 pub(super) fn write_failed(failure: Failure) -> Completion {
     if failure.definite { Completion::fail(failure.error) } else { Completion::info(failure.error) }
 }

@@ -10,14 +10,14 @@ use super::gateway::{Gateway, decoded, encoded, write_failed};
 /// A key of a transaction.
 struct List {
     key: String,
-    /// The revision of its last change; 0 if there is no such key.
+    /// The key's `mod_revision`; 0 if the key does not exist.
     revision: String,
     elements: Vec<Value>,
     appended: bool,
 }
 
 impl List {
-    /// The list in the answer to a range request.
+    /// Parses the list from the response to a range request.
     fn read(key: String, range: &Value) -> Result<List> {
         let kv = &range["response_range"]["kvs"][0];
         if kv.is_null() {

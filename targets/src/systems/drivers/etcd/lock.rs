@@ -1,4 +1,4 @@
-//! A lock: a key with a lease, which its holder renews in the background. The revision that made the key is its fencing
+//! A lock is a key with a lease that the holder renews in the background. The key's create revision is the fencing
 //! token.
 
 use std::time::Duration;
@@ -11,11 +11,11 @@ use tokio::time::sleep;
 
 use super::gateway::{Gateway, encoded, write_failed};
 
-/// Seconds that a lock outlives its last renewal.
+/// The TTL of the lease in seconds.
 const LEASE_S: u64 = 2;
 const RENEWAL: Duration = Duration::from_millis(500);
 
-/// A lock that a client holds, as far as it knows.
+/// A lock that the client believes it holds.
 pub(super) struct Held {
     lease: Value,
     renewal: JoinHandle<()>,
@@ -31,7 +31,7 @@ fn key(gateway: &Gateway) -> String {
     encoded(&gateway.purpose.key("lock"))
 }
 
-/// Takes the lock if it is free, and stores what is then held. Returns the token if the op set has tokens.
+/// Takes the lock if it is free, and records it in `held`. Returns the fencing token if the op set uses tokens.
 pub(super) async fn acquire(gateway: &mut Gateway, held: &mut Option<Held>) -> Result<Completion> {
     let key = key(gateway);
     match gateway.call(["kv", "range"], json!({"key": key})).await {
@@ -60,7 +60,7 @@ pub(super) async fn acquire(gateway: &mut Gateway, held: &mut Option<Held>) -> R
     Ok(if gateway.purpose.op_set == "lock" { Completion::value(token) } else { Completion::ok() })
 }
 
-/// Renews a lease until it has ended.
+/// Renews a lease until it has expired or been revoked.
 async fn renew(mut gateway: Gateway, lease: Value) {
     loop {
         sleep(RENEWAL).await;
@@ -71,7 +71,8 @@ async fn renew(mut gateway: Gateway, lease: Value) {
     }
 }
 
-/// Ends the lease, and with it the lock. As with etcd's own `unlock`, that succeeds too if the lock was lost before.
+/// Revokes the lease, which releases the lock. Like etcd's own `unlock`, this succeeds even if the lock was already
+/// lost.
 pub(super) async fn release(gateway: &mut Gateway, held: Option<Held>) -> Completion {
     let Some(held) = held else { return Completion::fail("not held") };
     match gateway.call(["lease", "revoke"], json!({"ID": held.lease})).await {
@@ -80,7 +81,7 @@ pub(super) async fn release(gateway: &mut Gateway, held: Option<Held>) -> Comple
     }
 }
 
-/// Writes to a key that the lock guards, if the lock is still the one of this token.
+/// Writes to a key that the lock guards, provided that `token` is still the lock's current fencing token.
 pub(super) async fn write(gateway: &mut Gateway, token: &Value) -> Completion {
     let (lock, guarded) = (key(gateway), encoded(&gateway.purpose.key("guarded")));
     let write = json!({

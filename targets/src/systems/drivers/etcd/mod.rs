@@ -21,8 +21,8 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Etcd { gateway: Gateway::new(purpose)?, held: None, watcher: Default::default() }))
 }
 
-/// A write fails only if no connection was made; else its outcome is unknown. A read that brings no result fails: it
-/// had no effect.
+/// The etcd client. A write without a result is `fail` only if no connection was made, and `info` otherwise. A read
+/// without a result is `fail`, because it had no effect.
 struct Etcd {
     gateway: Gateway,
     held: Option<lock::Held>,
@@ -42,9 +42,9 @@ pub(super) async fn compact(purpose: Purpose, node: &Node) -> Result<()> {
     gateway.call(["kv", "compaction"], request).await.map(drop).map_err(failed)
 }
 
-/// The method of `/v3/kv` for an operation, and what to send there.
+/// The `/v3/kv` method and the request body for an operation.
 fn call(purpose: &Purpose, op: &Op) -> Result<(&'static str, Value)> {
-    // Such a read is answered by the node that is asked, from what it has.
+    // A serializable read is served from the local state of the node that receives it.
     let local = purpose.option("reads") == "serializable";
     let key = |name: &Value| encoded(&purpose.key_of(name));
     let put = |name: &Value, value: &Value| json!({"key": key(name), "value": encoded(&value.to_string())});
@@ -63,7 +63,7 @@ fn call(purpose: &Purpose, op: &Op) -> Result<(&'static str, Value)> {
             ("write", [name, value]) => ("put", put(name, value)),
             ("delete", [name, _]) => ("deleterange", json!({"key": key(name)})),
             ("cas", [name, Value::Array(values)]) if values.len() == 2 => {
-                // A key that is not there has version 0.
+                // A missing key has version 0.
                 let compare = match &values[0] {
                     Value::Null => json!({"key": key(name), "target": "VERSION", "version": "0"}),
                     old => json!({"key": key(name), "target": "VALUE", "value": encoded(&old.to_string())}),
@@ -77,7 +77,7 @@ fn call(purpose: &Purpose, op: &Op) -> Result<(&'static str, Value)> {
     })
 }
 
-/// What an answer says of the operation.
+/// Converts a response into the operation's completion.
 fn completion(op: &Op, answer: &Value) -> Result<Completion> {
     let found = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
     Ok(match (&*op.f, &op.value) {

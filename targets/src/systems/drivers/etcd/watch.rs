@@ -20,7 +20,7 @@ use super::gateway::{Gateway, decoded, encoded, write_failed};
 /// How long one `watch` waits for changes that are known to exist. Later ones are returned by the next `watch`.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The value of a key that is created only to be deleted. Its creation is no change of the workload.
+/// The value of a key that is created only to be deleted. Its creation does not count as a change in the workload.
 const DOOMED: &str = "to be deleted";
 
 /// The progress of one client's watch.
@@ -93,7 +93,7 @@ impl Watcher {
         Ok(())
     }
 
-    /// Makes one step: opens the stream, reads from it, or handles one response. It can be cancelled at any point.
+    /// Performs one step: opens the stream, reads from it, or handles one response. Safe to cancel at any point.
     async fn receive(&mut self, gateway: &mut Gateway) -> Result<()> {
         let Some(stream) = &mut self.stream else {
             let mut request = folder(gateway, "live");

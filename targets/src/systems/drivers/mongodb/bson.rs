@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         Ok(u32::from_le_bytes(self.array()?) as usize)
     }
 
-    /// A text that ends with a zero.
+    /// Reads a NUL-terminated string.
     fn name(&mut self) -> Result<String> {
         let length = self.0.iter().position(|&byte| byte == 0).context("truncated BSON")?;
         Ok(String::from_utf8_lossy(&self.take(length + 1)?[..length]).into_owned())

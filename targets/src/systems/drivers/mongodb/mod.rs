@@ -23,18 +23,18 @@ use crate::systems::login::Login;
 pub(super) const PORT: u16 = 27017;
 pub(super) const OP_SETS: &[&str] = &["register", "set", "txn", "txn-register"];
 
-/// The collection, and the database unless another is given.
+/// The name of the collection, and the default name of the database.
 const COLLECTION: &str = "squall";
 
-/// The server gives up waiting shortly before the client does, so that its reason is in the history.
+/// The server-side timeout. It is slightly below the client's, so that the history records the server's error.
 const WAIT_MS: u64 = TIMEOUT.as_millis() as u64 - 500;
 
-/// The pause between two tries of the set-up.
+/// The delay between set-up attempts.
 const SET_UP_PAUSE: Duration = Duration::from_millis(100);
 
 const NO_PRIMARY: &str = "the node knows no primary";
 
-/// Error codes, by MongoDB's `error_codes.yml`.
+/// Error codes from MongoDB's `error_codes.yml`.
 const UNAUTHORIZED: i64 = 13;
 const NAMESPACE_EXISTS: i64 = 48;
 const WRITE_CONFLICT: i64 = 112;
@@ -82,7 +82,7 @@ struct Connection {
     is_outdated: bool,
 }
 
-/// The primary, as the client's node knew it when the client connected.
+/// The primary that the client's node reported when the client connected.
 enum Primary {
     Own,
     Other(Wire),
@@ -91,7 +91,7 @@ enum Primary {
 
 /// Why an operation did not succeed.
 enum Failure {
-    /// It had no effect, and never will.
+    /// The operation had no effect, and never will.
     Definite(String),
     Unknown(anyhow::Error),
 }
@@ -112,15 +112,15 @@ impl Connection {
     }
 }
 
-/// The reply to a write of one document. A server that is not the primary, or that denies access, refuses it before it
-/// writes. After any other error, and always after an error of the write concern, the write may have happened.
+/// Classifies the reply to a single-document write. A server that is not the primary, or that denies access, refuses
+/// before writing. After any other error, and always after a write concern error, the write may have happened.
 fn written(reply: Reply) -> Result<Value, Failure> {
     let is_refused = matches!(reply.code(), Some(NOT_WRITABLE_PRIMARY | UNAUTHORIZED));
     classified(reply, is_refused)
 }
 
-/// The reply to a commit. By the drivers' specification of transactions, the label allows running the whole
-/// transaction again, so it was aborted.
+/// Classifies the reply to a commit. MongoDB's driver specification allows retrying the whole transaction after the
+/// label `TransientTransactionError`, so that label means that the transaction was aborted.
 fn committed(reply: Reply) -> Result<Value, Failure> {
     let mut labels = reply.0["errorLabels"].as_array().into_iter().flatten();
     let is_aborted = labels.any(|label| label == "TransientTransactionError");
@@ -137,7 +137,7 @@ fn classified(reply: Reply, is_refused: bool) -> Result<Value, Failure> {
     }
 }
 
-/// The filter for the keys below a prefix that ends with `/`, after which `0` sorts.
+/// A filter for the keys with a prefix that ends in `/`. The upper bound uses `0`, the character after `/`.
 fn below(prefix: &str) -> Value {
     json!({ "_id": { "$gte": prefix, "$lt": format!("{}0", prefix.trim_end_matches('/')) } })
 }
@@ -189,8 +189,8 @@ impl MongoDb {
 
     /// Sets a key to the result of an aggregation expression, and returns its previous value.
     ///
-    /// Each call also counts up a field. The server skips an update that changes nothing, and a deposed primary could
-    /// then acknowledge it with the write concern `majority`.
+    /// Each call also increments a counter field. Otherwise the server would skip an update that changes nothing, and a
+    /// deposed primary could acknowledge it even with the write concern `majority`.
     async fn write(&self, connection: &mut Connection, key: &str, value: Value) -> Result<Value, Failure> {
         let update = json!({
             "query": { "_id": key },
@@ -294,7 +294,7 @@ impl MongoDb {
         wire.call(name, &self.command(name, fields)).await
     }
 
-    /// Asks a node for the primary, and connects to that.
+    /// Asks a node for the primary, and connects to the primary.
     async fn find_primary(&self, own: &mut Wire) -> Result<Primary> {
         let hello = own.call("hello", &json!({ "hello": 1 })).await?.success()?;
         if hello["isWritablePrimary"] == true {

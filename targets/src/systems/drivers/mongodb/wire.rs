@@ -18,10 +18,10 @@ const HEADER: usize = 21;
 /// The server's `maxMessageSizeBytes`.
 const MESSAGE_MAX: usize = 48_000_000;
 
-/// The database of users, and of commands that name no other in `$db`.
+/// The authentication database, which is also the default for commands without `$db`.
 const ADMIN: &str = "admin";
 
-/// A connection on which the server waits for a command.
+/// A connection that is ready for a command.
 pub(super) struct Wire(Stream);
 
 /// The reply to a command.
@@ -51,7 +51,7 @@ impl Reply {
 }
 
 impl Wire {
-    /// Connects to a server that has this host in its certificate.
+    /// Connects to a server. With TLS, its certificate must be valid for `host`.
     pub(super) async fn open(address: impl ToSocketAddrs, host: &str, login: &Login) -> Result<Wire> {
         Ok(Wire(login.secure(stream::connect(address).await?, host).await?))
     }

@@ -1,4 +1,4 @@
-//! A stream as logs like Kafka's: each key has a subject, and the number of a message in the stream is its offset.
+//! Kafka-style logs on a stream: each key has a subject, and a message's stream sequence number is its offset.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use squall_workloads::{Completion, Op};
 
 use super::{Connection, NO_MESSAGE, Nats, data, error, stored};
 
-/// Messages of a log that one poll returns at most.
+/// The maximum number of messages per log that one poll returns.
 const BATCH_MAX: usize = 100;
 
-/// How far a client has read. It goes with its connection, and then another client begins anew.
+/// A client's read positions. They are lost with the connection, and the next client starts from the beginning.
 #[derive(Default)]
 pub(super) struct Reader {
     assigned: Vec<Value>,
-    /// The offset that comes next, by key.
+    /// The next offset to read, by key.
     next: BTreeMap<String, u64>,
 }
 

@@ -1,5 +1,5 @@
-//! NATS with JetStream, by its text protocol: a stream holds the last value of each key, all elements of a set, or
-//! logs.
+//! The NATS JetStream client, using the text protocol. A stream holds the last value of each key, all elements of a
+//! set, or logs.
 
 mod log;
 pub(super) mod maintenance;
@@ -27,21 +27,21 @@ use crate::systems::stream::{self, Stream};
 pub(super) const PORT: u16 = 4222;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set", "log"];
 
-/// Elements of a set that are asked for at once.
+/// The number of set elements that are requested in one batch.
 const AT_ONCE: usize = 500;
-/// How long a new cluster may take to make a stream.
+/// How long a new cluster may take to create a stream.
 const CREATE_MAX: Duration = Duration::from_secs(4);
 
 /// How long the server must keep answering "stream not found" until the stream counts as lost. A cluster may give that
 /// answer for a moment while it elects a leader.
 const VANISHED_AFTER: Duration = Duration::from_secs(2);
 
-/// Errors of JetStream that an operation expects.
+/// JetStream error codes that operations expect.
 const NO_MESSAGE: i64 = 10037;
 const NO_STREAM: i64 = 10059;
-/// There is no cluster, so it has no replicas.
+/// The server is not clustered, so a stream cannot have replicas.
 const ONE_SERVER: i64 = 10074;
-/// The second is that of a message which another one, not stored yet, has overtaken.
+/// The second code means that another message, which is not stored yet, has overtaken this one.
 const WRONG_LAST_SEQUENCE: [i64; 2] = [10071, 10164];
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
@@ -52,17 +52,17 @@ struct Nats(Purpose);
 
 struct Connection {
     stream: BufReader<Stream>,
-    /// Where answers go; each has a number behind it.
+    /// The prefix of reply subjects. Each request appends its number.
     inbox: String,
     asked: u64,
-    /// Its place in logs.
+    /// The client's read positions in the logs.
     reader: Reader,
 }
 
 impl Connection {
     async fn open(mut stream: TcpStream, host: &str, run: &str, login: &Login) -> Result<Connection> {
         static OPENED: AtomicU64 = AtomicU64::new(0);
-        // What the server says of itself is never encrypted. Nothing behind that line may be read.
+        // The server's INFO line is always in plain text. No byte after it may be consumed before the TLS handshake.
         while stream.read_u8().await? != b'\n' {}
         let stream = login.secure(stream, host).await?;
         let number = OPENED.fetch_add(1, Ordering::Relaxed);
@@ -85,7 +85,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// A line of the protocol. An error ends the connection.
+    /// Reads a protocol line. An `-ERR` line becomes an error, which ends the connection.
     async fn line(&mut self) -> Result<String> {
         let mut line = String::new();
         if self.stream.read_line(&mut line).await? == 0 {
@@ -97,7 +97,8 @@ impl Connection {
         }
     }
 
-    /// The answers to several requests to one subject, in their order. `null` is that of a request that nobody serves.
+    /// Sends several requests to one subject and returns the replies in order. A request without responders yields
+    /// `null`.
     async fn ask_all(&mut self, subject: &str, header: &str, payloads: &[String]) -> Result<Vec<Value>> {
         let first = self.asked + 1;
         let mut requests = Vec::new();
@@ -132,7 +133,7 @@ impl Connection {
             let text = body.get(header.parse()?..).unwrap_or_default().trim_ascii_end();
             let answer = if text.is_empty() { Value::Null } else { serde_json::from_slice(text)? };
             let number: u64 = subject.rsplit('.').next().unwrap_or_default().parse()?;
-            // Others are late answers to what was given up.
+            // Other numbers belong to late replies to abandoned requests.
             let slot = number.checked_sub(first).and_then(|at| answers.get_mut(at as usize));
             slot.into_iter().for_each(|slot| *slot = Some(answer.clone()));
         }
@@ -153,12 +154,12 @@ fn replicas(option: &str) -> Result<u64> {
     }
 }
 
-/// The number of an error of JetStream; 0 if there is none.
+/// The JetStream error code in a reply; 0 if there is none.
 fn error(answer: &Value) -> i64 {
     answer["error"]["err_code"].as_i64().unwrap_or(0)
 }
 
-/// The JSON in a message; nothing in that of a key that was deleted.
+/// The JSON payload of a message; null for the empty message that marks a deleted key.
 fn data(message: &Value) -> Result<Value> {
     match message["data"].as_str() {
         None | Some("") => Ok(Value::Null),
@@ -166,7 +167,7 @@ fn data(message: &Value) -> Result<Value> {
     }
 }
 
-/// Whether a message was stored, by the answer of the stream.
+/// The completion of a publish, according to the stream's acknowledgement.
 fn stored(answer: &Value) -> Completion {
     match answer {
         Value::Null => Completion::fail("no stream takes it"),
@@ -185,8 +186,8 @@ impl Nats {
         format!("{}.{name}", self.stream())
     }
 
-    /// Asks about the stream, which the set-up has created. `None` if the stream has vanished: reads then return no
-    /// data, so that the checkers report what was lost.
+    /// Queries the stream that the set-up has created. `None` if the stream has vanished: reads then return no data, so
+    /// that the checkers report the loss.
     async fn ask_stream(
         &self,
         connection: &mut Connection,
@@ -207,7 +208,7 @@ impl Nats {
         }
     }
 
-    /// The last value of a key, and the number of its message, 0 if there never was one.
+    /// The last value of a key and its sequence number, which is 0 if the key was never written.
     async fn last(&self, connection: &mut Connection, subject: &str) -> Result<(Value, u64)> {
         let request = json!({"last_by_subj": subject}).to_string();
         let Some(answer) = self.ask_stream(connection, "MSG.GET", &request).await? else {
@@ -220,7 +221,7 @@ impl Nats {
         }
     }
 
-    /// Stores a message, perhaps only after the one of that number.
+    /// Publishes a message. With `after`, it is stored only if the subject's last sequence number equals `after`.
     async fn store(
         &self,
         connection: &mut Connection,
