@@ -1,4 +1,4 @@
-//! Where the nodes of a cluster that runs already answer clients.
+//! The client addresses of the nodes of a cluster that is already running.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,15 +6,15 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use squall_workloads::Node;
 
-/// Addresses by the names of nodes. A node that has none answers at its own address and the usual port. Clones share
-/// them.
+/// Client addresses by node name. A node without an entry is reached at its own IP address and the default port. Clones
+/// share the same table.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Endpoints(Arc<RwLock<Places>>);
 
 #[derive(Debug, Default)]
 struct Places {
     addresses: BTreeMap<String, SocketAddr>,
-    /// The hosts as the user names them.
+    /// The host names as the user gave them.
     hosts: BTreeMap<String, String>,
 }
 
@@ -28,28 +28,28 @@ impl Endpoints {
         self.0.write().unwrap_or_else(PoisonError::into_inner).addresses = all;
     }
 
-    /// Names the hosts of nodes, for their certificates.
+    /// Sets the nodes' host names, against which their certificates are verified.
     pub(super) fn name(&self, hosts: &[(String, String)]) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).hosts = hosts.iter().cloned().collect();
     }
 
-    /// Whether the cluster runs already.
+    /// Whether addresses were given, which means that the cluster is already running.
     pub(super) fn are_given(&self) -> bool {
         !self.places().addresses.is_empty()
     }
 
-    /// The address of a node, if it is another one than usual.
+    /// The address that was given for a node, if any.
     pub(super) fn given(&self, node: &Node) -> Option<SocketAddr> {
         self.places().addresses.get(&node.name).copied()
     }
 
-    /// The host for which the certificate of a node must be.
+    /// The host name for which a node's certificate must be valid.
     pub(super) fn host(&self, node: &Node) -> String {
         let named = self.places().hosts.get(&node.name).cloned();
         named.unwrap_or_else(|| self.given(node).map_or(node.ip, |address| address.ip()).to_string())
     }
 
-    /// The address of a node whose clients usually use this port.
+    /// The client address of a node. `usual` is the default port.
     pub(super) fn of(&self, node: &Node, usual: u16) -> SocketAddr {
         self.given(node).unwrap_or(SocketAddr::new(node.ip, usual))
     }

@@ -1,4 +1,4 @@
-//! PostgreSQL, by its simple query protocol.
+//! The PostgreSQL client, using the simple query protocol.
 
 use std::io::{Error, ErrorKind};
 
@@ -20,18 +20,18 @@ use crate::systems::stream::{self, Stream};
 
 pub(super) const PORT: u16 = 5432;
 pub(super) const PATRONI_PORT: u16 = 8008;
-/// The code of the refusal to write on a replica.
+/// The SQLSTATE with which a replica rejects a write.
 const READ_ONLY: &str = "25006";
-/// The user and the database, unless others are given.
+/// The default user and database.
 const USER: &str = "postgres";
-/// The proof of a password that servers want today.
+/// The supported SASL mechanism, which current servers use by default.
 const SCRAM: &str = "SCRAM-SHA-256";
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(Postgres { purpose, patroni: None })))
 }
 
-/// A client of the primary that the Patroni of its node names.
+/// A client that connects to the primary that its node's Patroni reports.
 pub(super) fn patroni(purpose: Purpose) -> Result<Box<dyn Client>> {
     let patroni = Some(Http::new(PATRONI_PORT, TIMEOUT)?.at(purpose.endpoints.clone()));
     Ok(Box::new(Connecting::new(Postgres { purpose, patroni })))
@@ -39,11 +39,11 @@ pub(super) fn patroni(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 struct Postgres {
     purpose: Purpose,
-    /// Whom to ask for the primary; without, each node's own server is talked to.
+    /// The Patroni API that is asked for the primary. If `None`, each client connects to the server on its own node.
     patroni: Option<Http>,
 }
 
-/// A connection on which the server waits for a query.
+/// A connection that is ready for a query.
 struct Connection {
     stream: BufReader<Stream>,
     /// Whether the server turned out to be a replica.
@@ -51,7 +51,7 @@ struct Connection {
     is_discarded: bool,
 }
 
-/// A message of the server: its kind and what it says.
+/// A server message: its type byte and its body.
 type Message = (u8, Vec<u8>);
 
 impl Connection {
@@ -64,11 +64,11 @@ impl Connection {
         Ok((kind, body))
     }
 
-    /// Connects to a server that has this host in its certificate, and logs in.
+    /// Connects to a server and authenticates. With TLS, the server's certificate must be valid for `host`.
     async fn open(address: impl ToSocketAddrs, host: &str, login: &Login) -> Result<Connection> {
         let mut stream = stream::connect(address).await?;
         if login.tls.is_some() {
-            // A request to encrypt, which the server answers with a letter.
+            // SSLRequest. The server answers `S` if it supports TLS.
             stream.write_all(&[8_u32.to_be_bytes(), 80_877_103_u32.to_be_bytes()].concat()).await?;
             ensure!(stream.read_u8().await? == b'S', "the server does not encrypt: leave tls and ca out");
         }
@@ -91,7 +91,7 @@ impl Connection {
         }
     }
 
-    /// Proves the password in the way that the server asks for.
+    /// Answers an authentication request with the method that the server asks for.
     async fn prove(&mut self, asked: &[u8], user: &str, login: &Login, scram: &mut Scram) -> Result<()> {
         let (kind, asked) = asked.split_first_chunk().context("a request for nothing")?;
         let kind = u32::from_be_bytes(*kind);
@@ -118,8 +118,9 @@ impl Connection {
     }
 }
 
-/// The SQLSTATE codes and classes after which a statement had no effect, by appendix A of the PostgreSQL manual. After
-/// any other error the outcome is unknown: 40003 and 08007 say so by name, and 57P01 may interrupt a commit.
+/// The SQLSTATE codes and classes after which a statement had no effect, according to appendix A of the PostgreSQL
+/// manual. After any other error the outcome is unknown: 40003 and 08007 mean exactly that, and 57P01 may interrupt a
+/// commit.
 const DEFINITE: [&str; 8] = [
     "40001", // serialization_failure
     "40P01", // deadlock_detected
@@ -131,7 +132,7 @@ const DEFINITE: [&str; 8] = [
     "42",    // syntax error or access rule violation
 ];
 
-/// The code and the text of an error.
+/// The SQLSTATE and the message of an error response.
 fn said(body: &[u8]) -> String {
     let fields: Vec<&[u8]> = body.split(|&byte| byte == 0).collect();
     let field = |name: u8| {
@@ -178,7 +179,7 @@ impl Session for Connection {
             match self.message().await? {
                 (b'D', body) => answer.rows.push(row(&body).context("a row that is cut off")?),
                 (b'C', body) => {
-                    // `INSERT 0 1`, `UPDATE 1`.
+                    // A command tag such as `INSERT 0 1` or `UPDATE 1` ends with the row count.
                     let tag = String::from_utf8_lossy(&body);
                     let last = tag.trim_end_matches('\0').rsplit(' ').next();
                     answer.changed = last.and_then(|number| number.parse().ok()).unwrap_or(0);
@@ -195,7 +196,7 @@ impl Session for Connection {
     }
 }
 
-/// The address of the primary, as the Patroni of this node knows it.
+/// The address of the primary, according to this node's Patroni.
 async fn primary(patroni: &Http, node: &Node) -> Result<(String, u16)> {
     let answer = patroni.call(Method::GET, node, &["cluster"], None, None).await;
     let cluster = answer.map_err(|failure| anyhow::anyhow!("patroni: {failure}"))?;
@@ -244,7 +245,7 @@ impl Protocol for Postgres {
         Ok(completion)
     }
 
-    /// A client that asks Patroni does so again when its primary is none any more.
+    /// A Patroni client asks Patroni again after its primary is demoted.
     fn is_usable(&self, connection: &Connection) -> bool {
         !connection.is_discarded && (self.patroni.is_none() || !connection.is_replica)
     }

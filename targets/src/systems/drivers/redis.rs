@@ -1,4 +1,4 @@
-//! Redis and Valkey: one server, a primary that Sentinel names, or a cluster.
+//! The Redis and Valkey client, for a single server, a primary found through Sentinel, or a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::systems::login::Login;
 
 pub(super) const PORT: u16 = 6379;
 pub(super) const CLUSTER_PORT: u16 = 7001;
-/// How often a command follows a key that has moved.
+/// The maximum number of attempts when a command is redirected with `MOVED`.
 const MOVES_MAX: usize = 5;
 
 pub(super) const OP_SETS: &[&str] = &[
@@ -43,26 +43,26 @@ fn is_definite(error: &str) -> bool {
     DEFINITE.split(' ').any(|code| error.split(' ').next() == Some(code))
 }
 
-/// Sets a key if it has the old value; a key that is not there has the value null.
+/// A Lua script that sets a key if it has the old value. A missing key counts as null.
 const CAS: &str = "if (redis.call('GET', KEYS[1]) or 'null') == ARGV[1] then \
                    redis.call('SET', KEYS[1], ARGV[2]) return 1 end return 0";
 
-/// A client of the server on each node.
+/// A client that connects to the server on its own node.
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(Redis { purpose, finds: Finds::OwnNode })))
 }
 
-/// A client of the primary that the Sentinel of its node names.
+/// A client that connects to the primary that its node's Sentinel reports.
 pub(super) fn sentinel(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(Redis { purpose, finds: Finds::Primary })))
 }
 
-/// A client of a cluster, which goes where its node sends it.
+/// A Redis Cluster client, which follows redirects.
 pub(super) fn cluster(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(Redis { purpose, finds: Finds::Slots })))
 }
 
-/// What the server refuses did not take effect; a connection that breaks or is silent leaves a write unknown.
+/// A command that the server rejects had no effect. After a broken connection or a timeout, a write is indeterminate.
 struct Redis {
     purpose: Purpose,
     finds: Finds,
@@ -76,15 +76,15 @@ enum Finds {
     Slots,
 }
 
-/// The servers that a client knows, by their addresses.
+/// A client's open connections, by server address.
 struct Servers {
     open: BTreeMap<String, Server>,
     /// The server that is asked first.
     first: String,
     login: Login,
-    /// Where keys have moved.
+    /// The address to which each redirected key has moved.
     moved: BTreeMap<String, String>,
-    /// Whether the server turned out to be no primary.
+    /// Whether the server turned out to be a replica.
     is_replica: bool,
 }
 
@@ -122,12 +122,12 @@ impl Servers {
         };
         let mut found = BTreeSet::new();
         for range in &ranges {
-            // First slot, last slot, primary, replicas; a server is its address, its port and more.
+            // A range is: first slot, last slot, primary, replicas. A server is: address, port, further fields.
             let Reply::List(parts) = range else { bail!("CLUSTER SLOTS names no primary: {range:?}") };
             found.insert(match parts.get(2) {
                 Some(Reply::List(server)) => match server.as_slice() {
                     [Reply::Text(ip), Reply::Number(port), ..] if !ip.is_empty() => format!("{ip}:{port}"),
-                    // The address by which it was asked.
+                    // An empty address means the host that received the command.
                     [_, Reply::Number(port), ..] => {
                         format!("{}:{port}", first.rsplit_once(':').map_or("", |(host, _)| host))
                     }
@@ -140,14 +140,14 @@ impl Servers {
     }
 }
 
-/// `MOVED 3999 10.0.0.2:7002`: nothing was done.
+/// The address in a redirect such as `MOVED 3999 10.0.0.2:7002`. A redirected command had no effect.
 fn moved_to(reply: &Reply) -> Option<&str> {
     let Reply::Error(error) = reply else { return None };
     error.strip_prefix("MOVED ")?.split(' ').nth(1)
 }
 
 impl Redis {
-    /// The commands of an operation, and the key that says which server has it.
+    /// The routing key and the commands of an operation.
     fn commands(&self, op: &Op) -> Result<(String, Vec<Vec<String>>)> {
         let one = |key: &str, command: &[&str]| Ok((key.to_owned(), vec![words(command)]));
         let (f, value) = (&*op.f, op.value.to_string());
@@ -155,7 +155,7 @@ impl Redis {
         let is_set = self.purpose.op_set.starts_with("set");
         match (f, &op.value) {
             ("txn", Value::Array(mops)) => {
-                // In a cluster the keys of a transaction must lie on one server: those with the same braces do.
+                // In a cluster, the keys of a transaction must be in one slot. The shared hash tag ensures that.
                 let key = |name: &Value| self.purpose.key(format_args!("{{txn}}{name}"));
                 let mut commands = vec![words(&["MULTI"])];
                 for mop in mops {
@@ -200,7 +200,7 @@ impl Redis {
         }
     }
 
-    /// What the last reply says of the operation.
+    /// Converts the last reply into the operation's completion.
     fn completion(&self, op: &Op, reply: &Reply) -> Result<Completion> {
         Ok(match (&*op.f, &op.value, reply) {
             (f, _, Reply::Error(error)) if f != "read" && !is_definite(error) => {
@@ -236,7 +236,7 @@ impl Redis {
 }
 
 impl Redis {
-    /// Removes the keys of the run from one server. A replica cannot, and leaves it to its primary.
+    /// Removes the run's keys from one server. Returns `false` on a replica, whose primary must remove them.
     async fn clean_up_at(&self, servers: &mut Servers, place: &str) -> Result<bool> {
         let (mut cursor, own) = ("0".to_owned(), self.purpose.prefix());
         loop {
@@ -249,7 +249,7 @@ impl Redis {
             };
             for key in keys {
                 let Reply::Text(key) = key else { bail!("SCAN names {key:?}") };
-                // In a cluster several keys of one command must lie together.
+                // Delete one key at a time: in a cluster, all keys of a command must be in the same slot.
                 if let Reply::Error(error) = servers.ask_at(place, &[words(&["DEL", key])]).await? {
                     ensure!(error.starts_with("READONLY"), "{error}");
                     return Ok(false);
@@ -299,7 +299,7 @@ impl Protocol for Redis {
         Ok(is_clean)
     }
 
-    /// A client that asks Sentinel does so again when its primary is none any more.
+    /// A Sentinel client asks Sentinel again after its primary is demoted.
     fn is_usable(&self, servers: &Servers) -> bool {
         self.finds != Finds::Primary || !servers.is_replica
     }

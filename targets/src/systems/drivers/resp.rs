@@ -1,4 +1,4 @@
-//! RESP 2, the protocol of Redis and of what speaks it, such as Valkey.
+//! RESP 2, the protocol of Redis and of compatible servers such as Valkey.
 
 use std::io;
 
@@ -15,14 +15,14 @@ use crate::systems::stream::{self, Stream};
 pub(super) struct Server(BufReader<Stream>);
 
 impl Server {
-    /// Connects and logs in. The host is the one in the server's certificate.
+    /// Connects and authenticates. With TLS, the server's certificate must be valid for `host`.
     pub(super) async fn connect(address: &str, host: &str, login: &Login) -> Result<Server> {
         let stream = login.secure(stream::connect(address).await?, host).await?;
         let mut server = Server(BufReader::new(stream));
         if let Some(password) = &login.password {
             let words = ["AUTH"].into_iter().chain(login.user.as_deref()).chain([password.as_str()]);
             let refused = server.ask(&[words.map(str::to_owned).collect()]).await?;
-            // One that wants none lets everybody in: a Sentinel may have no password where its servers have one.
+            // A server without a password accepts every client. A Sentinel may have none even if its servers do.
             if let Reply::Error(error) = refused
                 && !error.contains("without any password")
             {
@@ -37,8 +37,8 @@ impl Server {
         Server(BufReader::new(Stream::Plain(stream)))
     }
 
-    /// Sends these commands at once, and returns the reply to the last. Where that is that a transaction was given up,
-    /// the reason.
+    /// Pipelines these commands and returns the reply to the last one. If that reply is `EXECABORT`, returns the
+    /// earlier error that aborted the transaction instead.
     pub(super) async fn ask(&mut self, commands: &[Vec<String>]) -> Result<Reply> {
         let bytes: Vec<u8> = commands.iter().flat_map(|words| command(words)).collect();
         self.0.write_all(&bytes).await?;
@@ -58,7 +58,7 @@ impl Server {
     }
 }
 
-/// What the server says.
+/// A server's reply.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Reply {
     Nothing,

@@ -8,38 +8,38 @@ use md5::{Digest as _, Md5};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256, digest};
 use ring::{hmac, pbkdf2};
 
-/// A proof that is under way.
+/// A SCRAM exchange in progress.
 pub(super) struct Scram {
     user: String,
     password: String,
     nonce: String,
-    /// What the server must sign in the end.
+    /// The server signature that is expected in the final message.
     signature: Option<hmac::Tag>,
 }
 
 impl Scram {
-    /// Begins with a text of random letters.
+    /// Starts an exchange with this client nonce.
     pub(super) fn new(password: &str, nonce: String) -> Scram {
-        // PostgreSQL has been told the user before.
+        // The user name stays empty, because PostgreSQL takes it from the startup message.
         Scram { user: String::new(), password: password.to_owned(), nonce, signature: None }
     }
 
-    /// The same with the user's name in the first message.
+    /// Sets the user name that is sent in the first message.
     pub(super) fn of_user(self, user: &str) -> Scram {
         Scram { user: user.replace('=', "=3D").replace(',', "=2C"), ..self }
     }
 
-    /// The first message, without the header that says that no channel is bound.
+    /// The client-first message without the GS2 header, which declares that no channel binding is used.
     fn first_bare(&self) -> String {
         format!("n={},r={}", self.user, self.nonce)
     }
 
-    /// The first message.
+    /// The client-first message.
     pub(super) fn first(&self) -> String {
         format!("n,,{}", self.first_bare())
     }
 
-    /// The answer to what the server says first: `r=…,s=…,i=…`.
+    /// Computes the client-final message from the server's challenge: `r=…,s=…,i=…`.
     pub(super) fn prove(&mut self, challenge: &str) -> Result<String> {
         let field = |name: &str| {
             let found = challenge.split(',').find_map(|field| field.strip_prefix(name));
@@ -57,7 +57,7 @@ impl Scram {
         Ok(format!("{last},p={}", BASE64.encode(proof)))
     }
 
-    /// Looks whether the server knows the password, too: `v=…`.
+    /// Verifies the server's signature (`v=…`), which proves that the server knows the password too.
     pub(super) fn check(&self, answer: &str) -> Result<()> {
         let signature = self.signature.map(|signature| format!("v={}", BASE64.encode(signature)));
         ensure!(signature.as_deref() == Some(answer), "the server does not know the password itself");
@@ -79,7 +79,7 @@ fn xor(one: impl AsRef<[u8]>, other: impl AsRef<[u8]>) -> Vec<u8> {
     one.as_ref().iter().zip(other.as_ref()).map(|(one, other)| one ^ other).collect()
 }
 
-/// The proof that PostgreSQL calls `md5`.
+/// The response for PostgreSQL's `md5` authentication.
 pub(super) fn by_md5(user: &str, password: &str, salt: &[u8]) -> String {
     let hex = |parts: &[&[u8]]| {
         let digest = parts.iter().fold(Md5::new(), |digest, part| digest.chain_update(part)).finalize();
@@ -88,13 +88,13 @@ pub(super) fn by_md5(user: &str, password: &str, salt: &[u8]) -> String {
     format!("md5{}", hex(&[hex(&[password.as_bytes(), user.as_bytes()]).as_bytes(), salt]))
 }
 
-/// The proof that MySQL calls `mysql_native_password`.
+/// The response for MySQL's `mysql_native_password` authentication.
 pub(super) fn by_sha1(password: &str, salt: &[u8]) -> Vec<u8> {
     let once = digest(&SHA1, password.as_bytes());
     xor(once, digest(&SHA1, &[salt, digest(&SHA1, once.as_ref()).as_ref()].concat()))
 }
 
-/// The proof that MySQL calls `caching_sha2_password`.
+/// The response for MySQL's `caching_sha2_password` authentication.
 pub(super) fn by_sha256(password: &str, salt: &[u8]) -> Vec<u8> {
     let once = digest(&SHA256, password.as_bytes());
     xor(once, digest(&SHA256, &[digest(&SHA256, once.as_ref()).as_ref(), salt].concat()))

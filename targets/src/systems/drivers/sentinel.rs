@@ -11,7 +11,8 @@ use crate::cluster::Cluster;
 
 pub(super) const PORT: u16 = 26379;
 
-/// The name of the primary without the option `master`. It also stands for the only one that a Sentinel monitors.
+/// The default of the option `master`. With this default, a Sentinel's only monitored primary is used whatever its
+/// name.
 const MASTER: &str = "squall";
 
 /// A connection to the Sentinel of a node.
@@ -54,7 +55,7 @@ async fn list(server: &mut Server, command: &[&str]) -> Result<Vec<Reply>> {
     }
 }
 
-/// A value in a list of names and values; empty if it is missing.
+/// Looks up a field in a flat list of names and values; empty if it is missing.
 fn field<'a>(reply: &'a Reply, name: &str) -> &'a str {
     let Reply::List(items) = reply else { return "" };
     let value = items.chunks(2).find_map(|pair| match pair {
@@ -78,7 +79,8 @@ pub(in crate::systems) async fn primaries(purpose: &Purpose, cluster: &Cluster) 
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Succeeds if all Sentinels name the same primary, which leads, and all replicas that respond follow.
+/// Succeeds if all Sentinels name the same primary, that server has the master role, and every replica that responds
+/// has its replication link up.
 pub(in crate::systems) async fn settled(purpose: &Purpose, cluster: &Cluster) -> Result<()> {
     let asked = cluster.nodes.iter().map(|handle| settled_primary(purpose, &handle.node));
     let mut named = join_all(asked).await.into_iter().collect::<Result<Vec<_>>>()?;
@@ -103,7 +105,7 @@ async fn settled_primary(purpose: &Purpose, node: &Node) -> Result<String> {
     Ok(primary)
 }
 
-/// Whether a server has this line in its state of replication.
+/// Whether a server's `INFO replication` contains this line.
 async fn reports(purpose: &Purpose, address: &str, line: &str) -> Result<bool> {
     let ask = async {
         let mut server = Server::connect(address, host_of(address), &purpose.login).await?;

@@ -1,4 +1,4 @@
-//! ZooKeeper, by its own protocol: numbers are big-endian, texts and lists follow their length.
+//! The ZooKeeper client, using the native protocol: integers are big-endian, and strings and lists are length-prefixed.
 
 use std::time::{Duration, Instant};
 
@@ -17,9 +17,9 @@ use crate::systems::stream::Stream;
 pub(super) const PORT: u16 = 2181;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set"];
 
-/// How long the server keeps a session that is silent.
+/// The requested session timeout.
 const SESSION_MS: i32 = 10_000;
-/// A session that was silent for so long is not used again.
+/// A session that has been idle for this long is not reused.
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
@@ -28,7 +28,7 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 struct ZooKeeper(Purpose);
 
-/// Kinds of requests.
+/// Request opcodes.
 #[derive(Clone, Copy)]
 enum Ask {
     Create = 1,
@@ -39,11 +39,11 @@ enum Ask {
     Sync = 9,
 }
 
-/// The request that says who the client is, and the number that it always has.
+/// The opcode of the authentication request, and its fixed xid.
 const AUTH: i32 = 100;
 const AUTH_NUMBER: i32 = -4;
 
-/// Refusals that an operation expects.
+/// Error codes that operations expect.
 const NO_NODE: i32 = -101;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
@@ -57,10 +57,10 @@ struct Session {
     used: Instant,
 }
 
-/// What a request brings: the body of the answer, or the number of the refusal.
+/// The result of a request: the response body, or the error code.
 type Answer = Result<Body, i32>;
 
-/// An answer that is read from its beginning.
+/// A response body that is consumed from the front.
 struct Body(Vec<u8>);
 
 impl Body {
@@ -78,7 +78,7 @@ impl Body {
         Ok(self.0.drain(..count).collect())
     }
 
-    /// The data of a node and its version, which stands behind four long numbers.
+    /// Reads a znode's data and its version, which follows four 64-bit fields.
     fn data(&mut self) -> Result<(Value, i32)> {
         let data = self.text()?;
         self.take(32)?;
@@ -93,8 +93,8 @@ fn text(bytes: &[u8]) -> Vec<u8> {
 impl Session {
     async fn open(stream: Stream, login: &Login) -> Result<Session> {
         let mut session = Session { stream: BufReader::new(stream), asked: 0, used: Instant::now() };
-        // Version, last transaction seen, time-out, session and its password, and no reads from a server without a
-        // quorum.
+        // The connect request: protocol version, last zxid seen, session timeout, session id, session password, and
+        // `readOnly = false`, which rules out a server without a quorum.
         let hello = [&[0; 12][..], &SESSION_MS.to_be_bytes(), &[0; 8], &text(&[0; 16]), &[0]].concat();
         session.stream.write_all(&text(&hello)).await?;
         let mut answer = session.frame().await?;
@@ -139,7 +139,7 @@ impl Session {
         }
     }
 
-    /// Makes a node that everybody may change.
+    /// Creates a znode with an open ACL.
     async fn create(&mut self, path: &str, data: &str) -> Result<Answer> {
         let all =
             [&1_i32.to_be_bytes()[..], &31_i32.to_be_bytes(), &text(b"world"), &text(b"anyone")].concat();
@@ -203,11 +203,11 @@ impl Protocol for ZooKeeper {
             };
             for _ in 0..names.int()? {
                 let path = format!("{folder}/{}", String::from_utf8(names.text()?)?);
-                // Any version.
+                // Version -1 matches any version.
                 let _ = session.ask(Ask::Delete, &path, &(-1_i32).to_be_bytes()).await?;
             }
         }
-        // The one above has the keys of other runs, too, perhaps.
+        // The parent may still hold the keys of other runs, so a failure to delete it is ignored.
         let done = session.ask(Ask::Delete, own, &(-1_i32).to_be_bytes()).await?;
         let above = own.rsplit_once('/').map_or("", |(above, _)| above);
         let _ = session.ask(Ask::Delete, above, &(-1_i32).to_be_bytes()).await?;
@@ -263,8 +263,8 @@ impl ZooKeeper {
                 Err(NO_NODE) => Completion::value(json!([pair[0], null])),
                 Err(refusal) => refused(refusal),
             },
-            // A delete writes null. A znode that is made again counts its versions anew, so a slow cas could match one
-            // of its next life.
+            // A delete writes null instead of removing the znode. A recreated znode restarts its version count, so a
+            // slow cas could wrongly match a version of the new znode.
             ("write" | "delete", value) => {
                 let data = if f == "delete" { Value::Null.to_string() } else { value.to_string() };
                 let mut done = session.set(path, &data, -1).await?;

@@ -1,7 +1,7 @@
-//! A client that is a program of its own: one process for each client, JSON lines on its standard input and output.
+//! A client that is an external program: one process per client, with JSON lines on its standard input and output.
 //!
-//! It is started with the node's address in `SQUALL_IP`, its name in `SQUALL_NODE`, the op set in `SQUALL_OP_SET` and
-//! the name of the run in `SQUALL_RUN`, and is asked one operation at a time:
+//! The program gets the node's address in `SQUALL_IP`, the node's name in `SQUALL_NODE`, the op set in `SQUALL_OP_SET`
+//! and the name of the run in `SQUALL_RUN`. It receives one operation at a time:
 //!
 //! ```text
 //! {"id":1,"f":"write","value":[3,7]}
@@ -12,11 +12,11 @@
 //! {"id":3,"type":"fail","error":"no match"}
 //! ```
 //!
-//! Before the clock of the run starts, it is asked a read that is not recorded, and may load until it answers. `type`
-//! is `ok`, `fail` (it surely had no effect, and never will) or `info` (nobody knows). A program that ends, or says
-//! something else, makes the operation `info`. After an `info`, and after a `fail` whose error is a refused connection
-//! or that has `"lost_node":true`, the program is ended and another is started for the next node. What it says on its
-//! standard error is kept beside the logs of the node.
+//! Before the run's clock starts, the program receives a read that is not recorded, which gives it time to load. `type`
+//! is `ok`, `fail` (the operation had no effect and never will) or `info` (the outcome is unknown). If the program
+//! exits or prints anything else, the operation is `info`. After an `info`, and after a `fail` whose error is a refused
+//! connection or that has `"lost_node":true`, the program is stopped and a new one is started for the next node. The
+//! program's standard error is stored with the node's logs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,23 +35,23 @@ use crate::systems::endpoints::Endpoints;
 
 pub(super) struct Adapter {
     argv: Vec<String>,
-    /// The same with the placeholders of each node replaced, by the node's name.
+    /// `argv` with the placeholders filled in for each node, by node name.
     argv_by_node: Arc<BTreeMap<String, Vec<String>>>,
     op_set: String,
-    /// The name of the run, for the keys that it uses.
+    /// The name of the run, which the program uses in its keys.
     run: String,
     folder: PathBuf,
-    /// Where what it says on its standard error goes: into `<node>/client-<number>.log`.
+    /// The destination of the program's standard error: `<node>/client-<number>.log`.
     logs: Option<Arc<Logs>>,
-    /// Where nodes answer, if it was said.
+    /// The nodes' client addresses, if the user gave any.
     endpoints: Endpoints,
-    /// Where programs are shared: those that run.
+    /// The running shared programs. `None` unless clients share programs.
     shared: Option<Arc<SharedPrograms>>,
     program: Option<Served>,
     lost_node: bool,
 }
 
-/// By what a client is served.
+/// The program that serves a client: a dedicated one, or a slot in a shared one.
 enum Served {
     Alone(Box<Program>),
     Shared(Seat),
@@ -68,7 +68,7 @@ impl Served {
 
 struct Logs {
     dir: PathBuf,
-    /// Programs that were started.
+    /// The number of programs started so far.
     started: AtomicUsize,
 }
 
@@ -97,28 +97,28 @@ impl Adapter {
         }
     }
 
-    /// With a command line of its own for each of these nodes.
+    /// Sets a separate command line for each of these nodes.
     pub(super) fn with_argv_by_node(self, argv: BTreeMap<String, Vec<String>>) -> Adapter {
         Adapter { argv_by_node: Arc::new(argv), ..self }
     }
 
-    /// For a run of this name.
+    /// Sets the name of the run.
     pub(super) fn of_run(self, run: &str) -> Adapter {
         Adapter { run: run.to_owned(), ..self }
     }
 
-    /// For nodes that answer there.
+    /// Sets the nodes' client addresses.
     pub(super) fn at(self, endpoints: Endpoints) -> Adapter {
         Adapter { endpoints, ..self }
     }
 
-    /// Keeps what the programs say on their standard error in this folder, a folder for each node.
+    /// Stores the programs' standard error below `dir`, in one folder per node.
     pub(super) fn logging(self, dir: &Path) -> Adapter {
         let logs = Logs { dir: dir.to_owned(), started: AtomicUsize::new(0) };
         Adapter { logs: Some(Arc::new(logs)), ..self }
     }
 
-    /// Has one program serve all clients of a node, if `shared`.
+    /// If `shared` is set, one program serves all clients of a node.
     pub(super) fn sharing(self, shared: bool) -> Adapter {
         Adapter { shared: shared.then(Arc::default), ..self }
     }
@@ -164,8 +164,8 @@ impl Client for Adapter {
         Ok(Completion { kind: answer.outcome.into(), value, error: answer.error })
     }
 
-    /// Whatever it answers, it has loaded. A program of its own is asked nothing where no operation leaves all as it
-    /// is; one that is shared is asked whether it is ready.
+    /// Waits until the program has loaded, which any answer proves. The probe is a read-only operation. If the op set
+    /// has none, a dedicated program is not probed, and a shared one receives `ready`.
     async fn ready(&mut self) -> Result<()> {
         let known = OpSet::find(&self.op_set).and_then(OpSet::question);
         let Some(question) = known.or_else(|| self.shared.as_ref().map(|_| Op::new("ready"))) else {
@@ -175,7 +175,7 @@ impl Client for Adapter {
         program.ask(&question).await.map(drop)
     }
 
-    /// The program is told the address, and answers when it talks to that node.
+    /// Sends the node's address to the program, which answers once it has switched to that node.
     async fn move_to(&mut self, node: &Node) -> Result<()> {
         let program = self.program.as_mut().context("the client is not open")?;
         let answer = program.ask(&Op::new("move").value(node.ip.to_string())).await?;
@@ -187,7 +187,7 @@ impl Client for Adapter {
         }
     }
 
-    /// The program is asked to.
+    /// Sends the operation `clean` to the program.
     async fn clean_up(&mut self) -> Result<bool> {
         let program = self.program.as_mut().context("the client is not open")?;
         Ok(matches!(program.ask(&Op::new("clean")).await?.outcome, Outcome::Ok))
@@ -200,7 +200,7 @@ impl Client for Adapter {
     async fn close(&mut self) {
         if let Some(Served::Alone(program)) = self.program.take() {
             let Program { mut child, .. } = *program;
-            // Its input is closed by now, which asks it to end; dropping kills it.
+            // The program's input is already closed, which asks it to exit. Kill it in case it does not.
             let _ = child.start_kill();
             let _ = child.wait().await;
         }

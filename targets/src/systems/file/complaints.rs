@@ -1,4 +1,4 @@
-//! What a client says on its standard error: read all the time, or it would stand still when the pipe is full.
+//! Reads a client program's standard error continuously, so that the program never blocks on a full pipe.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::agent::logs;
 
-/// How much of the end is remembered.
+/// The number of most recent bytes that are kept in memory.
 const TAIL: usize = 4096;
 
 /// The standard error of one program.
@@ -22,7 +22,8 @@ pub(super) struct Complaints {
 }
 
 impl Complaints {
-    /// Reads until the program closes it. All of it goes into the log, which is not made if nothing comes.
+    /// Reads until the program closes the stream, and writes everything to `log`. The log is created on the first
+    /// output.
     pub(super) fn read(
         mut stderr: impl AsyncRead + Send + Unpin + 'static,
         log: Option<PathBuf>,
@@ -50,8 +51,8 @@ impl Complaints {
         Complaints { tail, reader }
     }
 
-    /// The last line that is not empty, once the program has closed it; its children may hold it open for longer than
-    /// that.
+    /// The last non-empty line. Waits at most `within` for the stream to close, because the program's children may keep
+    /// it open.
     pub(super) async fn last(&mut self, within: Duration) -> Option<String> {
         if !self.reader.is_finished() {
             let _ = timeout(within, &mut self.reader).await;
@@ -63,7 +64,7 @@ impl Complaints {
     }
 }
 
-/// The log, opened to append and to trim.
+/// Opens the log twice: once for appending and once for trimming.
 fn create(log: &Path) -> io::Result<(File, File)> {
     log.parent().map_or(Ok(()), fs::create_dir_all)?;
     let file = File::options().create(true).append(true).open(log)?;

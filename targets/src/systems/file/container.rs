@@ -18,7 +18,7 @@ use crate::images::Image;
 use crate::interface::Target as _;
 use crate::unavailable::Unavailable;
 
-/// The search path of an image that names none.
+/// The default `PATH`, for an image that sets none.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The longest that a health check may take, below the 30 s for which the controller waits for an agent.
@@ -44,19 +44,19 @@ struct Check {
 }
 
 impl Containers {
-    /// Loads the image unless that was done before. Blocks meanwhile.
+    /// Returns the image, loading it on first use. Blocks while it loads.
     fn image(&self, reference: &str, folder: &Path) -> Result<Arc<Image>> {
         let mut images = self.images.lock().unwrap_or_else(PoisonError::into_inner);
         if !images.contains_key(reference) {
-            // A download has a runtime of its own, which cannot run within another.
+            // A download starts its own tokio runtime, which cannot be nested in another.
             let registry = registry::download_of(reference).filter(|_| Handle::try_current().is_err());
             images.insert(reference.to_owned(), Arc::new(Image::load(reference, folder, registry)?));
         }
         Ok(images[reference].clone())
     }
 
-    /// Runs the node's health check until it has passed once. A check occupies the agent, so that a later one could
-    /// delay the healing of a fault.
+    /// Runs the node's health check, unless it has already passed once. A check keeps the agent busy, so a later check
+    /// could delay the healing of a fault.
     pub(super) async fn healthy(&self, node: &NodeHandle) -> Result<()> {
         let unchecked = || self.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(Check { process, argv, limit }) = unchecked().get(node.name()).cloned() else {
@@ -166,7 +166,7 @@ impl FileTarget {
         Ok((container, argv))
     }
 
-    /// Reads volumes in the form `[SOURCE:]TARGET[:ro]`. A later one replaces an earlier one with its target.
+    /// Parses volumes of the form `[SOURCE:]TARGET[:ro]`. A later volume replaces an earlier one with the same target.
     fn volumes(&self, texts: impl Iterator<Item = String>) -> Result<Vec<Volume>> {
         let mut volumes = BTreeMap::new();
         for text in texts {
@@ -240,7 +240,7 @@ impl FileTarget {
         Ok(())
     }
 
-    /// Runs a one-shot service on the first node, after those that it depends on. Later calls give the same result.
+    /// Runs a one-shot service on the first node, after its dependencies. Later calls return the same result.
     pub(super) async fn run_once(&self, task: &Process, cluster: &Cluster) -> Result<()> {
         self.await_dependencies(task, cluster).await?;
         let mut completed = self.containers.completed.lock().await;
@@ -271,7 +271,7 @@ impl FileTarget {
     }
 }
 
-/// A compose file has no placeholders.
+/// Fills in the placeholders of a text, unless the process comes from a compose file, which has no placeholders.
 fn filled(text: &str, process: &Process, places: &Places) -> String {
     if process.service.is_some() { text.to_owned() } else { places.fill(text) }
 }
@@ -285,7 +285,7 @@ fn check_command(test: &[String]) -> Option<Vec<String>> {
     }
 }
 
-/// Refuses a path that nodes would take for missing, because they have a `/tmp` and a `/run` of their own.
+/// Rejects a path that nodes cannot see because they have a private `/tmp` and `/run`.
 fn visible(path: &Path) -> Result<PathBuf> {
     let Ok(path) = path.canonicalize() else { return Ok(path.to_owned()) };
     let is_kept =

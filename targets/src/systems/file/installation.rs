@@ -1,4 +1,4 @@
-//! The installation of the server that is tested: the option `programs`, and the key `version`.
+//! Selects and identifies the server installation under test: the option `programs`, and the key `version`.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const PROGRAMS: &str = "programs";
 /// The time limit of a command, which may have to load a runtime.
 const COMMAND_MAX: Duration = Duration::from_secs(10);
 
-/// The most characters of a version.
+/// The maximum length of a version, in characters.
 const VERSION_MAX: usize = 60;
 
 /// Makes the folders in the option `programs` absolute, because processes start in their data directory.
@@ -38,14 +38,14 @@ pub fn version_number(text: &str) -> Option<&str> {
 /// The version number in the first line of a command's output, or else the line itself.
 fn version_in(output: &str) -> Option<String> {
     let line = output.trim().lines().next()?;
-    // MySQL begins with the path of its program, which may contain another number.
+    // MySQL's output begins with the path of its program, which may contain another number.
     let number = line.split_whitespace().filter(|word| !word.starts_with('/')).find_map(version_number);
     Some(printable(number.unwrap_or(line)).chars().take(VERSION_MAX).collect())
 }
 
 impl FileTarget {
-    /// Runs `version` on the first node that has the server: the process with the same program, or else the first one
-    /// on which faults act.
+    /// Runs the `version` command on the first node that has the server. The server is the process that runs the same
+    /// program, or else the first process that faults do not spare.
     pub(super) async fn server_version(&self, cluster: &Cluster) -> Result<Option<String>> {
         let Some(program) = self.spec.version.first() else { return Ok(None) };
         let all =

@@ -78,7 +78,7 @@ impl Operation {
 
     /// Validates the operation's name, and that a built-in operation exists.
     pub(super) fn check(&self, name: &str) -> Result<()> {
-        // `maintenance:n1` and `maintenance:all` choose nodes.
+        // The name must not end with a digit, because `maintenance:n1`, like `maintenance:all`, selects nodes.
         let is_word = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
         ensure!(
             is_word && name.ends_with(|c: char| c.is_ascii_alphabetic()),
@@ -92,7 +92,7 @@ impl Operation {
     }
 }
 
-/// How each operation has ended so far in this run. Clones share the counts.
+/// The outcomes of each operation so far in this run. Clones share the counts.
 #[derive(Clone, Default)]
 pub(super) struct Outcomes(Arc<Mutex<BTreeMap<String, Tally>>>);
 

@@ -1,5 +1,5 @@
-//! A target from a TOML file: which processes run on a node, when it is ready, who leads, and a client of one's own in
-//! any language. So a system is tried with no line of Rust. Some files are built in.
+//! A target defined by a TOML file: the processes of a node, the probes for readiness and leadership, and a client in
+//! any language. This lets a system be tested without writing Rust. Some target files are built in.
 
 mod adapter;
 mod complaints;
@@ -57,10 +57,10 @@ use crate::cluster::{Cluster, CrashRules, NodeHandle, Unavailable};
 use crate::interface::{HuntHints, Maintenance, Primaries, Settling, Target, TargetOptions};
 use crate::programs;
 
-/// How long nodes may take to become ready, and a cluster to be made of them, where the file sets no limit.
+/// The default time limit for nodes to become ready and to form a cluster.
 const READY_MAX: Duration = Duration::from_secs(60);
 
-/// How often a command that makes a cluster is tried.
+/// The interval between attempts of a probe, or of the command that forms the cluster.
 const TRY_EVERY: Duration = Duration::from_millis(300);
 
 /// Context of an error: a step of the target's start did not succeed in time.
@@ -82,12 +82,12 @@ pub struct FileTarget {
     log_events: Vec<&'static str>,
     /// How the built-in client logs in.
     login: Login,
-    /// Where the file is: its clients are started there.
+    /// The folder of the target file. Client programs are started there.
     folder: PathBuf,
     asker: Asker,
-    /// Where nodes answer clients, if not at the usual port.
+    /// The nodes' client addresses, where they differ from the default port.
     endpoints: Endpoints,
-    /// The nodes on which it was started last.
+    /// The nodes on which the target was last started.
     nodes: Mutex<Vec<Node>>,
     /// The op set and the name of the current run, by which maintenance operations find the workload's data.
     workload: Mutex<(String, String)>,
@@ -99,7 +99,7 @@ pub struct FileTarget {
     file_warnings: Vec<String>,
 }
 
-/// Whether a path is taken for a compose file.
+/// Whether a path is treated as a compose file, judging by its extension.
 #[doc(hidden)]
 pub fn is_compose(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
@@ -121,10 +121,10 @@ fn program_folders(spec: &Spec, chosen: &[(String, String)], folder: &Path) -> V
 }
 
 impl FileTarget {
-    /// The target that this file describes.
+    /// Reads the target from a file.
     ///
     /// # Errors
-    /// A file that cannot be read, or says something that makes no sense: with line and column.
+    /// If the file cannot be read or is invalid. The error gives the line and column.
     pub fn read(path: &Path) -> Result<FileTarget> {
         FileTarget::read_with(path, &TargetOptions::default())
     }
@@ -148,14 +148,14 @@ impl FileTarget {
         FileTarget::parse(&text, folder).with_context(|| format!("target file {}", path.display()))
     }
 
-    /// The target that such a text describes, whose client is started in this folder.
+    /// Parses the text of a target file. Client programs are started in `folder`.
     fn parse(text: &str, folder: PathBuf) -> Result<FileTarget> {
         FileTarget::new(Spec::parse(text)?, folder)
     }
 
     fn new(spec: Spec, folder: PathBuf) -> Result<FileTarget> {
         let known = spec.client.as_ref().map_or(Ok(Vec::new()), |client| client.known())?;
-        // A workload's op set is looked up by reference; there are a handful in the life of a program.
+        // Op sets must be `&'static str`. Leaking is harmless, because a process only ever creates a handful.
         let op_sets = known.into_iter().map(|name| &*String::leak(name.to_owned())).collect();
         let log_events = spec.hunt.log_events.iter().map(|text| &*String::leak(text.clone())).collect();
         let chosen = spec.chosen(&TargetOptions::default())?;
@@ -180,12 +180,12 @@ impl FileTarget {
         })
     }
 
-    /// What the file says of a cluster that runs already, if it is about one.
+    /// The file's description of an already running cluster, if it has one.
     pub fn running(&self) -> Option<&running::Spec> {
         self.spec.running.as_ref()
     }
 
-    /// With these options (`-o KEY=VALUE`) instead of their defaults.
+    /// Applies these options (`-o KEY=VALUE`) in place of their defaults.
     ///
     /// # Errors
     /// An option or a value that the file does not list.
@@ -235,10 +235,10 @@ impl FileTarget {
         }))
     }
 
-    /// Why a program could not be started, and how to get it if it is not there.
+    /// Explains why a program could not be started, and how to install it if it is missing.
     fn cannot_start(&self, argv: &[String], error: anyhow::Error) -> anyhow::Error {
         let program = argv.first().map_or("", String::as_str);
-        // The agent tells in words what the system said there.
+        // The agent reports the OS error only as text.
         if !format!("{error:#}").contains("No such file") {
             return error.context(format!("starting {program}"));
         }
@@ -264,10 +264,10 @@ impl FileTarget {
     fn places(&self, node: &Node) -> Places {
         let mut all = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if !all.contains(node) {
-            // It was not started yet.
+            // The target has not been started on this node yet.
             all = vec![node.clone()];
         }
-        // Questions go where clients go.
+        // Probes use the same addresses as clients.
         let seen = |node: &Node| match self.endpoints.given(node) {
             Some(address) => Node::new(node.name.clone(), address.ip()),
             None => node.clone(),
@@ -289,22 +289,22 @@ impl FileTarget {
         self.spec.process.iter().filter(move |process| includes(&process.on, id))
     }
 
-    /// The name of its built-in client.
+    /// The name of the built-in client, if the target uses one.
     fn driver(&self) -> Option<&str> {
         self.spec.client.as_ref()?.driver.as_deref()
     }
 
-    /// The port that stands for the clients' in questions.
+    /// The default client port. In probes, it is replaced by the port that the user gave for a node.
     fn usual_port(&self) -> Option<u16> {
         if let Some(driver) = self.driver() {
             return self.spec.client.as_ref()?.port.or(drivers::find(driver).ok().map(|driver| driver.port));
         }
-        // A file that names the clients' addresses itself means the ports in its questions.
+        // If the file lists the client addresses itself, the ports in its probes are meant literally.
         let ready = self.spec.ready.as_ref().filter(|_| self.spec.running.is_none());
         self.spec.client.as_ref()?.port.or_else(|| ready?.port())
     }
 
-    /// Whether Sentinel is asked instead of the file's questions, whose ports are those of servers that squall starts.
+    /// Whether to query Sentinel instead of using the file's probes, whose ports only fit servers that squall starts.
     fn asks_sentinel(&self) -> bool {
         self.driver() == Some("redis-sentinel") && self.endpoints.are_given() && self.spec.running.is_none()
     }
@@ -320,7 +320,7 @@ impl FileTarget {
         }
     }
 
-    /// A question for a node, whose clients may reach their port at another number.
+    /// Adapts a probe to a node whose client port differs from the default.
     fn question(&self, question: &Question, node: &Node) -> Question {
         match (self.usual_port(), self.endpoints.given(node)) {
             (Some(usual), Some(address)) => question.moved(usual, address.port()),
@@ -333,12 +333,12 @@ impl FileTarget {
         self.asker.ask(&self.question(question, node), ip, &self.places(node)).await
     }
 
-    /// A question as it is put to this node.
+    /// Describes a probe as it is sent to this node, for messages.
     fn told(&self, question: &Question, node: &Node) -> String {
         self.places(node).fill(&self.question(question, node).to_string())
     }
 
-    /// Waits until the answer is yes: for its `within`, or as long as nodes may take to become ready.
+    /// Polls a probe until it succeeds or times out. The limit is its `within`, or else the readiness time limit.
     async fn wait_for(&self, question: &Question, node: &Node) -> Result<()> {
         let deadline = Instant::now() + question.within().unwrap_or_else(|| self.ready_within());
         loop {
@@ -353,7 +353,8 @@ impl FileTarget {
         }
     }
 
-    /// What the node has to do before this process can be started: files come with the first.
+    /// The preparation that a process needs before it starts, if any. The node's files are created with its first
+    /// process.
     fn preparation(&self, process: &Process, is_first: bool, node: &Node) -> Option<Prepare> {
         let places = self.places(node);
         let mut files = Default::default();
@@ -390,7 +391,7 @@ impl Target for FileTarget {
         let all: Vec<Node> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
         let is_first = all.first().is_some_and(|first| first.name == node.name());
         let is_new = !node.was_started();
-        // A fault that starts a node again does not know the spared ones.
+        // A fault that restarts a node passes a cluster without the spared nodes, so keep the full list.
         if is_new || self.spec.spared_nodes.is_empty() {
             *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = all;
         }
@@ -477,7 +478,7 @@ impl Target for FileTarget {
         let is_stack = self.spec.process.is_empty() && self.spec.running.is_none();
         let has_image = is_stack || self.spec.process.iter().any(|process| process.image.is_some());
         let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some();
-        // Questions over HTTP know neither passwords nor certificates.
+        // HTTP probes support neither passwords nor certificates.
         if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {
             let mut client = self.client(self.op_sets[0])?.open(&node.node).await?;
             return client.ready().await.with_context(|| format!("{} lets no client in", node.name()));

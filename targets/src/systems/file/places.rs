@@ -1,4 +1,4 @@
-//! What placeholders such as `{ip}` stand for.
+//! Validates and expands placeholders such as `{ip}`.
 
 use anyhow::{Error, Result, anyhow, bail, ensure};
 use serde::Deserialize;
@@ -9,10 +9,10 @@ use toml::Value;
 use crate::systems::drivers::declared;
 use crate::systems::host;
 
-/// Placeholders after which no option can be called.
+/// Placeholder names that an option must not have.
 pub(super) const NAMES: [&str; 6] = ["node", "ip", "id", "cluster", "data", "folder"];
 
-/// All placeholders but for options.
+/// All placeholders other than options.
 const ALL: [&str; 16] = [
     "node",
     "ip",
@@ -32,10 +32,10 @@ const ALL: [&str; 16] = [
     "run.op-set",
 ];
 
-/// Looks through the texts of a file for placeholders that are misspelt or out of place, and for unused options.
+/// Checks the strings of a file for misspelt or misplaced placeholders, and for unused options.
 ///
 /// # Errors
-/// The first one.
+/// The first problem found.
 pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Result<()> {
     let mut texts = Vec::new();
     file.iter().for_each(|(key, value)| collect(key, value, &mut texts));
@@ -59,13 +59,14 @@ pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Resul
             return Err(no_value(name, key, known.filter(|name| is_filled(name, key))));
         }
     }
-    // Braces have other uses, and short names are near to anything.
+    // Braces have other uses, so only near misses are reported. Short names are skipped, because they resemble
+    // anything.
     for name in named.iter().filter(|name| name.len() > 2 && !known.clone().any(|known| known == **name)) {
         if let Some(nearest) = Unknown::new("placeholder", name, known.clone()).nearest() {
             bail!("{{{name}}} stands for nothing: did you mean {{{nearest}}}?");
         }
     }
-    // A driver knows options by their names, and so do promises.
+    // Drivers and `promises` refer to options by name, without a placeholder.
     let promises = file.get("client").and_then(|client| client.get("promises"));
     for option in options.iter().filter(|_| !driver) {
         ensure!(
@@ -100,7 +101,7 @@ fn is_filled(name: &str, key: &str) -> bool {
     if name.starts_with("run.") && !is_option && !key.starts_with("maintenance.") {
         return false;
     }
-    // These run or are asked on the controller's machine, where a node's data is not.
+    // These commands and probes run on the controller's machine, which has no access to a node's data.
     let off_node = !is_each && name != "data";
     match Vec::from_iter(key.split('.')).as_slice() {
         ["options", ..] => !is_each && !is_option,
@@ -140,7 +141,7 @@ fn has_key(value: &Value, key: &str) -> bool {
         .is_some_and(|table| table.contains_key(key) || table.values().any(|value| has_key(value, key)))
 }
 
-/// The names in braces in a text, but for `${name}`, which is a shell's.
+/// The names in braces in a text, except for shell variables such as `${name}`.
 fn names_in(text: &str) -> impl Iterator<Item = &str> {
     text.match_indices('{').filter_map(|(at, _)| {
         let (name, _) = text[at + 1..].split_once('}')?;
@@ -150,15 +151,15 @@ fn names_in(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// A list of all nodes as one word.
+/// The `[cluster]` table: how `{cluster}` lists all nodes in one word, and how the cluster is formed.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Listing {
-    /// What stands for one node.
+    /// The template for one node.
     pub(super) each: String,
-    /// What stands between two.
+    /// The separator between nodes.
     pub(super) join: String,
-    /// A command that makes the nodes a cluster, run where clients run until it succeeds.
+    /// A command that joins the nodes into a cluster. It runs on the clients' machine and is retried until it succeeds.
     pub(super) create: Vec<String>,
 }
 
@@ -168,12 +169,12 @@ impl Default for Listing {
     }
 }
 
-/// What stands for what on a node.
+/// The values of the placeholders for one node.
 #[derive(Clone)]
 pub(super) struct Places(Vec<(String, String)>);
 
 impl Places {
-    /// On one of these nodes, with the chosen options.
+    /// The placeholders for `node`, which is one of `all`, including the chosen options.
     pub(super) fn of(node: &Node, all: &[Node], listing: &Listing, chosen: &[(String, String)]) -> Places {
         let each: Vec<String> =
             all.iter().map(|node| Places::about(node, all, "").fill(&listing.each)).collect();
@@ -187,7 +188,7 @@ impl Places {
         places.with("cluster", cluster)
     }
 
-    /// What does without a cluster: the chosen options.
+    /// Only the placeholders that do not depend on a cluster: the chosen options.
     pub(super) fn plain(chosen: &[(String, String)]) -> Places {
         chosen.iter().fold(Places(Vec::new()), |places, (name, value)| places.with(name, value.clone()))
     }
@@ -199,25 +200,25 @@ impl Places {
         Places(places.map(|(name, value)| (format!("{{{prefix}{name}}}"), value)).into())
     }
 
-    /// With one more.
+    /// Adds a placeholder.
     pub(super) fn with(mut self, name: &str, value: String) -> Places {
         self.0.push((format!("{{{name}}}"), value));
         self
     }
 
-    /// The text with everything filled in. What is no placeholder stays: `{data}` is the agent's to fill.
+    /// Replaces the placeholders in a text. Unknown ones are kept, such as `{data}`, which the agent fills in.
     pub(super) fn fill(&self, text: &str) -> String {
         self.0.iter().fold(text.to_owned(), |text, (place, value)| text.replace(place, value))
     }
 
-    /// The same for the text of a question, where `{!name}` stands for the literal text of the placeholder `{name}`.
+    /// Like `fill`, for the text of a probe, in which `{!name}` is an escape for the literal text `{name}`.
     pub(super) fn fill_question(&self, text: &str) -> String {
         let names = self.0.iter().map(|(place, _)| &place[1..place.len() - 1]).chain(ALL);
         names
             .fold(self.fill(text), |text, name| text.replace(&format!("{{!{name}}}"), &format!("{{{name}}}")))
     }
 
-    /// The words filled in. One that names `{each.…}` is there once for each node.
+    /// Fills in each word. A word that contains `{each.…}` is repeated once per node.
     pub(super) fn fill_each(&self, words: &[String], all: &[Node]) -> Vec<String> {
         let fill = |word: &String| match word.contains("{each.") {
             true => all.iter().map(|node| self.fill(&Places::about(node, all, "each.").fill(word))).collect(),

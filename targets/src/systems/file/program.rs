@@ -1,4 +1,4 @@
-//! A client's program, and the lines that it reads and writes.
+//! A client program, and the lines that it reads and writes.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use super::complaints::Complaints;
 use crate::cluster::Unavailable;
 use crate::systems::lines;
 
-/// How long that, and then its end, may take to come.
+/// How long to wait for a dying program's last error output, and then again for its exit.
 const GOODBYE: Duration = Duration::from_millis(200);
 
-/// A program that runs.
+/// A running client program.
 pub(super) struct Program {
     pub(super) child: Child,
     complaints: Complaints,
@@ -31,32 +31,32 @@ pub(super) struct Program {
 pub(super) struct Output(BufReader<ChildStdout>, Vec<u8>);
 
 impl Output {
-    /// The next line, or `None` at the end. It may be cancelled.
+    /// The next line, or `None` at end of output. Cancel-safe.
     pub(super) async fn next_line(&mut self) -> Result<Option<String>> {
         let line = lines::next_line(&mut self.0, &mut self.1).await.context("reading the client's answer")?;
         Ok((!line.is_empty()).then(|| line.trim_end().to_owned()))
     }
 }
 
-/// What a client is asked. The order of its fields is a promise: a shell finds the id with little effort.
+/// A request to a client program. The field order is guaranteed, so that a shell script can extract the id easily.
 #[derive(Serialize)]
 pub(super) struct Question<'a> {
     pub(super) id: u64,
     pub(super) f: &'a str,
     pub(super) value: &'a Value,
-    /// The number of the client that asks, where several share a program.
+    /// The number of the requesting client, if several clients share the program.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) client: Option<u64>,
 }
 
 impl Question<'_> {
-    /// The question as a line.
+    /// Serializes the request as one line.
     pub(super) fn line(&self) -> Result<String> {
         Ok(serde_json::to_string(self)? + "\n")
     }
 }
 
-/// What it answers.
+/// A client program's response.
 #[derive(Deserialize)]
 pub(super) struct Answer {
     pub(super) id: u64,
@@ -71,10 +71,10 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// The answer in a line.
+    /// Parses a response line.
     ///
     /// # Errors
-    /// It is none.
+    /// If the line is not a valid response.
     pub(super) fn parse(line: &str) -> Result<Answer> {
         serde_json::from_str(line).with_context(|| {
             format!(
@@ -84,13 +84,13 @@ impl Answer {
         })
     }
 
-    /// The value that it returns. A null is none, but where it says that a queue is empty.
+    /// The returned value. A null counts as no value, except for `dequeue`, where it means that the queue is empty.
     pub(super) fn value(&self, op: &Op) -> Option<Value> {
         self.value.clone().filter(|value| !value.is_null() || op.f == "dequeue")
     }
 
-    /// Whether the program says that its node refused the connection or did not answer. How the system calls a refused
-    /// connection is in the error messages of most languages.
+    /// Whether the program reports that its node refused the connection or did not answer. Most languages include the
+    /// OS's wording for a refused connection in their error messages.
     pub(super) fn lost_node(&self) -> bool {
         let refused = |error: &String| {
             let error = error.to_lowercase();
@@ -100,7 +100,7 @@ impl Answer {
     }
 }
 
-/// A value that is there, if only as null.
+/// Deserializes a present field as `Some`, even if its value is null.
 fn given<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(value).map(Some)
 }
@@ -125,7 +125,7 @@ impl From<Outcome> for Type {
 }
 
 impl Program {
-    /// Starts it. What it says on its standard error goes into the log, too.
+    /// Starts the program. Its standard error is also written to `log`.
     pub(super) fn start(
         argv: &[String],
         command: &mut Command,
@@ -151,11 +151,11 @@ impl Program {
         Ok(Program { child, complaints, input, output, asked: 0 })
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends an operation and waits for the response.
     pub(super) async fn ask(&mut self, op: &Op) -> Result<Answer> {
         self.asked += 1;
         let line = Question { id: self.asked, f: &op.f, value: &op.value, client: None }.line()?;
-        // What it says before it ends is worth more than a broken pipe.
+        // Ignore a broken pipe: the program's last output makes a better error message.
         let _ = self.input.write_all(line.as_bytes()).await;
         loop {
             let Some(line) = self.output.next_line().await? else {
@@ -171,10 +171,10 @@ impl Program {
         }
     }
 
-    /// How it ended, with the last line of its complaint.
+    /// An error with the program's exit status and the last line of its standard error.
     pub(super) async fn ended(&mut self) -> anyhow::Error {
         let last = self.complaints.last(GOODBYE).await.unwrap_or_else(|| "it said nothing".to_owned());
-        // A program closes its output a moment before it is gone, and may close it without ending.
+        // A program closes its output shortly before it exits, and may also close it without exiting.
         let status = match timeout(GOODBYE, self.child.wait()).await {
             Ok(Ok(status)) => status.to_string(),
             _ => "its output is closed".to_owned(),

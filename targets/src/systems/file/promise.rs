@@ -1,4 +1,4 @@
-//! What a target file promises, perhaps depending on the op set or on options.
+//! The consistency models that a target file promises, which may depend on the op set or on options.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::Deserialize;
 use squall_history::Unknown;
 use squall_workloads::op_set::OP_SETS;
 
-/// A model, or one for each op set or for each value of an option.
+/// A consistency model, or a table of them by op set or by the value of an option.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Promise {
@@ -16,7 +16,7 @@ pub(super) enum Promise {
 }
 
 impl Promise {
-    /// Whether all tables are of op sets, or of options and their values.
+    /// Checks that every table is keyed by op sets, or by options and their values.
     pub(super) fn checked(&self, options: &[&str], op_sets: &[&str]) -> Result<()> {
         let Promise::By(table) = self else { return Ok(()) };
         for (name, promise) in table {
@@ -24,7 +24,7 @@ impl Promise {
                 Promise::By(values) if options.contains(&name.as_str()) => {
                     values.values().try_for_each(|promise| promise.checked(options, op_sets))?;
                 }
-                // A client may know fewer op sets than the one that it took the place of.
+                // Any known op set is accepted, because a replacement client may support fewer than the original one.
                 _ if op_sets.contains(&name.as_str()) || OP_SETS.iter().any(|known| known.name == name) => {
                     promise.checked(options, op_sets)?
                 }
@@ -40,7 +40,7 @@ impl Promise {
         Ok(())
     }
 
-    /// The values of an option for which something is promised.
+    /// The values of an option that have an entry in the table.
     pub(super) fn values_of(&self, option: &str) -> Vec<&String> {
         let Promise::By(table) = self else { return Vec::new() };
         let mut named: Vec<_> = table.values().flat_map(|promise| promise.values_of(option)).collect();
@@ -50,7 +50,7 @@ impl Promise {
         named
     }
 
-    /// The model that is promised for an op set with these options; `None` is the strongest.
+    /// The consistency model that is promised for an op set with these options. `None` means the strongest.
     pub(super) fn model(&self, op_set: &str, chosen: &[(String, String)]) -> Option<&str> {
         let table = match self {
             Promise::Model(model) => return Some(model),

@@ -1,5 +1,5 @@
-//! A question to a node that is answered by yes or no: an HTTP call, a command or a line over TCP and what the answer
-//! must hold, or a port that accepts.
+//! Probes: yes-or-no checks of a node. A probe is an HTTP request, a command or a line over TCP, with conditions on the
+//! response, or just a check that a port accepts connections.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -22,38 +22,38 @@ use crate::systems::drivers::mongodb;
 use crate::systems::endpoints::Endpoints;
 use crate::systems::login::Login;
 
-/// Time limit of an answer.
+/// The timeout of a probe.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The same of a command, which may have to load a runtime.
+/// The timeout of a command probe, which may have to load a runtime.
 const COMMAND_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The longest time that `within` takes.
+/// The maximum value of `within`.
 const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// As it stands in a target file.
+/// The schema of a probe in a target file.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Question {
-    /// Where to ask; `{ip}` is the node's address.
+    /// The URL to request. `{ip}` is the node's address.
     url: Option<String>,
-    /// The body of a POST; without it, it is a GET.
+    /// The body of a POST request. Without a body, the request is a GET.
     body: Option<String>,
     /// A port that must accept connections.
     tcp: Option<u16>,
-    /// A line to send there; what comes back is the answer.
+    /// A line to send to the `tcp` port. The server's response is the answer.
     say: Option<String>,
     /// Instead of a line, a MongoDB command in JSON, which must succeed; its reply in JSON is the answer.
     mongodb: Option<String>,
-    /// A command, run where clients run, that must succeed; its standard output is the answer.
+    /// A command that runs on the clients' machine and must succeed. Its standard output is the answer.
     run: Option<Vec<String>>,
-    /// What a good answer must contain: this, or one of these.
+    /// A substring that the answer must contain, or a list of alternatives.
     contains: Option<Parts>,
     /// A JSON pointer (RFC 6901). With it, `contains` searches only the JSON text of that part of the answer.
     at: Option<String>,
-    /// Two places in the answer's JSON that must be there and equal (RFC 6901).
+    /// Two JSON pointers (RFC 6901) into the answer, whose values must exist and be equal.
     equal: Option<[String; 2]>,
-    /// How long it may take until the answer is yes, such as `90s`.
+    /// How long the probe may take to succeed, such as `90s`.
     within: Option<String>,
 }
 
@@ -89,27 +89,27 @@ impl Question {
         self.within.as_deref().map_or(Ok(()), |within| duration(within).map(drop))
     }
 
-    /// Whether it has a valid `within` and nothing else.
+    /// Whether the probe has a valid `within` and nothing else.
     pub(super) fn is_bare_time_limit(&self) -> bool {
         self.within().is_some() && *self == Question { within: self.within.clone(), ..Question::default() }
     }
 
-    /// Whether it sends a request, rather than only connecting to a port.
+    /// Whether the probe sends a request, rather than only connecting to a port.
     pub(super) fn has_answer(&self) -> bool {
         self.url.is_some() || self.run.is_some() || self.say.is_some() || self.mongodb.is_some()
     }
 
-    /// How long it may take until the answer is yes, if the file says so.
+    /// How long the probe may take to succeed, if the file sets a limit.
     pub(super) fn within(&self) -> Option<Duration> {
         duration(self.within.as_deref()?).ok()
     }
 
-    /// The port of the node to which it goes, if that can be seen.
+    /// The node's port that the probe connects to, if it can be determined.
     pub(super) fn port(&self) -> Option<u16> {
         self.tcp.or_else(|| self.url.iter().chain(self.run.iter().flatten()).find_map(|word| port_in(word)))
     }
 
-    /// The same where the port of this number has another one.
+    /// A copy of the probe with the port `usual` replaced by `port`.
     pub(super) fn moved(&self, usual: u16, port: u16) -> Question {
         let word = |word: &String| moved(word, usual, port);
         Question {
@@ -120,7 +120,7 @@ impl Question {
         }
     }
 
-    /// Whether this is the answer that was hoped for.
+    /// Whether an answer meets the probe's conditions.
     fn holds(&self, answer: &str, places: &Places) -> bool {
         let selected = self.at.as_ref().map(|at| {
             let answer: Value = serde_json::from_str(answer).unwrap_or_default();
@@ -161,13 +161,13 @@ pub(super) struct Answer {
     pub(super) text: String,
 }
 
-/// Asks. Cheap to clone.
+/// Runs probes. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Asker {
     http: reqwest::Client,
-    /// Where programs are looked for first.
+    /// The folders that are searched first for programs.
     folders: Vec<String>,
-    /// The credentials for commands, and the hosts for which the servers' certificates are.
+    /// The credentials for commands, and the host names for verifying the servers' certificates.
     login: Login,
     endpoints: Endpoints,
 }
@@ -179,17 +179,17 @@ impl Asker {
         Ok(Asker { http: http.context("making an HTTP client")?, folders, login, endpoints })
     }
 
-    /// The same with credentials for commands.
+    /// Sets the credentials for commands.
     pub(super) fn with_login(self, login: &Login, endpoints: &Endpoints) -> Asker {
         Asker { login: login.clone(), endpoints: endpoints.clone(), ..self }
     }
 
-    /// Whether the answer is yes. No answer is an error. `ip` is where the node is.
+    /// Runs a probe against the node at `ip` and returns whether it succeeded. A missing answer is an error.
     pub(super) async fn ask(&self, question: &Question, ip: IpAddr, places: &Places) -> Result<bool> {
         Ok(self.request(question, ip, places, None).await?.is_yes)
     }
 
-    /// The answer itself. Without a `limit`, the short time limit of probes applies.
+    /// Runs a probe and returns its answer. Without a `limit`, the short default timeout of probes applies.
     pub(super) async fn request(
         &self,
         question: &Question,
@@ -239,7 +239,7 @@ impl Asker {
         Ok(Answer { is_yes: question.holds(&text, places), text })
     }
 
-    /// The standard output of a command that succeeds.
+    /// Runs a command, which must succeed, and returns its standard output.
     pub(super) async fn run(&self, words: &[String], within: Duration) -> Result<String> {
         let [program, arguments @ ..] = words else { return Ok(String::new()) };
         let found = self.folders.iter().find_map(|folder| programs::find_in(folder, program));
@@ -261,8 +261,8 @@ impl Asker {
     }
 }
 
-/// Whether the answer to a line holds, as soon as it does: the server may keep the connection. Without a line it only
-/// connects.
+/// Sends a line and reads until the answer satisfies `holds`, since the server may keep the connection open. Without a
+/// line, it only connects.
 async fn over_tcp(
     address: SocketAddr,
     say: Option<&str>,
@@ -289,7 +289,7 @@ async fn over_tcp(
     }
 }
 
-/// A time such as `500ms`, `90s`, `2m` or `1h`.
+/// Parses a duration such as `500ms`, `90s`, `2m` or `1h`.
 pub(super) fn duration(text: &str) -> Result<Duration> {
     let time = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok();
     let time = time.with_context(|| format!("a time is written as 1h, 90s or 2m, not {text:?}"))?;
@@ -297,7 +297,7 @@ pub(super) fn duration(text: &str) -> Result<Duration> {
     Ok(time)
 }
 
-/// A word of a command, or a URL, with another port in place of the usual one.
+/// Replaces the port `usual` with `port` in a command argument or a URL.
 pub(super) fn moved(word: &str, usual: u16, port: u16) -> String {
     match word.parse() == Ok(usual) {
         true => port.to_string(),

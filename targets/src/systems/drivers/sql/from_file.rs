@@ -79,7 +79,7 @@ async fn run<S: Session>(session: &mut S, call: &Call<'_, Statements>) -> Result
     Ok(answer)
 }
 
-/// Whether a cas took effect. A query, such as the call of a function, says so with its result.
+/// Whether a cas took effect: by the row count, or by the result for a query such as a function call.
 fn has_swapped(call: &Call<'_, Statements>, answer: &Answer) -> bool {
     let last = call.template.texts().last().map(|text| text.trim_start().to_lowercase()).unwrap_or_default();
     if answer.rows.is_empty() || ["update", "insert", "merge"].iter().any(|verb| last.starts_with(verb)) {

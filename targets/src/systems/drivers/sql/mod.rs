@@ -1,7 +1,7 @@
 //! Operations as SQL, for PostgreSQL and for MySQL and MariaDB.
 //!
-//! A table `squall` of keys and texts holds registers, lists and counters. Transactions send one statement after the
-//! other, as programs do, so that those of several clients overlap. A target file can replace the table and the
+//! A key-value table named `squall` holds registers, lists and counters. Transactions send one statement at a time, as
+//! applications do, so that the transactions of different clients overlap. A target file can replace the table and the
 //! statements with its own.
 
 mod from_file;
@@ -28,15 +28,15 @@ pub(super) const OP_SETS: &[&str] = &[
     "monotonic",
 ];
 
-/// Accounts of a bank, and what each holds at first.
+/// The number of bank accounts, and the initial balance of each.
 const ACCOUNTS: i64 = 8;
 const BALANCE: i64 = 10;
 
-/// What a statement brought.
+/// The result of a statement.
 #[derive(Debug, Default)]
 pub(super) struct Answer {
     pub(super) rows: Vec<Vec<Option<String>>>,
-    /// Rows that were inserted, changed or deleted.
+    /// The number of rows that were inserted, updated or deleted.
     pub(super) changed: u64,
 }
 
@@ -47,11 +47,11 @@ impl Answer {
     }
 }
 
-/// Why a statement brought nothing.
+/// The reason why a statement failed.
 pub(super) enum Failure {
-    /// The server refused it with an error that its manual makes definite: the statement had no effect.
+    /// The server returned an error that, according to its manual, means that the statement had no effect.
     Refused(String),
-    /// Nobody knows.
+    /// The outcome of the statement is unknown.
     Unknown(anyhow::Error),
 }
 
@@ -64,7 +64,7 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 /// A connection to a database.
 #[async_trait]
 pub(super) trait Session: Send + Sync {
-    /// Whether it speaks as MySQL does.
+    /// Whether the server uses the MySQL dialect.
     const IS_MYSQL: bool;
 
     async fn query(&mut self, statement: &str) -> Result<Answer, Failure>;
@@ -82,7 +82,7 @@ pub(super) async fn must<S: Session>(session: &mut S, statement: &str) -> Result
     }
 }
 
-/// Makes the table, and the accounts of a bank.
+/// Creates the table, and the accounts for the bank workload.
 pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<()> {
     if let Some(table) = from_file::table(purpose) {
         if purpose.endpoints.are_given() {
@@ -108,7 +108,7 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
     Ok(())
 }
 
-/// Removes the keys of the run, and the table if it has no others. A replica leaves that to its primary.
+/// Removes the run's keys, and drops the table if it is then empty. A replica leaves this to its primary.
 pub(super) async fn clean_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<bool> {
     if let Some(table) = from_file::table(purpose) {
         let statements = from_file::hook(&table, CLEAN)?;
@@ -137,7 +137,7 @@ pub(super) async fn clean_up<S: Session>(session: &mut S, purpose: &Purpose) -> 
     Ok(true)
 }
 
-/// Performs an operation; a refused transaction is undone and has failed.
+/// Performs an operation. A refused transaction is rolled back and completes as `fail`.
 pub(super) async fn perform<S: Session>(session: &mut S, purpose: &Purpose, op: &Op) -> Result<Completion> {
     match statements(session, purpose, op).await {
         Ok(completion) => Ok(completion),
@@ -259,7 +259,7 @@ async fn transaction<S: Session>(
             Some("r") => {
                 let answer = session.query(&select::<S>(&key)).await?;
                 let text = answer.first().unwrap_or_default();
-                // Lists are kept as their elements with commas between them.
+                // Lists are stored as comma-separated elements.
                 let value = match purpose.op_set.as_str() {
                     "txn" => serde_json::from_str(&format!("[{text}]"))?,
                     _ if text.is_empty() => Value::Null,
@@ -279,7 +279,7 @@ async fn transaction<S: Session>(
     Ok(Completion::value(done))
 }
 
-/// Reads both balances and writes them back, as a program does that trusts its transactions.
+/// Reads both balances and writes them back, like an application that relies on transaction isolation.
 async fn transfer<S: Session>(
     session: &mut S,
     purpose: &Purpose,
@@ -312,7 +312,7 @@ fn account_key(purpose: &Purpose, account: i64) -> String {
     purpose.key(format_args!("bank/{account}"))
 }
 
-/// What an insert does where the key is there already.
+/// The update that an upsert applies if the key already exists.
 #[derive(Clone, Copy)]
 enum Change {
     Set,
@@ -343,7 +343,7 @@ async fn read<S: Session>(session: &mut S, key: &str) -> Result<Option<Value>, F
     Ok(session.query(&select::<S>(key)).await?.first().map(serde_json::from_str).transpose()?)
 }
 
-/// Keys that begin so: `0` follows `/`.
+/// A condition for the keys with a prefix that ends in `/`. The upper bound uses `0`, the character after `/`.
 fn below<S: Session>(prefix: &str) -> String {
     format!(
         "k >= {} AND k < {}",

@@ -27,13 +27,13 @@ const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
 /// Variables that every shell has.
 const USUAL: [&str; 3] = ["HOME", "PWD", "USER"];
 
-/// The option of a compose file whose stack is up already. Only `x-squall` is read then.
+/// The option that marks a compose stack as already running. Only `x-squall` is read in that case.
 pub const IN_PLACE: &str = "in-place";
 
 /// A compose file whose services are not translated yet.
 pub(super) struct ComposeFile {
     pub(super) folder: PathBuf,
-    /// The names of the services in the order of their nodes: that of the file, with the spared ones last.
+    /// The service names in node order: as in the file, but with the spared services last.
     pub(super) services: Vec<String>,
     /// The lists of `x-squall`.
     pub(super) clients: Vec<String>,
@@ -123,7 +123,7 @@ impl ComposeFile {
         self.services.iter().filter(move |name| self.clients.contains(name) || !is_optional(name))
     }
 
-    /// The target for a stack that is up already. Warnings about services do not apply to it.
+    /// The target for a stack that is already running. Warnings about services do not apply to it.
     pub(super) fn client_only(self) -> Result<(Spec, Vec<String>)> {
         let spec = client_spec(self.own, self.driver.as_deref())?;
         spec.check_tables()?;
@@ -239,7 +239,8 @@ fn check_dependencies(processes: &[Process]) -> Result<()> {
     Ok(())
 }
 
-/// The tables of `x-squall`, on top of what the built-in target of the driver says about clients and leaders.
+/// Builds a spec from the tables of `x-squall`, with defaults for clients and leaders from the driver's built-in
+/// target.
 fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec> {
     if let Some(key) = own.keys().find(|key| !TABLES.contains(&key.as_str())) {
         bail!(Unknown::new("key of x-squall", key, TABLES.into_iter().chain(LISTS)));

@@ -32,7 +32,7 @@ pub(super) const COMPLETED: &str = "service_completed_successfully";
 pub(super) struct Translated {
     pub(super) process: Process,
     pub(super) replicas: usize,
-    /// The named volumes that it uses.
+    /// The named volumes that the service uses.
     pub(super) volumes: Vec<String>,
     /// The keys that squall cannot honour.
     pub(super) unsupported: Vec<String>,
@@ -140,7 +140,7 @@ pub(super) fn translate(
     Ok(Translated { process, replicas, volumes: named, unsupported })
 }
 
-/// A scalar as a text.
+/// Converts a scalar to a string.
 pub(super) fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
@@ -149,7 +149,7 @@ pub(super) fn text(value: &Value) -> Option<String> {
     }
 }
 
-/// A list, or one item.
+/// The items of a list. A single value counts as a list of one.
 pub(super) fn items(value: Value) -> Vec<Value> {
     match value {
         Value::Array(items) => items,
@@ -158,7 +158,7 @@ pub(super) fn items(value: Value) -> Vec<Value> {
     }
 }
 
-/// A mapping, or a list of `NAME` and `NAME=VALUE`.
+/// The entries of a mapping, or of a list of `NAME` and `NAME=VALUE`.
 pub(super) fn entries(value: Value) -> Vec<(String, Value)> {
     let entry = |text: String| match text.split_once('=') {
         Some((name, value)) => (name.to_owned(), value.into()),
@@ -170,7 +170,7 @@ pub(super) fn entries(value: Value) -> Vec<(String, Value)> {
     }
 }
 
-/// A command as a list, or as a line that is split like a shell's.
+/// Parses a command, given as a list or as a line that is split by shell rules.
 fn words(value: Value) -> Result<Option<Vec<String>>> {
     match value {
         Value::Null => Ok(None),
@@ -179,7 +179,7 @@ fn words(value: Value) -> Result<Option<Vec<String>>> {
     }
 }
 
-/// A volume in its short form.
+/// Converts a volume to its short syntax.
 fn volume(value: &Value) -> Result<String> {
     if let Some(short) = text(value) {
         return Ok(short);

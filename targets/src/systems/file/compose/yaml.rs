@@ -1,4 +1,4 @@
-//! Reads the YAML of a compose file, with its merge keys and variables, and files of variables.
+//! Parses the YAML of a compose file, including merge keys and variables, and reads env files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -106,7 +106,7 @@ impl Variables {
     fn convert(&mut self, yaml: &Yaml) -> Result<Value> {
         Ok(match yaml {
             Yaml::String(text) => self.fill(text)?.into(),
-            // As written: 3.10 is a version.
+            // Keep the text as written: 3.10 may be a version, and must not become 3.1.
             Yaml::Real(text) => text.clone().into(),
             Yaml::Integer(number) => (*number).into(),
             Yaml::Boolean(truth) => (*truth).into(),
