@@ -4,20 +4,20 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The machine cannot do what was asked, and what a person can do about it.
+/// An error that says that the machine cannot do what was asked, with a remedy for the user.
 ///
-/// It travels inside `anyhow::Error`, also from an agent on another machine: find it with `downcast_ref`. It means
-/// exit code 3.
+/// It is wrapped in `anyhow::Error`, even if it comes from an agent on another machine: find it with `downcast_ref`. It
+/// leads to exit code 3.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unavailable {
-    /// What is missing or forbidden.
+    /// A description of the missing or forbidden feature.
     pub what: String,
-    /// What to do about it.
+    /// How the user can fix the problem.
     pub remedy: String,
 }
 
 impl Unavailable {
-    /// What is missing, and what to do about it.
+    /// Creates the error from a description and a remedy.
     pub fn new(what: impl Into<String>, remedy: impl Into<String>) -> Unavailable {
         Unavailable { what: what.into(), remedy: remedy.into() }
     }

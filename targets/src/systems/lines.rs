@@ -4,11 +4,11 @@ use std::io;
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _};
 
-/// The longest line that is accepted. The read of a set of five million elements fits.
+/// The maximum length of a line. It is large enough for a read of a set with five million elements.
 const LINE_MAX: usize = 64 << 20;
 
-/// Reads a line and returns it with its end; an empty text at the end of the input. `partial` holds what was read so
-/// far, so a call that is cancelled loses nothing.
+/// Reads a line, including its newline. Returns an empty string at end of input. `partial` holds the bytes read so far,
+/// so a cancelled call loses nothing.
 pub(super) async fn next_line(
     input: &mut (impl AsyncBufRead + Unpin),
     partial: &mut Vec<u8>,

@@ -1,6 +1,6 @@
-//! How built-in clients log in, and whether they encrypt. A target file says it under `[client]` as `login = { … }`,
-//! and `-o` of every target with a built-in client overrides that. Passwords come from the environment or from files,
-//! so that no run, report or list of processes shows them.
+//! Credentials and TLS settings of built-in clients. A target file sets them under `[client]` as `login = { … }`, and
+//! `-o` options override them for every target with a built-in client. Passwords come from the environment or from
+//! files, so that they never appear in a run, a report or a process list.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use super::stream::Stream;
 use super::tls::Tls;
 use crate::interface::TargetOptions;
 
-/// The options: key and meaning.
+/// The key and the description of each login option.
 pub(crate) const OPTIONS: &[(&str, &str)] = &[
     ("user", "name to log in with"),
     ("password-env", "environment variable that holds the password"),
@@ -26,7 +26,7 @@ pub(crate) const OPTIONS: &[(&str, &str)] = &[
     ("key", "file with its key"),
 ];
 
-/// What a file or options say.
+/// The login settings as written in a target file.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub(super) struct LoginSpec {
@@ -40,7 +40,7 @@ pub(super) struct LoginSpec {
     key: Option<PathBuf>,
 }
 
-/// What clients need to know.
+/// The resolved login settings that clients use.
 #[derive(Clone, Default)]
 pub(super) struct Login {
     pub(super) user: Option<String>,
@@ -49,7 +49,7 @@ pub(super) struct Login {
     pub(super) tls: Option<Tls>,
 }
 
-/// Without the password.
+/// Omits the password.
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login")
@@ -60,10 +60,10 @@ impl fmt::Debug for Login {
 }
 
 impl LoginSpec {
-    /// The same, with its files where the target file lies, and with what options say instead.
+    /// Resolves the settings. Paths in the file are relative to `folder`, and `options` override the file.
     ///
     /// # Errors
-    /// A password that is not there, or an option that makes no sense.
+    /// If the password cannot be read, or an option is invalid.
     pub(super) fn login(&self, folder: &Path, options: &TargetOptions) -> Result<Login> {
         let text = |key: &str| options.last(key).map(str::to_owned);
         let file = |key: &str, own: &Option<PathBuf>| {
@@ -109,10 +109,10 @@ impl LoginSpec {
     }
 }
 
-/// Takes the options of a login out of those of a target that has a built-in client, but for names that it uses itself.
+/// Splits a target's options into login options and the rest. Names in `own` stay with the target.
 ///
 /// # Errors
-/// A password, which others could read there.
+/// If a password is given directly as an option, where other users could read it.
 pub(super) fn split(options: &TargetOptions, own: &[&str]) -> Result<(TargetOptions, TargetOptions)> {
     let is_own = |key: &str| own.contains(&key);
     ensure!(
@@ -123,17 +123,17 @@ pub(super) fn split(options: &TargetOptions, own: &[&str]) -> Result<(TargetOpti
 }
 
 impl Login {
-    /// Whether anything is said.
+    /// Whether a user, a password or TLS is configured.
     pub(super) fn is_given(&self) -> bool {
         self.user.is_some() || self.password.is_some() || self.tls.is_some()
     }
 
-    /// The user, or the one that a system has by default.
+    /// The configured user, or else the system's default user `usual`.
     pub(super) fn user_or<'a>(&'a self, usual: &'a str) -> &'a str {
         self.user.as_deref().unwrap_or(usual)
     }
 
-    /// Encrypts a connection to a server of this name, if so wanted.
+    /// Performs the TLS handshake with `host`, if TLS is configured.
     pub(super) async fn secure(&self, stream: TcpStream, host: &str) -> Result<Stream> {
         match &self.tls {
             Some(tls) => tls.encrypt(stream, host).await,
@@ -146,7 +146,7 @@ impl Login {
         self.password.as_deref().unwrap_or_default()
     }
 
-    /// The variables by which the systems' own programs take a password, for the questions of a target file.
+    /// The environment variables that pass the credentials to the systems' own tools, for the probes of a target file.
     pub(super) fn env(&self) -> Vec<(&'static str, String)> {
         let password = self.password.iter().flat_map(|password| {
             ["REDISCLI_AUTH", "PGPASSWORD", "MYSQL_PWD"].map(|name| (name, password.clone()))

@@ -1,9 +1,9 @@
-//! What was probably meant by a name that a file must not have.
+//! Suggests the closest valid name for an unknown key in a file.
 
 use anyhow::anyhow;
 use squall_history::Unknown;
 
-/// The error of a parser, with the name that is nearest to an unknown one: it lists the known ones alone.
+/// Adds the closest valid name to a parser error about an unknown name. The parser itself only lists the valid names.
 pub(super) fn with_nearest(error: &toml::de::Error) -> anyhow::Error {
     let text = error.to_string();
     let text = text.trim_end();

@@ -15,7 +15,7 @@ pub mod running;
 mod stream;
 mod tls;
 
-/// An address as it stands before a port.
+/// Formats an IP address for use in `host:port`, with brackets for IPv6.
 fn host(ip: IpAddr) -> String {
     match ip {
         IpAddr::V4(ip) => ip.to_string(),

@@ -22,7 +22,7 @@ use crate::systems::tls::Tls;
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 
-/// How long a server may be silent.
+/// The timeout for a response, and for each chunk of its body.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 const REDIRECTS_MAX: usize = 5;
@@ -30,19 +30,19 @@ const REDIRECTS_MAX: usize = 5;
 /// An image in a registry.
 #[derive(Debug, PartialEq)]
 struct Reference {
-    /// With its port, if it has one.
+    /// The registry's host, with its port if one is given.
     host: String,
     repository: String,
     /// A tag or a digest.
     version: String,
 }
 
-/// The way to download the image, if its name begins with the host of a registry.
+/// A download function for the image, if its name begins with the host of a registry.
 pub(super) fn download_of(name: &str) -> Option<Download> {
     let reference = Reference::parse(name)?;
     Some(Box::new(move |kind, digest, file| {
         let version = digest.unwrap_or(&reference.version);
-        // Its threads have ended when it is dropped, so that the caller can still enter namespaces.
+        // Dropping the runtime ends its threads, so the caller is single-threaded again and can enter namespaces.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(reference.download(kind, version, file))?;
         Ok(version.contains(':').then(|| version.to_owned()))
@@ -88,7 +88,7 @@ impl Reference {
         Ok(())
     }
 
-    /// The answer to a challenge: the stored login itself, or a token that was issued for it or for anybody.
+    /// The `Authorization` header for a challenge: the stored login, or a bearer token obtained with it or anonymously.
     async fn authorization(&self, challenge: &str) -> Result<Option<String>> {
         let login = self.stored_login();
         let Some(parameters) = challenge.strip_prefix("Bearer ") else { return Ok(login) };

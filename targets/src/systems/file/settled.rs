@@ -1,4 +1,4 @@
-//! Who leads, and when a cluster has settled.
+//! Finds the leaders of a file target's cluster, and checks whether the cluster has settled.
 
 use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;

@@ -1,5 +1,5 @@
-//! A program that serves all clients of a node at a time. Requests do not wait for each other, and answers may come in
-//! any order.
+//! A client program that serves all clients of a node concurrently. Requests do not wait for each other, and responses
+//! may arrive in any order.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 
 use super::program::{Answer, Program, Question};
 
-/// What a client that has gone says. Nobody waits for an answer.
+/// The request that is sent when a client closes. No response is expected.
 const CLOSE: &str = "close";
 
 /// The programs of a run, by node.
@@ -27,7 +27,7 @@ pub(super) struct SharedPrograms {
 }
 
 impl SharedPrograms {
-    /// A new client of the node's program, which is started if none runs.
+    /// Adds a client to the node's program, and starts the program if it is not running.
     pub(super) fn open(&self, node: &Node, start: impl FnOnce() -> Result<Program>) -> Result<Seat> {
         let mut programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
         let running = programs.get(&node.name).filter(|program| program.state().ended.is_none()).cloned();
@@ -47,7 +47,7 @@ pub(super) struct Seat {
 }
 
 impl Seat {
-    /// Asks, and waits for the answer.
+    /// Sends an operation and waits for the response.
     pub(super) async fn ask(&self, op: &Op) -> Result<Answer> {
         let answer = self.program.send(self.client, &op.f, &op.value)?;
         match answer.await {
@@ -72,9 +72,9 @@ struct SharedProgram {
 
 #[derive(Default)]
 struct State {
-    /// Who waits for an answer, by the question's id.
+    /// The callers that wait for a response, by request id.
     waiting: HashMap<u64, oneshot::Sender<Answer>>,
-    /// Why there will be no more answers.
+    /// The reason why the program stopped responding, once it has.
     ended: Option<String>,
 }
 
@@ -118,13 +118,13 @@ impl Drop for SharedProgram {
     }
 }
 
-/// Passes questions and answers on until the program ends, or answers with what is none.
+/// Forwards requests and responses until the program exits or prints an invalid response.
 async fn attend(mut program: Program, mut queue: UnboundedReceiver<String>, state: Arc<Mutex<State>>) {
     let state = || state.lock().unwrap_or_else(PoisonError::into_inner);
     let why = loop {
         tokio::select! {
             line = queue.recv() => match line {
-                // What it says before it ends is worth more than a broken pipe.
+                // Ignore a broken pipe: the program's last output makes a better error message.
                 Some(line) => drop(program.input.write_all(line.as_bytes()).await),
                 None => return,
             },

@@ -1,4 +1,4 @@
-//! Target files that are built in: `squall explain NAME` prints one, to begin a file of one's own with.
+//! The built-in target files. `squall explain NAME` prints one, as a starting point for a custom file.
 
 use std::path::PathBuf;
 
@@ -36,8 +36,8 @@ pub fn shipped(name: &str) -> Option<&'static str> {
     FILES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
 }
 
-/// The file that describes the target of this name, if one does: a file of the user's wins over one of the same name
-/// that is built in.
+/// The path of the user's file for the target of this name, if there is one. A file `NAME.toml` takes precedence over
+/// the built-in target of the same name.
 pub fn file_of(name: &str) -> Option<PathBuf> {
     let own = shipped(name).map(|_| PathBuf::from(format!("{name}.toml"))).filter(|own| own.is_file());
     let file = own.unwrap_or_else(|| PathBuf::from(name));
@@ -45,8 +45,8 @@ pub fn file_of(name: &str) -> Option<PathBuf> {
     is_file.then_some(file)
 }
 
-/// The tables of the driver's built-in target that hold however the servers are started: the client with its options,
-/// and the question for the leader unless it needs a program.
+/// The tables of the driver's built-in target that apply regardless of how the servers are started: the client, its
+/// options, the crash rules, and the leader probe unless that runs a program.
 pub(super) fn defaults_of_driver(driver: &str) -> Map<String, Value> {
     // In reverse, so that mysql comes before galera.
     let mut files = FILES.iter().rev().filter_map(|(_, text)| toml::from_str::<Map<_, _>>(text).ok());
@@ -72,7 +72,7 @@ pub fn missing(name: &str) -> Vec<(String, String)> {
     needs.filter(|(program, _)| !programs::is_here(&path, program)).collect()
 }
 
-/// The target that it describes, with these options.
+/// Builds the target from the built-in file of this name, with these options.
 pub(crate) fn make(name: &str, options: &TargetOptions) -> Result<Box<dyn Target>> {
     let text = shipped(name).with_context(|| format!("no target file {name} is built in"))?;
     // Built-in clients need no folder.

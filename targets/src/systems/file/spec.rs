@@ -1,4 +1,4 @@
-//! What stands in a target file.
+//! The schema of a target file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,11 +23,11 @@ use crate::systems::{drivers, running};
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Spec {
-    /// How many nodes it takes; without it, any number.
+    /// The required number of nodes. By default any number works.
     #[serde(default)]
     pub(super) nodes: Option<usize>,
-    /// What `-o KEY=VALUE` can set: for each `{key}` the values that it may have, or one that stands for any text. The
-    /// first is the default.
+    /// The options that `-o KEY=VALUE` can set, each used as `{key}`. An option is a list of allowed values, of which
+    /// the first is the default, or a single default string if any value is allowed.
     #[serde(default)]
     pub(super) options: BTreeMap<String, Choice>,
     /// Programs that a node needs, and how to get each.
@@ -36,43 +36,43 @@ pub(super) struct Spec {
     /// A command that prints the server's version, run on a node.
     #[serde(default)]
     pub(super) version: Vec<String>,
-    /// Files in `{data}`, made once.
+    /// Files that are created once in `{data}`.
     #[serde(default)]
     pub(super) files: BTreeMap<String, FileText>,
-    /// What runs on each node; started in this order.
+    /// The processes of each node, in start order.
     #[serde(default)]
     pub(super) process: Vec<Process>,
     /// The services of a compose file that run once, at the start.
     #[serde(skip)]
     pub(super) one_shots: Vec<Process>,
-    /// The numbers of the nodes on which no fault acts. They are the highest.
+    /// The numbers of the nodes on which no fault acts. They must be the highest node numbers.
     #[serde(default)]
     pub(super) spared_nodes: Vec<usize>,
-    /// The cluster, if it runs already: then there are no processes to start.
+    /// Describes a cluster that is already running. Such a target has no processes to start.
     #[serde(default)]
     pub(super) running: Option<running::Spec>,
-    /// How `{cluster}` is made, and what makes the nodes a cluster.
+    /// How `{cluster}` is expanded, and the command that forms the cluster.
     #[serde(default)]
     pub(super) cluster: Listing,
-    /// Whether a node answers clients. Without it, it does as soon as its processes run.
+    /// The readiness probe. Without it, a node is ready as soon as its processes run.
     #[serde(default)]
     pub(super) ready: Option<Question>,
-    /// How long nodes may take to become ready, where `[ready]` says nothing else.
+    /// The readiness time limit from a `[ready]` table that has only `within`.
     #[serde(skip)]
     pub(super) ready_within: Option<Duration>,
     /// Steps that run once on the first node, after all nodes are ready.
     #[serde(default)]
     pub(super) setup: Vec<Question>,
-    /// Whether a node believes that it leads.
+    /// The probe for whether a node reports itself as leader.
     #[serde(default)]
     pub(super) primaries: Option<Question>,
-    /// When the cluster has settled after faults.
+    /// The conditions under which the cluster has settled after faults.
     #[serde(default)]
     pub(super) settled: Option<Settled>,
-    /// Log lines that are crashes, and exits that are none.
+    /// Additional log lines that count as crashes, and exits that do not.
     #[serde(default)]
     pub(super) crashes: CrashRules,
-    /// What carries out operations.
+    /// The client that performs operations.
     #[serde(default)]
     pub(super) client: Option<ClientSpec>,
     /// Commands that an operator runs on the live system, by name.
@@ -101,8 +101,8 @@ impl Choice {
     }
 }
 
-/// The text of a file, or under `first` or `others` the texts of files of which the first node, or all others, have
-/// more.
+/// The content of a file. Under the keys `first` and `others` it is instead a table of text to append to files on the
+/// first node, or on all other nodes.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
 pub(super) enum FileText {
@@ -114,21 +114,22 @@ pub(super) enum FileText {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Process {
-    /// Names it, and its log.
+    /// The name of the process and of its log.
     pub(super) name: String,
     /// Program and arguments. With an image, they replace its entry point and its command.
     #[serde(default)]
     pub(super) argv: Vec<String>,
-    /// The numbers of the nodes on which it runs, from 1. Empty means all.
+    /// The numbers of the nodes on which the process runs, counting from 1. Empty means all.
     #[serde(default)]
     pub(super) on: Vec<usize>,
-    /// The image that is its root.
+    /// The container image in which the process runs.
     #[serde(default)]
     pub(super) image: Option<String>,
     /// The arguments of the image's entry point.
     #[serde(default)]
     pub(super) command: Vec<String>,
-    /// Folders of the image that are in the data directory, and files of this machine: `[SOURCE:]TARGET[:ro]`.
+    /// Volumes as `[SOURCE:]TARGET[:ro]`: image folders that are stored in the data directory, or files of this
+    /// machine.
     #[serde(default)]
     pub(super) volumes: Vec<String>,
     /// The settings that only a compose file has.
@@ -137,25 +138,25 @@ pub(super) struct Process {
     /// Environment variables.
     #[serde(default)]
     pub(super) env: BTreeMap<String, String>,
-    /// The user as whom it sees itself.
+    /// The user that the process appears to run as.
     #[serde(default)]
     pub(super) user: Option<String>,
-    /// The folder in which its program is looked for first.
+    /// The folder that is searched first for the program.
     #[serde(default)]
     pub(super) path: String,
-    /// What sets up the data, run once before its first start.
+    /// A command that initializes the data. It runs once, before the first start.
     #[serde(default)]
     pub(super) init: Vec<String>,
-    /// Arguments that the first node has at its first start.
+    /// Extra arguments for the first start on the first node.
     #[serde(default)]
     pub(super) bootstrap: Vec<String>,
-    /// Arguments that all nodes but the first have at every start.
+    /// Extra arguments for every start on all nodes except the first.
     #[serde(default)]
     pub(super) others: Vec<String>,
-    /// What must hold before its first start on a node.
+    /// A probe that must succeed before the first start on a node.
     #[serde(default)]
     pub(super) after: Option<Question>,
-    /// Whether faults leave it alone.
+    /// Whether faults skip the process.
     #[serde(default)]
     pub(super) spared: bool,
 }
@@ -167,9 +168,9 @@ pub(super) struct Service {
     pub(super) command: Option<Vec<String>>,
     pub(super) working_dir: Option<String>,
     pub(super) hostname: Option<String>,
-    /// The host names by which others reach it.
+    /// The host names by which other services reach this one.
     pub(super) names: Vec<String>,
-    /// The services that start before it, and whether each must be healthy.
+    /// The services that start before this one, and whether each must be healthy.
     pub(super) depends_on: Vec<(String, bool)>,
     /// The dependencies that may be missing.
     pub(super) optional: Vec<String>,
@@ -194,44 +195,44 @@ impl Process {
         Ok(())
     }
 
-    /// Whether a node has something to do before it can be started.
+    /// Whether the agent must prepare the process before starting it.
     pub(super) fn needs_preparation(&self) -> bool {
         self.user.is_some() || self.spared || !self.path.is_empty() || !self.init.is_empty()
     }
 }
 
-/// When a cluster has settled: all of this must hold.
+/// The conditions for a settled cluster. All of them must hold.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Settled {
-    /// So many nodes believe that they lead.
+    /// The number of nodes that must report themselves as leader.
     #[serde(default)]
     pub(super) primaries: Option<usize>,
-    /// Every node answers yes.
+    /// A probe that must succeed on every node.
     #[serde(default)]
     pub(super) each: Option<Question>,
-    /// A command that prints the same for every node.
+    /// A command that must print the same output for every node.
     #[serde(default)]
     pub(super) same: Vec<String>,
 }
 
-/// A client that is built in, or one in a language of its own.
+/// The `[client]` table: a built-in client, or an external program in any language.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct ClientSpec {
-    /// The name of one that is built in.
+    /// The name of the built-in client.
     #[serde(default)]
     pub(super) driver: Option<String>,
-    /// The op sets that it knows: see `squall_workloads::Workload`. A driver says so itself.
+    /// The op sets that an external client supports: see `squall_workloads::Workload`. A driver declares its own.
     #[serde(default)]
     pub(super) op_sets: Vec<String>,
     /// Program and arguments, started in the folder of the file.
     #[serde(default)]
     pub(super) argv: Vec<String>,
-    /// The port that stands for the clients' in questions: `--running` replaces it.
+    /// The client port as it appears in probes. `--running` replaces it with each node's real port.
     #[serde(default)]
     pub(super) port: Option<u16>,
-    /// How the one that is built in logs in.
+    /// The login settings of the built-in client.
     #[serde(default)]
     pub(super) login: Option<LoginSpec>,
     /// The numbers of the nodes to which clients connect, from 1. Empty means all.
@@ -240,7 +241,7 @@ pub(super) struct ClientSpec {
     /// Whether one program serves all clients of a node.
     #[serde(default)]
     pub(super) shared: bool,
-    /// The model that the system promises.
+    /// The consistency model that the system promises.
     #[serde(default)]
     pub(super) promises: Option<Promise>,
     /// The requests of the driver `http`.
@@ -265,7 +266,7 @@ impl ClientSpec {
         }
     }
 
-    /// The op sets that it knows.
+    /// The op sets that the client supports.
     pub(super) fn known(&self) -> Result<Vec<&str>> {
         Ok(match &self.driver {
             Some(_) if !self.http.is_empty() || !self.sql.is_empty() => self.declared().op_sets(),
@@ -433,7 +434,7 @@ impl Spec {
         self.options.iter().map(choose).collect()
     }
 
-    /// The texts of the files on the first node, or on another.
+    /// The contents of the files for the first node, or for any other node.
     pub(super) fn files_of(&self, is_first: bool) -> BTreeMap<String, String> {
         let mut files = BTreeMap::new();
         for (name, text) in &self.files {

@@ -1,4 +1,4 @@
-//! Finds the containers of a compose project that is up already.
+//! Finds the containers of a compose project that is already running.
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::Path;
@@ -15,10 +15,10 @@ use crate::systems::running::{LEAVE_OUT, Roles, Spec};
 /// How long a container on this machine may take to accept a connection.
 const ACCEPTS: Duration = Duration::from_secs(1);
 
-/// The containers of a project, as a cluster that runs already.
+/// The containers of a project, as an already running cluster.
 #[non_exhaustive]
 pub struct Stack {
-    /// The same as a table `[running]`.
+    /// The equivalent `[running]` table.
     pub spec: Spec,
     /// The addresses of each container.
     pub ips: Vec<Vec<IpAddr>>,
@@ -27,13 +27,13 @@ pub struct Stack {
 }
 
 impl Stack {
-    /// The stack of `project`, or without one that of the compose file `target`.
+    /// Finds the stack of `project`, or if that is `None`, the stack of the compose file `target`.
     ///
-    /// With a compose file, each running container of its services is a node. With another target, each container of
-    /// the project that accepts connections at the clients' port is.
+    /// With a compose file, each running container of its services is a node. With any other target, the nodes are the
+    /// project's containers that accept connections on the client port.
     ///
     /// # Errors
-    /// No such containers run, or the target does not say at which port they answer.
+    /// If no such containers are running, or the target does not specify its client port.
     pub fn find(project: Option<&str>, target: &str, options: &TargetOptions) -> Result<Stack> {
         let file =
             is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), None)).transpose()?;
@@ -49,7 +49,7 @@ impl Stack {
             let position = |replica: &Replica| file.services.iter().position(|name| *name == replica.service);
             let serves =
                 |replica: &Replica| file.clients.is_empty() || file.clients.contains(&replica.service);
-            // squall has nothing to do with a spared container that gets no clients.
+            // A spared container that gets no clients plays no part in the run.
             replicas
                 .retain(|it| position(it).is_some() && (serves(it) || !file.spared.contains(&it.service)));
             replicas.sort_by_key(position);

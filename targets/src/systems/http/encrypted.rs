@@ -1,4 +1,4 @@
-//! HTTP over connections that are encrypted as those of other clients are.
+//! HTTPS connections that use the same TLS setup as the other built-in clients.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,10 +12,10 @@ use reqwest::{Body, Request, Response};
 use crate::systems::stream::connect;
 use crate::systems::tls::Tls;
 
-/// A connection, and the address that it leads to.
+/// A connection and its server's address.
 type Connection = (SocketAddr, SendRequest<Body>);
 
-/// Connections that wait for the next call. Clones share them.
+/// A pool of idle connections. Clones share the pool.
 #[derive(Clone)]
 pub(super) struct Encrypted {
     tls: Tls,
@@ -27,10 +27,10 @@ impl Encrypted {
         Encrypted { tls, idle: Arc::default() }
     }
 
-    /// A connection to a server that has this host in its certificate.
+    /// Returns a pooled or new connection. The server's certificate must be valid for `host`.
     ///
     /// # Errors
-    /// None could be made.
+    /// If no connection could be made.
     pub(super) async fn connection(&self, address: SocketAddr, host: &str) -> Result<SendRequest<Body>> {
         loop {
             let idle = {
@@ -49,10 +49,10 @@ impl Encrypted {
         Ok(sender)
     }
 
-    /// Sends a request over a connection, and keeps that for the next one.
+    /// Sends a request over a connection, and returns the connection to the pool.
     ///
     /// # Errors
-    /// There was no answer, and the server may have seen the request.
+    /// If there was no response. The server may still have received the request.
     pub(super) async fn send(
         &self,
         request: Request,

@@ -1,4 +1,4 @@
-//! One HTTP call, and what is known when it fails.
+//! HTTP calls, and the classification of their failures as definite or indeterminate.
 
 mod encrypted;
 
@@ -20,30 +20,30 @@ use self::encrypted::Encrypted;
 use super::endpoints::Endpoints;
 use super::tls::Tls;
 
-/// Within it, a node that is up answers a SYN even after a loss.
+/// Long enough for a live node to answer even if the first SYN is lost.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// An HTTP client for one port of every node, with connections that are used again. Cheap to clone.
+/// An HTTP client with connection reuse, for the same port on every node. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Http {
     client: reqwest::Client,
     port: u16,
     endpoints: Endpoints,
     timeout: Duration,
-    /// What encrypts calls, if they are to be encrypted.
+    /// The TLS connection pool, if calls use TLS.
     encrypted: Option<Encrypted>,
-    /// Headers that go along with each call.
+    /// Headers that are sent with every call.
     headers: BTreeMap<&'static str, String>,
 }
 
-/// Why a call brought no result.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Failure {
-    /// Whether the operation surely had no effect and never will have.
+    /// Whether the operation definitely had no effect and never will.
     pub(super) definite: bool,
     /// The HTTP status, if there was an answer.
     pub(super) status: Option<u16>,
-    /// What went wrong: the server's own word for it, if there is one.
+    /// The error message, in the server's own words if it sent any.
     pub(super) error: String,
 }
 
@@ -71,29 +71,29 @@ impl Http {
         Ok(Http { client, port, endpoints, timeout, encrypted, headers })
     }
 
-    /// The same, for nodes that answer elsewhere.
+    /// Sets the nodes' client addresses.
     pub(super) fn at(self, endpoints: Endpoints) -> Http {
         Http { endpoints, ..self }
     }
 
-    /// The same, encrypted.
+    /// Enables TLS if `tls` is given.
     pub(super) fn over(self, tls: Option<Tls>) -> Http {
         Http { encrypted: tls.map(Encrypted::new), ..self }
     }
 
-    /// The same, for a client that has seen this.
+    /// A copy that sends this causal token, which identifies the state that the client has already seen.
     pub(super) fn after(&self, token: &Value) -> Http {
         self.with("Causal-Token", token.to_string())
     }
 
-    /// The same, with this header.
+    /// A copy that also sends this header.
     pub(super) fn with(&self, header: &'static str, value: String) -> Http {
         let mut http = self.clone();
         http.headers.insert(header, value);
         http
     }
 
-    /// The address of a path on a node; its segments may be any text.
+    /// The URL of a path on a node. The segments are escaped, so they may contain any text.
     fn url(&self, node: &Node, path: &[&str]) -> Url {
         let address = self.endpoints.of(node, self.port);
         let mut url: Url = format!("http://{address}").parse().expect("a host and a port");
@@ -113,7 +113,7 @@ impl Http {
         read(self.send(method, node, path, body, idempotency_key).await?).await
     }
 
-    /// The same, but returns the response before its body is read.
+    /// Like `call`, but returns the response before its body is read.
     pub(super) async fn send(
         &self,
         method: Method,
@@ -187,7 +187,7 @@ impl Http {
     }
 }
 
-/// A connection that was never made carried nothing. All else may have reached the server.
+/// Classifies a transport error. Only a failure to connect is definite; otherwise the server may have got the request.
 fn not_sent_or_unknown(error: &reqwest::Error) -> Failure {
     let text = match (error.is_connect(), error.is_timeout()) {
         (true, true) => "connect timeout".to_owned(),
@@ -211,7 +211,7 @@ struct Refusal {
     error: Option<String>,
     /// etcd 3.6 and later send only this; earlier versions send the same text under both names.
     message: Option<String>,
-    /// The reference KV says whether that is certain; of others nobody knows.
+    /// Whether the failure is definite. Only the reference KV sends this; other servers' errors are indeterminate.
     #[serde(default)]
     definite: bool,
 }

@@ -1,5 +1,5 @@
-//! What the controller does for each node while a run lasts: it tells a program that starts who it is, and answers for
-//! the services. The controller is never part of a cut, so nodes always reach them, as in Maelstrom.
+//! The controller's task for each node during a run: it sends `init` to each program that starts, and serves
+//! Maelstrom's services. The controller is never partitioned, so nodes can always reach the services, as in Maelstrom.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,10 +17,10 @@ use super::loss::Loss;
 use super::message::{CONTROLLER, Message, PORT, RELAY, node_id};
 use super::services::Services;
 
-/// How long to wait before the next try to reach a node.
+/// The delay between attempts to reach a node.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// How long a relay may take for an answer of its own.
+/// The timeout for connecting to a relay, and for a response from the relay itself.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// A connection to the relay of a node.
@@ -44,7 +44,7 @@ impl Line {
         serde_json::from_str(&line).with_context(|| format!("no message came: {line}"))
     }
 
-    /// Asks the relay itself. The answer is whether its program takes requests.
+    /// Sends a request to the relay itself, and returns whether its program accepts requests.
     async fn ask_relay(&mut self, body: Value) -> Result<bool> {
         Ok(self.relay_state(body).await?["open"] == true)
     }
@@ -57,7 +57,7 @@ impl Line {
     }
 }
 
-/// What all nodes of a run share.
+/// The state that all nodes of a run share.
 pub(super) struct Network {
     services: Mutex<Services>,
     state: Mutex<State>,
@@ -68,9 +68,9 @@ struct State {
     nodes: Vec<Node>,
     loss: Loss,
     latency: Latency,
-    /// The neighbours of nodes, once a workload has told them.
+    /// Each node's neighbours, once a workload has set them.
     topology: Option<Value>,
-    /// Why a node takes no requests yet.
+    /// For each node, the reason why it does not accept requests yet.
     waiting: BTreeMap<String, String>,
 }
 
@@ -89,7 +89,7 @@ impl Network {
         (state.loss.seed, state.latency.seed) = (seed, seed);
     }
 
-    /// Nothing panics while it holds the lock.
+    /// No code panics while holding the lock, so poisoning is ignored.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -102,15 +102,15 @@ impl Network {
         self.state().nodes.clone()
     }
 
-    /// Nodes that start from now on are told their neighbours.
+    /// Sets the topology that is sent to every node that starts from now on.
     pub(super) fn set_topology(&self, topology: Value) {
         self.state().topology = Some(topology);
     }
 
-    /// Whether the program of a node takes requests.
+    /// Checks that a node's program accepts requests.
     ///
     /// # Errors
-    /// It does not, and why.
+    /// If it does not. The error gives the reason.
     pub(super) async fn ready(&self, node: &Node) -> Result<()> {
         if Line::to(node).await?.ask_relay(json!({ "type": "state" })).await? {
             return Ok(());
@@ -124,7 +124,7 @@ impl Network {
     /// The number of messages so far that were neither from nor to a client.
     ///
     /// # Errors
-    /// A relay does not answer, so that the sum would be too low.
+    /// If a relay does not answer, because the sum would then be too low.
     pub(super) async fn messages_between_servers(&self) -> Result<u64> {
         let mut sum = 0;
         for node in self.nodes() {
@@ -134,7 +134,7 @@ impl Network {
         Ok(sum)
     }
 
-    /// Attends to a node for as long as the run lasts, through all its restarts.
+    /// Serves a node for the whole run, reconnecting after each of its restarts.
     pub(super) async fn attend(&self, node: Node, mut line: Option<Line>) {
         loop {
             line = match line {
@@ -150,7 +150,7 @@ impl Network {
         }
     }
 
-    /// Begins with the program of a node, unless that was done, and answers for the services until the connection ends.
+    /// Initializes the node's program if necessary, then answers service requests until the connection closes.
     async fn serve(&self, node: &Node, mut line: Line) -> Result<()> {
         let name = node.name.as_str();
         let attend = {
@@ -179,7 +179,7 @@ impl Network {
         }
     }
 
-    /// What a program must know before it takes requests.
+    /// The requests that initialize a program: `init`, then `topology` if one is set.
     fn first_requests(&self, name: &str) -> Vec<(&'static str, Value)> {
         let state = self.state();
         let names: Vec<String> = state.nodes.iter().map(|node| node_id(&node.name)).collect();
@@ -188,7 +188,7 @@ impl Network {
         [("init", init)].into_iter().chain(topology).collect()
     }
 
-    /// Sends the next request, or opens the node to all if there is none.
+    /// Sends the next initialization request. If none is left, opens the node to all other traffic.
     async fn next_step(
         &self,
         name: &str,
@@ -213,7 +213,7 @@ impl Network {
     }
 }
 
-/// The request that tells a node the neighbours of all.
+/// The `topology` request, which gives a node every node's neighbours.
 pub(super) fn request_of(topology: &Value) -> Value {
     json!({ "type": "topology", "topology": topology })
 }

@@ -1,4 +1,4 @@
-//! The client: an operation as a request of Maelstrom's protocol, and the answer as a completion.
+//! The client, which turns operations into Maelstrom requests and their responses into completions.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,7 +28,7 @@ pub(super) const OP_SETS: &[&str] = &[
     "echo",
 ];
 
-/// Codes of errors after which the request surely had no effect, and never will.
+/// Error codes after which the request definitely had no effect and never will.
 const DEFINITE: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 const NO_KEY: u64 = 20;
 const MISMATCH: u64 = 22;
@@ -37,7 +37,7 @@ const MISMATCH: u64 = 22;
 pub(super) struct Clients {
     pub(super) op_set: String,
     pub(super) network: Arc<Network>,
-    /// The neighbours of each node, for the workload that tells them.
+    /// Each node's neighbours, for the broadcast workload.
     pub(super) topology: Value,
     pub(super) next: Arc<AtomicU64>,
     pub(super) commits: Commits,
@@ -59,10 +59,10 @@ pub(super) struct Connection {
     offsets: BTreeMap<String, u64>,
 }
 
-/// What a node answered.
+/// A node's response.
 enum Answer {
     Ok(Value),
-    /// Its code and all that it said.
+    /// The error code and the full response body.
     Error(u64, Value),
 }
 
@@ -85,7 +85,7 @@ impl Connection {
         }
     }
 
-    /// Asks for one thing, which the answer has under this name.
+    /// Sends a request and returns the field `name` of the response, or the completion for an error response.
     async fn get(&mut self, body: Value, name: &str) -> Result<Result<Value, Completion>> {
         let reads_key = body["type"] == "read" && body.get("key").is_some();
         Ok(match self.ask(body).await? {
@@ -108,7 +108,7 @@ impl Connection {
         })
     }
 
-    /// Asks for what follows, and says that it was taken.
+    /// Polls for new messages, and commits their offsets.
     async fn poll(&mut self, commits: &Commits) -> Result<Completion> {
         let request = json!({ "type": "poll", "offsets": self.offsets });
         let logs = match self.get(request, "msgs").await? {
@@ -133,8 +133,9 @@ impl Connection {
         Ok(Completion::value(json!([["poll", logs]])))
     }
 
-    /// Goes on with these logs: with each where this client was, or else at its beginning. Returns the offsets that the
-    /// node lists as committed, and those requested until then: the workload `kafka` compares them.
+    /// Assigns these logs to the client. Each continues at the client's previous offset, or else at its beginning.
+    /// Returns the offsets that the node lists as committed and the commits requested so far, which the workload
+    /// `kafka` compares.
     async fn assign(&mut self, keys: &Value, commits: &Commits) -> Result<Completion> {
         let keys: Vec<String> = keys.as_array().into_iter().flatten().map(name_of).collect();
         let request = json!({ "type": "list_committed_offsets", "keys": keys });
@@ -153,7 +154,7 @@ impl Connection {
     }
 }
 
-/// The name of a log, which is a text there.
+/// The name of a log, which must be a string in Maelstrom's protocol.
 fn name_of(key: &Value) -> String {
     key.as_str().map_or_else(|| key.to_string(), str::to_owned)
 }
@@ -167,7 +168,7 @@ fn refused(code: u64, error: &Value) -> Completion {
 }
 
 impl Clients {
-    /// The request for an operation, and where its answer has what it returns.
+    /// The request for an operation, and the response field that holds its result.
     fn request(&self, op: &Op) -> Result<(Value, Option<&'static str>)> {
         Ok(match (&*op.f, &op.value) {
             ("echo", text) => (json!({ "type": "echo", "echo": text }), Some("echo")),
@@ -202,7 +203,7 @@ impl Protocol for Clients {
         Ok(Connection { id, node: node_id(&node.name), line, asked: 0, offsets: BTreeMap::new() })
     }
 
-    /// Tells all nodes their neighbours, those that start later too.
+    /// For broadcast, sends the topology to all nodes, including those that restart later.
     async fn set_up(&self, _connection: &mut Connection) -> Result<()> {
         if self.op_set != "broadcast" {
             return Ok(());

@@ -29,7 +29,7 @@ impl LastLines {
             return;
         }
         match &mut self.cause {
-            // Rust prints the message of a panic on the line after its place.
+            // Rust prints the message of a panic on the line after its source location.
             Some(cause) if cause.contains(" panicked at ") && cause.ends_with(':') => {
                 *cause = format!("{cause} {}", line.trim_start().trim_end_matches(':'));
             }

@@ -20,7 +20,7 @@ enum Distribution {
     Exponential,
 }
 
-/// Draws the delays. That of the n-th message of a link depends only on the seed.
+/// Generates the delays. The delay of the n-th message on a link depends only on the seed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Latency {
     mean_ms: f64,

@@ -1,4 +1,4 @@
-//! Random loss of messages between nodes. Lost packets cannot do that: TCP sends them again.
+//! Random loss of messages between nodes. Packet loss cannot achieve this, because TCP retransmits.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

@@ -1,4 +1,4 @@
-//! Messages as Maelstrom's protocol has them: one JSON object a line.
+//! Messages of Maelstrom's protocol: one JSON object per line.
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ pub(super) const PORT: u16 = 7700;
 /// The controller, as nodes see it: the client that sends `init`.
 pub(super) const CONTROLLER: &str = "c0";
 
-/// The relay of a node, which answers what is not for the node's program.
+/// The address of a node's relay, for control messages that are not meant for the node's program.
 pub(super) const RELAY: &str = "squall";
 
 /// A message.
@@ -31,13 +31,13 @@ impl Message {
         format!("{}\n", serde_json::to_string(self).expect("JSON values can be written"))
     }
 
-    /// Its type, which all messages of requests and replies have.
+    /// The `type` field of the body, which every request and reply has.
     pub(super) fn kind(&self) -> &str {
         self.body["type"].as_str().unwrap_or_default()
     }
 }
 
-/// What a relay reads of a message: where it comes from and where it goes.
+/// The part of a message that a relay parses: its source and destination.
 #[derive(Debug, Deserialize)]
 pub(super) struct Envelope {
     pub(super) src: String,
@@ -59,12 +59,12 @@ pub(super) fn node_id(name: &str) -> String {
     number.map_or_else(|| name.to_owned(), |number| format!("n{number}"))
 }
 
-/// The name of the `number`-th client that talks to the node at this place.
+/// The name of the `number`-th client, which encodes the index `at` of the node that it connects to.
 pub(super) fn client_name(number: u64, at: usize, nodes: usize) -> String {
     format!("c{}", number * nodes as u64 + at as u64)
 }
 
-/// The node to which the client of that name talks: any node may answer it.
+/// The node that the named client is connected to. Any node may reply to the client, and the reply is routed there.
 pub(super) fn home<'a>(client: &str, nodes: &'a [String]) -> Option<&'a String> {
     let number: u64 = client.strip_prefix('c')?.parse().ok()?;
     nodes.get(number.checked_rem(nodes.len() as u64)? as usize)

@@ -37,7 +37,7 @@ use crate::interface::{Target, TargetOptions};
 /// The target's name, and that of the hidden sub-command which a node runs.
 pub const NAME: &str = "maelstrom";
 
-/// Its options.
+/// The key and the description of each option.
 pub const OPTIONS: &[(&str, &str)] = &[
     ("bin", "the program of a node; must be given"),
     ("arg", "an argument for it; may come several times"),
@@ -47,7 +47,7 @@ pub const OPTIONS: &[(&str, &str)] = &[
     ("topology", "neighbours that broadcast suggests: grid, line, total, tree2, tree3 or tree4"),
 ];
 
-/// The services that nodes can ask, by their names in the network.
+/// The network names of the services that nodes can call.
 const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
 /// How long the program of a node may take to answer `init`.
@@ -61,15 +61,15 @@ pub struct Maelstrom {
     topology: String,
     network: Arc<Network>,
     clients: Arc<AtomicU64>,
-    /// What attends to each node.
+    /// The controller's tasks, one per node.
     attending: Mutex<JoinSet<()>>,
 }
 
 impl Maelstrom {
-    /// With the options of [`OPTIONS`].
+    /// Builds the target from the options in [`OPTIONS`].
     ///
     /// # Errors
-    /// There is no program, no such topology, `loss` is no probability, or the latency is malformed.
+    /// If `bin` is missing, the topology is unknown, `loss` is not a probability, or the latency is malformed.
     pub fn new(options: &TargetOptions) -> Result<Maelstrom> {
         let Some(bin) = options.last("bin") else {
             bail!("maelstrom needs the program of a node: -o bin=./node");
@@ -81,7 +81,7 @@ impl Maelstrom {
         if !topology::NAMES.contains(&topology) {
             bail!(squall_history::Unknown::new("topology", topology, topology::NAMES));
         }
-        // Nodes start elsewhere. What is not here may be on machines reached through ssh.
+        // Nodes start in another folder, so use an absolute path. A path that is missing here may exist on ssh nodes.
         let bin =
             std::fs::canonicalize(bin).map_or_else(|_| bin.to_owned(), |path| path.display().to_string());
         let loss = Loss::parse(options.last("loss").unwrap_or("0"))?;
@@ -95,7 +95,7 @@ impl Maelstrom {
         })
     }
 
-    /// The first connection to the relay of a node; nothing if it has ended.
+    /// Makes the first connection to a node's relay. `None` if the node's processes have exited.
     async fn reach(&self, node: &NodeHandle) -> Result<Option<Line>> {
         let deadline = Instant::now() + READY_MAX;
         loop {
@@ -140,12 +140,12 @@ impl Target for Maelstrom {
         node.spawn(Spawn::new(NAME, argv)).await.map(drop)
     }
 
-    /// No program is told to begin before all can be reached: what it sends at once would be lost.
+    /// No program gets `init` until all nodes are reachable, because its first messages would otherwise be lost.
     async fn unite(&self, cluster: &Cluster) -> Result<()> {
         self.network.set_nodes(cluster.nodes.iter().map(|handle| handle.node.clone()).collect());
         let mut reached: Vec<(Node, Line)> = Vec::new();
         for node in &cluster.nodes {
-            // That it has ended is told with its log, by who asks whether it is ready.
+            // The readiness check reports an exited node later, together with its log.
             let Some(line) = self.reach(node).await? else { return Ok(()) };
             reached.push((node.node.clone(), line));
         }

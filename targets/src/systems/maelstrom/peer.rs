@@ -1,4 +1,4 @@
-//! The way to another node. Messages wait for nobody: as in Maelstrom, the network may lose them.
+//! The connection to another node. Delivery is best-effort: as in Maelstrom, the network may lose messages.
 
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd as _;
@@ -11,8 +11,8 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
-/// How long the other node may be silent, at the start of a connection or within one. What was sent meanwhile is lost:
-/// in a partition TCP would deliver it when that has healed.
+/// The timeout for connecting to the other node and for unacknowledged data. Messages sent in that time are dropped;
+/// otherwise TCP would deliver them after a partition has healed.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Sends lines to the relay of another node, over a connection that is made when it is needed.
@@ -28,7 +28,7 @@ pub(super) async fn send_all(to: SocketAddr, mut lines: UnboundedReceiver<String
         connection = connect(to).await;
         match &mut connection {
             Some(stream) => drop(stream.write_all(line.as_bytes()).await),
-            // What came during the attempt gets one of its own.
+            // Drop the messages that were queued before this attempt. Later ones get a new attempt.
             None => (0..waiting).for_each(|_| drop(lines.try_recv())),
         }
     }
@@ -41,8 +41,8 @@ async fn connect(to: SocketAddr) -> Option<TcpStream> {
     Some(stream)
 }
 
-/// Whether the other side has not ended the connection: a line would go to a process that is gone, and no error would
-/// tell. It never sends anything.
+/// Whether the peer still has the connection open. Otherwise a write could go to a dead process without an error. The
+/// peer never sends data, so a readable socket means that it has closed.
 fn is_open(stream: &TcpStream) -> bool {
     let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
     recv(stream.as_raw_fd(), &mut [0], flags) == Err(Errno::EAGAIN)

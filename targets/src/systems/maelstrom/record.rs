@@ -2,7 +2,7 @@
 //!
 //! A line of `messages.tsv` holds the event, the number of the message, its source, its destination and its JSON.
 //! Between two relays a message carries its number after a tab, so that the report can pair sending and receipt.
-//! That file is trimmed when it grows large, so the messages between servers are counted in a file of their own.
+//! That file is trimmed when it grows large, so the messages between servers are counted in a separate file.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -22,7 +22,7 @@ const CHECK_EVERY: usize = 1 << 20;
 const COUNT: &str = "message-count";
 
 pub(super) struct Record {
-    /// `None` if no agent has started the relay.
+    /// `None` if the relay was not started by an agent.
     file: Option<File>,
     pending: String,
     unchecked: usize,
@@ -83,7 +83,7 @@ impl Record {
         self.pending.push('\n');
     }
 
-    /// Writes what was recorded. A failure is ignored: it costs the diagram, and the count after a restart.
+    /// Writes the pending records. Errors are ignored: they only affect the diagram, and the count after a restart.
     pub(super) fn flush(&mut self) {
         if let Some(file) = self.count_file.as_ref().filter(|_| self.stored != self.between_servers) {
             self.stored = self.between_servers;
@@ -102,10 +102,10 @@ impl Record {
     }
 }
 
-/// Takes a line from the network apart into the message and its number, which may be empty.
+/// Splits a line from the network into the message and its number, which may be empty.
 pub(super) fn split_number(line: &str) -> (&str, &str) {
     let line = line.trim_end();
-    // A message ends with a brace.
+    // A line that ends with a brace is a message without a number.
     line.rsplit_once('\t').filter(|_| !line.ends_with('}')).unwrap_or((line, ""))
 }
 

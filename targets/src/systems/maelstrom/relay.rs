@@ -1,7 +1,7 @@
-//! What runs on each node: it starts the node's program and carries messages between its standard input and output and
-//! the network of the cluster. So every fault of squall's acts on real packets and processes.
+//! The relay, which runs on each node. It starts the node's program and carries messages between the program's standard
+//! input and output and the cluster's network, so that every fault acts on real packets and processes.
 //!
-//! One loop knows everything. All else are tasks that read and send it what they read, or write what it sends them.
+//! One event loop owns all state. The other tasks only read input and send it to the loop, or write the loop's output.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -36,17 +36,17 @@ const EVENTS_PER_WRITE: u64 = 64;
 /// A node of a cluster that speaks Maelstrom's protocol.
 #[derive(Clone, Debug)]
 pub struct MaelstromNode {
-    /// Its name.
+    /// The node's id.
     pub id: String,
     /// The names and addresses of all nodes.
     pub cluster: Vec<(String, IpAddr)>,
-    /// Its program and arguments.
+    /// The node's program and its arguments.
     pub argv: Vec<String>,
 }
 
-/// What the loop is told.
+/// An event for the main loop.
 enum Event {
-    /// A connection was made; it takes lines.
+    /// A connection was accepted. The sender writes lines to it.
     Opened(usize, UnboundedSender<String>),
     /// A line came in over a connection.
     Heard(usize, String),
@@ -61,17 +61,17 @@ enum Event {
 
 /// A message that waits for its latency to pass.
 enum Delayed {
-    /// From the program, with its destination.
+    /// A message from the program, with its destination.
     Outgoing(String, String),
-    /// From a service, with the connection over which it came.
+    /// A message from a service, with the connection on which it arrived.
     Incoming(usize, Envelope, String),
 }
 
 impl MaelstromNode {
-    /// Runs it until its program ends, which is an error, whatever the reason: a node is there until it is killed.
+    /// Runs the node until its program exits. Every exit is an error, because a node must run until it is killed.
     ///
     /// # Errors
-    /// Always. The error says how the program ended, and its last lines.
+    /// Always. The error contains the program's exit status and its last lines of error output.
     pub fn run(self) -> Result<()> {
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(self.serve())
     }
@@ -129,10 +129,10 @@ impl MaelstromNode {
                     let signal = status.as_ref().ok().and_then(ExitStatus::signal);
                     let error = how_it_ended(status, last_lines).await;
                     if let Some(signal) = signal.and_then(|signal| Signal::try_from(signal).ok()) {
-                        // The agent sees only the relay, which so dies as its program did. Rust's own handler of
-                        // SIGSEGV takes the first one.
+                        // The agent sees only the relay, so the relay dies of the same signal as its program. The
+                        // signal is raised twice, because Rust's own SIGSEGV handler consumes the first.
                         eprintln!("error: {error}");
-                        // A dump of the relay would replace that of the program.
+                        // A core dump of the relay would overwrite the program's.
                         let _ = nix::sys::prctl::set_dumpable(false);
                         let _ = raise(signal).and_then(|()| raise(signal));
                     }
@@ -173,28 +173,28 @@ struct Relay {
     id: String,
     /// All nodes, in order.
     nodes: Vec<String>,
-    /// The ways to the other nodes.
+    /// The send queues to the other nodes.
     peers: BTreeMap<String, UnboundedSender<String>>,
     /// The program's standard input.
     input: UnboundedSender<String>,
-    /// What connections take, by their numbers.
+    /// The send queue of each connection, by connection number.
     connections: HashMap<usize, UnboundedSender<String>>,
     /// The connections of clients and services, by their names.
     routes: HashMap<String, usize>,
-    /// Whether the program has been told all that it must know first.
+    /// Whether the program has been initialized.
     open: bool,
-    /// What came for it before that.
+    /// Messages that arrived for the program before it was initialized.
     held: Vec<String>,
     loss: Loss,
     latency: Latency,
-    /// Messages by the time at which they are due, and then in the order in which they came.
+    /// Delayed messages, ordered by due time and then by arrival.
     delayed: BTreeMap<(Instant, u64), Delayed>,
     delayed_so_far: u64,
     record: Record,
 }
 
 impl Relay {
-    /// A line from the network.
+    /// Handles a line from the network.
     fn hear(&mut self, connection: usize, line: &str) {
         let (line, number) = split_number(line);
         let envelope: Envelope = match serde_json::from_str(line) {
@@ -238,11 +238,11 @@ impl Relay {
             self.record.received(&envelope.src, &envelope.dest, number, line);
         }
         let line = format!("{line}\n");
-        // Nodes may pass on what a client asked in its name.
+        // Other nodes may forward a request with the client as its source, so only our own clients get a route.
         if home(&envelope.src, &self.nodes) == Some(&self.id) {
             self.routes.insert(envelope.src.clone(), connection);
         }
-        // A program may need services to begin.
+        // A program may need the services during its initialization.
         let may_come = self.open || envelope.src == CONTROLLER || SERVICES.contains(&envelope.src.as_str());
         if envelope.dest == self.id && !may_come {
             self.held.push(line);
@@ -251,7 +251,7 @@ impl Relay {
         }
     }
 
-    /// What the controller asks the relay itself.
+    /// Answers a control request from the controller to the relay itself.
     fn answer(&mut self, connection: usize, line: &str) {
         let Ok(message) = serde_json::from_str::<Message>(line) else { return };
         match message.kind() {
@@ -275,10 +275,10 @@ impl Relay {
         }
     }
 
-    /// A line from the program.
+    /// Handles a line from the program.
     ///
     /// # Errors
-    /// It is no message, or goes to nobody.
+    /// If the line is not a message, or its destination is unknown.
     fn pass_on(&mut self, line: String) -> Result<()> {
         if line.trim().is_empty() {
             return Ok(());
@@ -316,7 +316,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Sends a line on its way, and returns whether there is anybody of that name. Who has gone since gets nothing.
+    /// Routes a line, and returns whether the destination is known. A line for a closed connection is dropped.
     fn forward(&self, dest: &str, line: String) -> bool {
         let to = if dest == self.id {
             Some(&self.input)
@@ -334,7 +334,7 @@ impl Relay {
     }
 }
 
-/// Writes lines, in order, until nobody has any more or the other side has gone.
+/// Spawns a task that writes lines in order, until all senders are dropped or a write fails.
 fn write_to(mut to: impl AsyncWrite + Send + Unpin + 'static) -> UnboundedSender<String> {
     let (lines, mut queue) = unbounded_channel::<String>();
     tokio::spawn(async move {
@@ -351,13 +351,13 @@ async fn accept(listener: TcpListener, events: UnboundedSender<Event>) {
     for number in 0.. {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(listen(number, stream, events.clone()))),
-            // Too many are open.
+            // Probably too many open files, so back off.
             Err(_) => tokio::time::sleep(GOODBYE).await,
         }
     }
 }
 
-/// Reads messages from a connection. One that was cut off is none.
+/// Reads messages from a connection. An incomplete last line is dropped.
 async fn listen(number: usize, stream: TcpStream, events: UnboundedSender<Event>) {
     let _ = stream.set_nodelay(true);
     let (input, output) = stream.into_split();
@@ -370,7 +370,7 @@ async fn listen(number: usize, stream: TcpStream, events: UnboundedSender<Event>
     let _ = events.send(Event::Closed(number));
 }
 
-/// Reads what the program writes until it has ended.
+/// Reads the program's output until it exits.
 async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: UnboundedSender<Event>) {
     let mut output = BufReader::new(output);
     loop {

@@ -1,5 +1,5 @@
-//! The services that Maelstrom offers to nodes: three stores and a source of timestamps. They run beside the clients,
-//! where no fault reaches them.
+//! The services that Maelstrom offers to nodes: three key-value stores and a timestamp oracle. They run in the
+//! controller, where no fault affects them.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -7,13 +7,13 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-/// Past states that `seq-kv` may answer from.
+/// The number of recent states from which `seq-kv` may answer.
 const PAST: u64 = 32;
 
-/// Independent replicas of `lww-kv`.
+/// The number of independent replicas of `lww-kv`.
 const REPLICAS: usize = 5;
 
-/// All of them, by the names in `SERVICES`.
+/// The state of all the services that `SERVICES` names.
 pub(super) struct Services {
     linearizable: HashMap<String, Value>,
     sequential: Sequential,
@@ -22,7 +22,7 @@ pub(super) struct Services {
     rng: SmallRng,
 }
 
-/// Requests that are answered with an error, as the protocol numbers them.
+/// Error codes of Maelstrom's protocol.
 const NOT_SUPPORTED: u64 = 10;
 const MALFORMED: u64 = 12;
 const NO_KEY: u64 = 20;
@@ -32,7 +32,7 @@ fn error(code: u64, text: impl Into<String>) -> Value {
     json!({ "type": "error", "code": code, "text": text.into() })
 }
 
-/// What a request to a store does to its key: the answer, and the new value if there is one.
+/// Applies a request to a key's current value. Returns the response, and the new value if there is one.
 fn apply(body: &Value, current: Option<&Value>) -> (Value, Option<Value>) {
     let no_key = || error(NO_KEY, "the key does not exist");
     match (body["type"].as_str().unwrap_or_default(), current) {
@@ -79,7 +79,7 @@ impl Services {
             }
             "seq-kv" => self.sequential.answer(node, key, body, &mut self.rng),
             _ => {
-                // Replicas meet at random, and another one answers.
+                // Merge one random replica into another, then answer from a random replica.
                 let [from, to, at] = [(); 3].map(|()| self.rng.random_range(0..REPLICAS));
                 let other = self.replicas[from].clone();
                 self.replicas[to].merge(other);
@@ -89,8 +89,8 @@ impl Services {
     }
 }
 
-/// A store in which all see one order of changes, some of them late. What would change nothing may be answered from a
-/// past state, but from none before what the node has seen.
+/// A sequentially consistent store: all nodes see the same order of changes, but possibly late. A request that changes
+/// nothing may be answered from a past state, but never from one older than the node has already seen.
 #[derive(Default)]
 struct Sequential {
     /// The values of each key, with the number of the change that wrote each.
@@ -116,7 +116,8 @@ impl Sequential {
         if let Some(value) = new {
             self.changes += 1;
             history.push_back((self.changes, value));
-            // The newest that is older than all past states is still the value in the first of them.
+            // Keep the newest change from before the window, because it is still the value in the oldest readable
+            // state.
             while history.get(1).is_some_and(|(change, _)| change + PAST <= self.changes) {
                 history.pop_front();
             }
@@ -126,7 +127,7 @@ impl Sequential {
     }
 }
 
-/// One of several stores that each answer alone, and of whose writes the last wins when they meet.
+/// A replica of `lww-kv`. Each replica answers independently, and the last write wins when replicas are merged.
 #[derive(Clone, Default)]
 struct Replica {
     number: usize,

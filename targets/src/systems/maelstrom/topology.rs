@@ -1,4 +1,4 @@
-//! Which nodes are neighbours, as the workload `broadcast` suggests to nodes.
+//! The topologies that the workload `broadcast` suggests to the nodes.
 
 use serde_json::{Value, json};
 

@@ -28,7 +28,7 @@ use crate::systems::http::Http;
 
 /// The target's name.
 pub const NAME: &str = "refkv";
-/// Its options.
+/// The key and the description of each option.
 pub const OPTIONS: &[(&str, &str)] = &[
     ("design", "the protocol to run (raft if not given)"),
     ("bug", "a bug to switch on; may come several times"),
@@ -43,21 +43,21 @@ const LEADER: &[&str] = &["leader"];
 const HEALTH: &[&str] = &["health"];
 const CLIENT_PORT: u16 = 8080;
 const PEER_PORT: u16 = 7080;
-/// Above the server's own 3 s, so that it is the server that says what it knows; below the 5 s after which a run gives
-/// an operation up, so that a read that brings nothing is known to have failed.
+/// Above the server's own 3 s timeout, so that the server can report what it knows about the outcome. Below the run's 5
+/// s operation timeout, so that the client can record a read without a response as `fail`.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
-/// For questions that a node answers at once or not at all.
+/// The timeout for status requests, which a node answers at once or not at all.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The server's default of `--election-timeout-ms`.
 const ELECTION_MS: u32 = 400;
-/// The time-outs of a hunt.
+/// The shorter time-outs that a hunt sets.
 const QUICK: [&str; 3] = ["--election-timeout-ms=150", "--heartbeat-ms=25", "--request-timeout-ms=1000"];
 
 /// The reference key-value store.
 pub struct RefKv {
     design: String,
-    /// Served by the design and known to the client.
+    /// The op sets that both the design and the client support.
     op_sets: Vec<&'static str>,
     bugs: Vec<String>,
     flags: Vec<String>,
@@ -65,15 +65,15 @@ pub struct RefKv {
     clients: Http,
     status: Http,
     endpoints: Endpoints,
-    /// The nodes whose removal was asked for.
+    /// The nodes whose removal has been requested.
     leavers: Mutex<BTreeSet<String>>,
 }
 
 impl RefKv {
-    /// With the options of [`OPTIONS`]. That design and bugs exist is for the server to say.
+    /// Builds the target from the options in [`OPTIONS`]. The server validates the names of the design and the bugs.
     ///
     /// # Errors
-    /// A time-out that is no number, or `idempotency-keys` that is neither yes nor no.
+    /// If `timeout-ms` is not a number, or `idempotency-keys` is neither yes nor no.
     pub fn new(options: &TargetOptions) -> Result<RefKv> {
         let timeout = match options.last("timeout-ms") {
             None => CLIENT_TIMEOUT,
@@ -108,7 +108,7 @@ impl RefKv {
         self.design.starts_with("raft")
     }
 
-    /// The command line. Of flags with the same name the last counts, and these come after those of the options.
+    /// The server's command line. `flags` come after the flags from the options, and the last of each name wins.
     fn argv(&self, cluster: &Cluster, id: &str, join: bool, flags: &[String]) -> Vec<String> {
         let members: Vec<String> = cluster
             .nodes
@@ -130,29 +130,30 @@ impl RefKv {
         argv
     }
 
-    /// Whether nodes that answer agree that `node` is no member: started as one, it could vote where it must not.
+    /// Whether the responding nodes agree that `node` is not a member. If started as a member, it could vote illegally.
     async fn was_removed(&self, cluster: &Cluster, node: &NodeHandle) -> bool {
-        // Starting all nodes of a large cluster would open thousands of connections.
+        // Asking all peers for every node that starts would open thousands of connections in a large cluster.
         let may_have_left = self.leavers.lock().unwrap_or_else(PoisonError::into_inner).contains(node.name());
         if cluster.nodes.len() > node_names::FEW && !may_have_left {
             return false;
         }
         let others = cluster.nodes.iter().filter(|other| other.name() != node.name());
-        // A paused node must not delay the start of one that nobody has asked to leave.
+        // A paused node must not delay the start of a node whose removal was never requested.
         let patience = if may_have_left { CLIENT_TIMEOUT } else { STATUS_TIMEOUT / 5 };
         let answers = timeout(patience, self.ask_all(others, LOCAL_MEMBERS)).await.unwrap_or_default();
-        // A node that waits to be added knows of no members, and cannot tell.
+        // A node that is waiting to be added has an empty member list, so its answer is ignored.
         let sets = answers.iter().filter_map(|(_, answer)| answer["members"].as_object());
         let mut sets = sets.filter(|set| !set.is_empty()).peekable();
         if cluster.nodes.len() > node_names::FEW {
-            // Among so many, some lag behind or have left themselves, and still list it.
+            // In a large cluster some nodes lag behind or were removed themselves, and still list it. The majority
+            // decides.
             let (with, without): (Vec<_>, Vec<_>) = sets.partition(|set| set.contains_key(node.name()));
             return without.len() > with.len();
         }
         sets.peek().is_some() && !sets.any(|set| set.contains_key(node.name()))
     }
 
-    /// What each node that answers says to a GET, at the same time.
+    /// Sends a GET to all these nodes concurrently, and returns the responses of those that answer.
     async fn ask_all<'a>(
         &self,
         nodes: impl Iterator<Item = &'a NodeHandle>,
@@ -177,7 +178,7 @@ impl RefKv {
     }
 }
 
-/// Flags with their values, as `--a=1` or `--a 1`; of those with the same name the last.
+/// Keeps only the last occurrence of each flag, with its value in the form `--a=1` or `--a 1`.
 fn last_of_each<'a>(words: impl Iterator<Item = &'a String>) -> Vec<String> {
     let mut flags: Vec<Vec<String>> = Vec::new();
     for word in words {
@@ -203,7 +204,7 @@ impl Target for RefKv {
         promises::of(&self.design).model(op_set)
     }
 
-    /// Starts a member, or, once the others have removed it, a node that waits to be added again.
+    /// Starts the node as a member or, if it has been removed, as a node that waits to be added again.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         self.start_with(cluster, node, &[]).await
     }
@@ -211,7 +212,7 @@ impl Target for RefKv {
     async fn ready(&self, node: &NodeHandle) -> Result<()> {
         match self.status.call(Method::GET, &node.node, &["health"], None, None).await {
             Ok(_) => Ok(()),
-            // Its body tells no error, only that it has no leader yet.
+            // The response body has no error message; it only shows that the node has no leader yet.
             Err(failure) => bail!("{} is not healthy: {failure}", node.name()),
         }
     }
@@ -260,7 +261,7 @@ impl Target for RefKv {
     }
 
     fn hunt_hints(&self) -> HuntHints {
-        // Stated, so that a hunt begins at once.
+        // The timing is given here, so that a hunt can begin without measuring it.
         let flag = |flag: &String| flag.strip_prefix("--election-timeout-ms=")?.parse::<u32>().ok();
         let election_ms = self.flags.iter().rev().find_map(flag).unwrap_or(ELECTION_MS);
         let quick = if self.is_raft() { &QUICK[..] } else { &[] };
@@ -317,8 +318,8 @@ impl Flags for RefKv {
     async fn start_with(&self, cluster: &Cluster, node: &NodeHandle, flags: &[String]) -> Result<()> {
         let join = self.was_removed(cluster, node).await;
         let argv = self.argv(cluster, node.name(), join, flags);
-        // A Rust program that is out of memory while it prints a backtrace never ends, for both take the same lock: it
-        // would hang, rather than crash, under a memory limit.
+        // A Rust program that runs out of memory while it prints a backtrace deadlocks, because both take the same
+        // lock. Under a memory limit it would hang instead of crashing.
         let env = [("RUST_BACKTRACE".to_owned(), "0".to_owned())].into();
         node.spawn(Spawn { name: NAME.into(), argv, env }).await?;
         Ok(())
@@ -349,7 +350,7 @@ impl Settling for RefKv {
         Ok(())
     }
 
-    /// Nothing comes after it where one log decides.
+    /// Raft needs no quiet period: a single log decides, so no late change can follow.
     fn quiet(&self) -> Duration {
         if self.is_raft() { Duration::ZERO } else { Duration::from_secs(1) }
     }

@@ -1,13 +1,13 @@
-//! The op sets that a design serves, and the model that it promises there, where that is not linearizability. Designs
-//! that serve every op set and promise that are not here. The server has the same table
-//! (`squall_refkv::catalog::DESIGNS`); a test compares them.
+//! The op sets that each design serves, and the consistency model that it promises for each. Designs that serve every
+//! op set with linearizability are not listed. The server has the same table (`squall_refkv::catalog::DESIGNS`); a test
+//! compares the two.
 
-/// What a design serves.
+/// The op sets that a design serves.
 #[derive(Clone, Copy)]
 pub(super) enum Served {
-    /// Every op set but these, linearizable.
+    /// Every op set except these, with linearizability.
     AllBut(&'static [&'static str]),
-    /// These alone, each with its model.
+    /// Only these op sets, each with its consistency model.
     Only(&'static [(&'static str, &'static str)]),
 }
 
@@ -53,7 +53,7 @@ const SHARDS: &[(&str, &str)] = &[
 
 const EVENTUAL: &str = "eventual-consistency";
 
-/// What a design serves; all for Raft, and for designs that the server will not know.
+/// The op sets that a design serves. Raft and unknown designs serve all of them except `cached`.
 pub(super) fn of(design: &str) -> Served {
     DESIGNS.iter().find(|(name, _)| *name == design).map_or(AllBut(&["cached"]), |(_, served)| *served)
 }

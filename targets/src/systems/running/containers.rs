@@ -1,5 +1,5 @@
-//! Follows containers across restarts. A container then has a new network without the faults of the old one, and the
-//! engine may have given it the address of another.
+//! Tracks containers across restarts. A restarted container has a new network namespace without the faults of the old
+//! one, and the engine may have given it another container's address.
 //!
 //! The rest of squall keeps using the addresses that the nodes had at first. They are translated here.
 
@@ -20,7 +20,7 @@ use crate::engine::Engine;
 /// The faults that act in a container's network and name addresses.
 const ON_NETWORK: [&str; 3] = ["cut", "packets", "regions"];
 
-/// The address of a container that is down, once another may have taken its own. Connections to it fail at once.
+/// The address used for a stopped container whose own address may have been reassigned. Connections to it fail at once.
 const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
 
 /// The containers of a run. Clones share their state.
@@ -36,7 +36,7 @@ impl std::fmt::Debug for Containers {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// The network faults in force by node and kind. Locked while one is sent, so that none returns after its healing.
+    /// The active network faults by node and kind. Locked while one is sent, so that a healed fault is not re-injected.
     faults: tokio::sync::Mutex<BTreeMap<(usize, String), Value>>,
 }
 
@@ -44,7 +44,7 @@ struct Shared {
 struct State {
     /// The followed containers by position.
     nodes: BTreeMap<usize, Followed>,
-    /// The present address for each first one.
+    /// Maps each original address to the current one.
     addresses: BTreeMap<IpAddr, IpAddr>,
 }
 
@@ -55,16 +55,17 @@ struct Followed {
     agent: Arc<dyn AgentLink>,
     is_down: bool,
     has_lost_address: bool,
-    /// Its processes at the last look; none after squall has started it.
+    /// The container's pids at the last check; empty right after squall has started it.
     pids: Vec<i32>,
-    /// How often squall has started it, and how often somebody else has.
+    /// The number of starts by squall, and the number of restarts by something else.
     starts: u64,
     foreign_starts: u64,
 }
 
 impl State {
-    /// Records that the first address now is `present`. A container that had `present` is down, and gets the address
-    /// that has become free, so that a rule for it hits no other. Returns whether anything changed.
+    /// Records that the original address `first` is now `present`. Any container that had `present` is down; it is
+    /// mapped to the address that has become free, so that its rules affect no other container. Returns whether
+    /// anything changed.
     fn moved(&mut self, first: IpAddr, present: IpAddr) -> bool {
         let free = self.addresses[&first];
         self.addresses.values_mut().filter(|it| **it == present).for_each(|it| *it = free);
@@ -92,10 +93,10 @@ impl Containers {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells each agent the name of its container. Containers on this machine are followed from now on.
+    /// Sends each agent the name of its container. Containers on this machine are tracked from now on.
     ///
     /// # Errors
-    /// No engine has one of the containers.
+    /// If no engine has one of the containers.
     pub async fn adopt(&self, cluster: &Cluster, names: &[String], are_here: bool) -> Result<Cluster> {
         let mut adopted = cluster.clone();
         for (at, (node, name)) in adopted.nodes.iter_mut().zip(names).enumerate() {
@@ -147,7 +148,7 @@ impl Containers {
         }
     }
 
-    /// Whether somebody else has restarted the container since the last look.
+    /// Whether something other than squall has restarted the container since the last check.
     ///
     /// # Errors
     /// The container is not followed, or its agent has ended.
@@ -166,7 +167,7 @@ impl Containers {
         Ok(was_restarted)
     }
 
-    /// Does for a restart by somebody else all that a start by squall involves.
+    /// After a restart that squall did not cause, does the same bookkeeping as after its own starts.
     pub(super) async fn follow_restart(&self, at: usize) -> Result<()> {
         self.will_start(at);
         self.has_started(at).await?;
@@ -197,7 +198,7 @@ impl Containers {
         addresses.first().copied().with_context(|| format!("the container {container} does not run"))
     }
 
-    /// Learns the addresses of a container that was started, and renews the network faults that this affects.
+    /// Reads the addresses of a container that was started, and re-injects the network faults that this affects.
     pub(super) async fn has_started(&self, at: usize) -> Result<()> {
         let Some((engine, name)) = self.state().nodes.get(&at).map(|it| (it.engine, it.name.clone())) else {
             return Ok(());

@@ -8,15 +8,15 @@ use async_trait::async_trait;
 use squall_history::Op;
 use squall_workloads::{Client, Completion, Node};
 
-/// Gives the address at which a node is reached now.
+/// Returns a node's current address.
 pub(super) type Locate = Arc<dyn Fn(&Node) -> Option<IpAddr> + Send + Sync>;
 
-/// Without it, a client would reconnect to its old address, and the operations of another node would be recorded for
-/// this one.
+/// Wraps a client and detects an address change. Otherwise the client would reconnect to the old address, and another
+/// node's operations would be recorded for this one.
 pub(super) struct Following {
     inner: Box<dyn Client>,
     locate: Locate,
-    /// Its node, and the address that this had when the client was opened.
+    /// The client's node, and the node's address when the client was opened.
     opened: Option<(Node, Option<IpAddr>)>,
 }
 

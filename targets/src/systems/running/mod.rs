@@ -1,4 +1,4 @@
-//! A system that runs already: squall starts it only where a fault has ended it.
+//! A system that is already running. squall starts it only on nodes where a fault has stopped it.
 
 mod containers;
 mod following;
@@ -27,23 +27,23 @@ use crate::interface::{HuntHints, Primaries, Settling, Target};
 
 /// How long a node may take to accept a connection.
 const ACCEPTS: Duration = Duration::from_secs(1);
-/// How long all nodes may refuse connections: where none is there, the addresses are wrong, most likely.
+/// How long all nodes may refuse connections. If none accepts within this time, the addresses are probably wrong.
 const REFUSE_MAX: Duration = Duration::from_secs(2);
-/// How often they are tried.
+/// The interval between connection attempts.
 const TRY_EVERY: Duration = Duration::from_millis(200);
 
-/// How often squall looks whether an engine has restarted a container.
+/// How often squall checks whether an engine has restarted a container.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
 
 /// The advice for a service of a stack that cannot be a node.
 pub(super) const LEAVE_OUT: &str =
     "to leave a service out, list it in x-squall.spared, and the servers in x-squall.clients";
 
-/// A target whose nodes run already, and answer clients at these addresses, in the order of the nodes.
+/// A target whose nodes are already running and serve clients at the given addresses, in node order.
 pub struct Running {
     target: Arc<dyn Target>,
     addresses: Vec<SocketAddr>,
-    /// The nodes on which it was found.
+    /// The nodes for which `start` has been called at least once.
     found: Mutex<BTreeSet<String>>,
     /// The addresses that accepted connections while their node was down.
     survivors: Mutex<BTreeSet<SocketAddr>>,
@@ -53,13 +53,13 @@ pub struct Running {
     nodes: OnceLock<Vec<Node>>,
 }
 
-/// How the nodes of a stack differ.
+/// The roles of the nodes in a compose stack.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Roles {
     /// The positions of the nodes to which no client connects.
     pub(crate) without_clients: Vec<usize>,
-    /// How many of the last nodes no fault acts on.
+    /// The number of nodes at the end of the list on which no fault acts.
     pub spared: usize,
     /// The name of each node's container.
     pub containers: Vec<String>,
@@ -68,7 +68,7 @@ pub struct Roles {
 /// Waits until one of these addresses accepts connections.
 ///
 /// # Errors
-/// None does, in words that say what to do.
+/// If none does. The error says how to fix that.
 pub async fn somebody_accepts(addresses: &[SocketAddr]) -> Result<()> {
     let began = Instant::now();
     loop {
@@ -92,20 +92,20 @@ async fn accepts(address: SocketAddr) -> Result<()> {
 }
 
 impl Running {
-    /// The same target, with these names of its nodes' hosts.
+    /// Sets the host names of the nodes.
     pub fn named(self, hosts: &[String]) -> Running {
         let name = |(at, host): (usize, &String)| (format!("n{}", at + 1), host.clone());
         self.target.named(&hosts.iter().enumerate().map(name).collect::<Vec<_>>());
         self
     }
 
-    /// The same target, where it runs already.
+    /// Wraps a target that is already running at these client addresses.
     pub fn new(target: Box<dyn Target>, addresses: Vec<SocketAddr>) -> Running {
         let (found, survivors, roles, containers, nodes) = Default::default();
         Running { target: target.into(), addresses, found, survivors, roles, containers, nodes }
     }
 
-    /// The same for nodes that are containers.
+    /// Declares that the nodes are containers with these roles.
     #[doc(hidden)]
     pub fn in_containers(self, containers: Containers, roles: Roles) -> Running {
         Running { containers, roles, ..self }
@@ -115,7 +115,7 @@ impl Running {
         present_address(node, &self.addresses, &self.containers)
     }
 
-    /// A function that tells the target where its nodes answer now.
+    /// A function that passes the nodes' current addresses to the target.
     fn publisher(&self) -> impl Fn() -> Result<()> + use<> {
         let (target, nodes) = (self.target.clone(), self.nodes.get().cloned().unwrap_or_default());
         let (addresses, containers) = (self.addresses.clone(), self.containers.clone());
@@ -178,7 +178,7 @@ impl Target for Running {
         self.target.seed(seed);
     }
 
-    /// At first it only remembers that the system is there.
+    /// The first call for a node only registers it, because the system is already running. Later calls restart it.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         let at = position(&node.node).context("nodes are called n1, n2 and so on")?;
         if self.found.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned()) {
@@ -196,7 +196,7 @@ impl Target for Running {
         let publish = self.publisher();
         self.containers.will_start(at);
         publish()?;
-        // The agent knows the command.
+        // The agent ignores these arguments and runs the service's start command.
         node.spawn(Spawn::new("service", ["start"])).await?;
         self.containers.has_started(at).await?;
         publish()

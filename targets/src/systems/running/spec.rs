@@ -1,4 +1,4 @@
-//! What a file says of a cluster that runs already.
+//! The description of an already running cluster in a target file.
 
 use anyhow::{Result, ensure};
 use serde::Deserialize;
@@ -10,54 +10,54 @@ use crate::systems::misspelt::with_nearest;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Spec {
-    /// Where each node answers clients, as `host:port`.
+    /// The client address of each node, as `host:port`.
     pub clients: Vec<String>,
-    /// How each is reached for faults: as ssh does, or as `{node}` in `via`. In the order of `clients`.
+    /// How each node is reached for faults: an ssh address, or the value of `{node}` in `via`. Same order as `clients`.
     pub nodes: Vec<String>,
     /// The command that reaches a node instead of ssh.
     pub via: Option<String>,
-    /// The namespace of its pods, which `nodes` then names, where Chaos Mesh makes faults of the network.
+    /// The Kubernetes namespace in which Chaos Mesh injects network faults. `nodes` then lists the pods.
     #[serde(rename = "chaos-mesh")]
     pub chaos_mesh: Option<String>,
     /// The faults that squall may inject. Without the list `--allow` decides; an empty one forbids all.
     pub allow: Option<Vec<String>>,
     /// Whether `clients` are the addresses of proxies, which faults leave alone.
     pub proxy: bool,
-    /// The name of its systemd service.
+    /// The name of the system's systemd service.
     service: Option<String>,
-    /// The name of its container, seen from the machine that it runs on.
+    /// The name of the system's container on the machine that runs it.
     container: Option<String>,
-    /// A command that prints the ids of its processes.
+    /// A command that prints the system's pids.
     pids: Option<String>,
-    /// A command that starts it.
+    /// A command that starts the system.
     start: Option<String>,
-    /// A command after which it stays down.
+    /// A command that stops the system so that it stays down.
     stop: Option<String>,
 }
 
 impl Spec {
-    /// A cluster that answers clients there, and of which nothing else is said.
+    /// A cluster with these client addresses and no other settings.
     pub fn at(clients: Vec<String>) -> Spec {
         Spec { clients, ..Spec::default() }
     }
 
-    /// These containers of this machine, which answer clients there.
+    /// A cluster of these containers on this machine, with these client addresses.
     pub(crate) fn of_containers(clients: Vec<String>, nodes: Vec<String>) -> Spec {
         Spec { nodes, container: Some("{node}".to_owned()), ..Spec::at(clients) }
     }
 
-    /// The container of the node with this number, which is reached under this name. `None` if the file has commands of
-    /// its own to start or stop it.
+    /// The container name for the node with number `id` and name `node`. `None` if the file has its own start or stop
+    /// command.
     #[doc(hidden)]
     pub fn managed_container(&self, id: usize, node: &str) -> Option<String> {
         let name = self.container.as_ref().filter(|_| self.start.is_none() && self.stop.is_none())?;
         Some(name.replace("{id}", &id.to_string()).replace("{node}", node))
     }
 
-    /// What a target file says of a cluster that runs already, if it is about one, and whether it says anything else.
+    /// Parses the `[running]` table of a target file, if it has one. The flag says whether the file has other content.
     ///
     /// # Errors
-    /// A text that makes no sense.
+    /// If the text is not valid TOML, or the table is invalid.
     pub fn read(text: &str) -> Result<Option<(Spec, bool)>> {
         let mut tables: toml::Table = text.parse()?;
         let Some(running) = tables.remove("running") else { return Ok(None) };
@@ -66,10 +66,10 @@ impl Spec {
         Ok(Some((spec, !tables.is_empty())))
     }
 
-    /// Looks whether it makes sense.
+    /// Validates the table.
     ///
     /// # Errors
-    /// What does not.
+    /// The first problem found.
     pub(crate) fn checked(&self) -> Result<()> {
         ensure!(
             !self.clients.is_empty(),
@@ -98,7 +98,7 @@ impl Spec {
         Ok(())
     }
 
-    /// The names of its containers, where they are on this machine; `count` is the number of nodes.
+    /// The names of the containers, if they are on this machine. `count` is the number of nodes.
     pub fn containers_here(&self, count: usize) -> Option<Vec<String>> {
         let name = self.container.as_ref().filter(|_| self.via.is_none())?;
         match self.nodes.as_slice() {
@@ -107,7 +107,7 @@ impl Spec {
         }
     }
 
-    /// The commands for its processes, with `{node}` and `{id}` in them.
+    /// The commands that control the system's processes, with `{node}` and `{id}` not yet replaced.
     pub fn service(&self) -> Service {
         let given = |given: &Option<String>, usual: String| given.clone().unwrap_or(usual);
         let (pids, address, start, stop) = match (&self.service, &self.container) {

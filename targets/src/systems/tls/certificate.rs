@@ -3,7 +3,7 @@
 /// The DER of the object identifier of a common name, without tag and length.
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 
-/// The same for the extensions that say what a certificate is for, and for the purpose of authenticating a server.
+/// Likewise, the identifiers of the extensions that restrict a certificate's use, and of the purpose `serverAuth`.
 const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
@@ -51,7 +51,7 @@ impl<'a> Certificate<'a> {
         Some(Certificate { signed, algorithm, signature, issuer, subject, validity, public_key, extensions })
     }
 
-    /// Whether it may sign other certificates. An authority of version 1 has no extension that says so.
+    /// Whether the certificate may sign others. A version 1 authority has no extension that says so.
     pub(super) fn is_authority(&self) -> bool {
         let is_marked = match self.extension(BASIC_CONSTRAINTS) {
             Some(constraints) => matches!(content(constraints), [0x01, 0x01, 1..=0xff, ..]),
@@ -60,7 +60,7 @@ impl<'a> Certificate<'a> {
         is_marked && self.allows(CERT_SIGN)
     }
 
-    /// Whether it may authenticate a server.
+    /// Whether the certificate may authenticate a server.
     pub(super) fn is_for_servers(&self) -> bool {
         let has_purpose = |list| children(list).into_iter().any(|purpose| content(purpose) == SERVER_AUTH);
         self.allows(HANDSHAKE) && self.extension(EXTENDED_KEY_USAGE).is_none_or(has_purpose)

@@ -1,4 +1,4 @@
-//! TLS for the built-in clients, by rustls.
+//! TLS for the built-in clients, using rustls.
 
 mod certificate;
 pub(super) mod rsa;

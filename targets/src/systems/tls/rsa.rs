@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::certificate::{children, content};
 
-/// The most bytes of a modulus and of an exponent, which bound the time of an encryption.
+/// The maximum sizes of the modulus and the exponent in bytes, which bound the time that an encryption takes.
 const MODULUS_MAX: usize = 1024;
 const EXPONENT_MAX: usize = 4;
 

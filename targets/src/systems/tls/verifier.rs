@@ -53,7 +53,7 @@ impl ServerCertVerifier for Verifier {
         let (cert, modern) = (parse(der)?, EndEntityCert::try_from(der));
         let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs()));
         let today = today.to_string().replace(['-', 'T', ':'], "").into_bytes();
-        // A trusted certificate that is no authority vouches only for itself.
+        // A trusted certificate that is not a CA is trusted only as the server's own certificate.
         let can_sign =
             |it: Certificate<'_>| it.is_authority() && it.validity[0] <= today && today <= it.validity[1];
         let (roots, unfit): (Vec<_>, Vec<_>) = self

@@ -1,4 +1,4 @@
-//! The client: an operation as an HTTP call, and its answer as a completion.
+//! The client, which turns operations into HTTP calls and their responses into completions.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,14 +15,14 @@ use crate::systems::http::{Failure, Http};
 
 const SET_KEY: &str = "set";
 
-/// The op sets of [`squall_workloads::Workload`] that this client knows.
+/// The op sets of [`squall_workloads::Workload`] that this client supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OpSet {
     Register,
     Set,
     Txn,
     Leader,
-    /// One whose operations the server takes as they stand in the history.
+    /// An op set whose operations are sent to the server exactly as they appear in the history.
     Object(&'static str),
 }
 
@@ -64,24 +64,24 @@ impl OpSet {
     }
 }
 
-/// One process's client. It never retries; each write carries an idempotency key, so that a write that the server's
-/// nodes pass on twice takes effect once.
+/// One process's client. It never retries. Each write carries an idempotency key, so that a write that the server's
+/// nodes forward twice takes effect once.
 ///
-/// A write fails if the server says so for certain, or if no connection was made; else it is unknown. A read that
-/// brings no result fails, whatever the reason: it had no effect. So does a delivery of a queue that nobody received,
-/// for the element comes again.
+/// A write is `fail` if the server reports a definite failure or if no connection was made, and `info` otherwise. A
+/// read without a result is always `fail`, because it had no effect. So is a dequeue whose response was lost, because
+/// the element is redelivered.
 pub(super) struct RefKvClient {
     op_set: OpSet,
     http: Http,
-    /// What its keys begin with, on a cluster that other runs write to as well.
+    /// The prefix of the client's keys, on a cluster that other runs also write to.
     prefix: String,
     node: Option<Node>,
-    /// Names this client among all that ever wrote to the cluster.
+    /// An id that is unique among all clients that ever wrote to the cluster.
     session: String,
     writes: u64,
-    /// Whether writes carry the session and their number.
+    /// Whether writes carry an idempotency key, made of the session id and a sequence number.
     names_writes: bool,
-    /// Whether the last call brought no HTTP answer.
+    /// Whether the last call got no HTTP response.
     lost_node: bool,
 }
 
@@ -100,18 +100,18 @@ impl RefKvClient {
         }
     }
 
-    /// With or without idempotency keys. Without, the node that takes a write names it.
+    /// Enables or disables idempotency keys. Without them, the node that receives a write assigns it a request id.
     pub(super) fn naming_writes(self, names_writes: bool) -> RefKvClient {
         RefKvClient { names_writes, ..self }
     }
 
-    /// For a run of this name, on a cluster that outlives it.
+    /// Prefixes all keys with the run's name, for a cluster that outlives the run.
     pub(super) fn of_run(self, run: &str) -> RefKvClient {
         RefKvClient { prefix: format!("{run}/"), ..self }
     }
 }
 
-/// A name that no other client has, in this process or in an earlier one.
+/// A session id that no other client has, in this process or in an earlier one.
 fn session() -> String {
     static START: OnceLock<u128> = OnceLock::new();
     static COUNT: AtomicU64 = AtomicU64::new(0);
@@ -120,7 +120,7 @@ fn session() -> String {
     format!("{start:x}-{}", COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// What to send for an operation.
+/// The HTTP request for an operation.
 struct Call {
     method: Method,
     path: Vec<String>,
@@ -161,8 +161,8 @@ impl OpSet {
         }
     }
 
-    /// The completion's value, from the JSON of a good answer; `None` keeps the invocation's. `Null` stands for an
-    /// absent key.
+    /// The completion's value, from the JSON of a successful response. `None` keeps the invocation's value. `Null`
+    /// means an absent key.
     fn result(self, op: &Op, answer: &Value) -> Result<Option<Value>> {
         Ok(match (self, &*op.f) {
             (OpSet::Register, "read") => Some(json!([op.value[0], value_of(answer)?])),
@@ -206,7 +206,7 @@ fn txn(op: &Op, prefix: &str) -> Result<Call> {
     Ok(Call { writes, ..Call::write(Method::POST, &["v1", "txn"], json!({"ops": sent})) })
 }
 
-/// The server's keys are text.
+/// Converts a key to a string, as the server requires.
 fn key_text(key: &Value) -> String {
     key.as_str().map_or_else(|| key.to_string(), str::to_owned)
 }
@@ -215,7 +215,7 @@ fn value_of(answer: &Value) -> Result<&Value> {
     answer.get("value").ok_or_else(|| anyhow!("an answer without a value: {answer}"))
 }
 
-/// The micro-operations as they were asked, with what was read.
+/// The requested micro-operations, with the values that were read filled in.
 fn filled_in(op: &Op, answer: &Value) -> Result<Value> {
     let asked = op.value.as_array().context("txn takes a list of micro-operations")?;
     let done = answer["ops"].as_array().filter(|done| done.len() == asked.len());
@@ -236,7 +236,7 @@ impl Client for RefKvClient {
         let done = self.call(op).await?;
         match done {
             Completion { kind: Type::Ok, value: Some(element), .. } if delivers && !element.is_null() => {
-                // Without it the element comes twice, which such queues may do.
+                // Without the ack the element is redelivered, which such queues are allowed to do.
                 self.call(&Op::new("ack").value(element.clone())).await?;
                 Ok(Completion::value(element))
             }
@@ -247,13 +247,13 @@ impl Client for RefKvClient {
         }
     }
 
-    /// The causal token goes along, where the design has one; else the server keeps what a session may rely on.
+    /// The client keeps its causal token, if the design has one. Otherwise the server keeps the session's state.
     async fn move_to(&mut self, node: &Node) -> Result<()> {
         self.node = Some(node.clone());
         Ok(())
     }
 
-    /// A design that cannot list its keys keeps them.
+    /// Deletes the run's keys. Returns `false` for a design that cannot list its keys.
     async fn clean_up(&mut self) -> Result<bool> {
         let node = self.node.as_ref().context("the client is not open")?;
         anyhow::ensure!(!self.prefix.is_empty(), "the keys of this client have no name of a run in them");
