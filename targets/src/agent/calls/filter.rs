@@ -117,7 +117,7 @@ const ARCHITECTURE: u32 = {
 mod tests {
     use super::*;
 
-    /// What the kernel would do with a call: whether it is selected.
+    /// Whether the kernel would select a call.
     fn selects(program: &[sock_filter], number: u32, args: [u64; 6]) -> bool {
         let words: Vec<u32> = [number, ARCHITECTURE, 0, 0]
             .into_iter()

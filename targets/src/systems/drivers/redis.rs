@@ -318,7 +318,7 @@ mod tests {
         Redis { purpose, finds: Finds::OwnNode }
     }
 
-    /// What the client makes of an operation when the server answers so, and what it had asked.
+    /// The completion of an operation for this reply, and the request that the client sent.
     async fn exchange(redis: Redis, op: &Op, answer: &str) -> (Completion, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

@@ -238,7 +238,7 @@ mod tests {
         assert_eq!(ask(script, 1).await, [Ok(Completion::fail("no match"))]);
     }
 
-    /// The second question is answered before the first, and each client gets its own answer.
+    /// The second request is answered before the first, and each client gets its own answer.
     #[tokio::test]
     async fn clients_share_a_program_and_do_not_wait_for_each_other() {
         let script = r#"read -r a; read -r b; echo '{"id":2,"type":"ok","value":'"${b##*:}";

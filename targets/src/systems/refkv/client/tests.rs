@@ -11,7 +11,7 @@ fn op(f: &'static str, value: Value) -> Op {
     Op::new(f).value(value)
 }
 
-/// What the client makes of an operation when a server on this port answers so; and what it sent.
+/// The completion of an operation when a server on this port gives this response, and the request sent.
 async fn exchange(op_set: OpSet, op: &Op, answer: &str) -> (Completion, String) {
     exchange_by(|http| RefKvClient::new(op_set, http), op, answer).await
 }
