@@ -63,7 +63,7 @@ impl Node {
         let mut evidence = format!("{} gone (SIGKILL)", text::pids(&killed));
         for (pid, status) in std::mem::take(&mut self.ended) {
             if killed.contains(&pid) && status.signal() != Some(Signal::SIGKILL as i32) {
-                evidence.push_str(&format!(", pid {pid} before it could ({status})"));
+                evidence.push_str(&format!(", pid {pid} had already exited ({status})"));
             }
         }
         Ok(Receipt::confirmed(evidence).with("pids", killed))

@@ -324,7 +324,7 @@ impl Node {
             remove(&path).with_context(|| format!("deleting {}", path.display()))?;
         }
         // Sync the directory, so that a power failure cannot bring the data back.
-        File::open(&self.data).and_then(|data| data.sync_all()).context("saving that the data is gone")
+        File::open(&self.data).and_then(|data| data.sync_all()).context("syncing the empty directory")
     }
 
     fn fault(&mut self, kind: &str) -> Result<&mut Box<dyn NodeFault>> {

@@ -189,7 +189,10 @@ fn wait_within(mut child: Child, limit: Duration) -> Result<Option<ExitStatus>> 
 /// Creates a file below `data`. An existing file is kept, because the process may have changed it.
 fn make(data: &Path, name: &str, text: &str) -> Result<()> {
     let plain = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-    ensure!(plain && !name.is_empty(), "a file lies in the data directory, such as conf/server.conf");
+    ensure!(
+        plain && !name.is_empty(),
+        "a file needs a path inside the data directory, such as conf/server.conf"
+    );
     let path = data.join(name);
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     match OpenOptions::new().write(true).create_new(true).mode(OWN).open(&path) {

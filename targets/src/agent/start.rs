@@ -111,7 +111,7 @@ fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()
     let began = Instant::now();
     loop {
         let left = STANDS_MAX.saturating_sub(began.elapsed());
-        match process.wait(left).context("its program does not begin")? {
+        match process.wait(left).context("waiting for its program to start")? {
             Stop::Exec => break,
             Stop::Ended => return Ok(()),
             Stop::Signal(signal) => process.go_on(signal)?,
@@ -136,5 +136,5 @@ fn watch(pid: i32, mut line: &UnixStream) -> Result<()> {
         eprintln!("pid {pid} stands before its program: it is told to go on");
         let _ = kill(Pid::from_raw(pid), Signal::SIGCONT);
     }
-    bail!("pid {pid} did not come to run its program within {} s", 2 * STANDS_MAX.as_secs())
+    bail!("pid {pid} did not start its program within {} s", 2 * STANDS_MAX.as_secs())
 }

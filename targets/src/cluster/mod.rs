@@ -38,7 +38,7 @@ pub trait AgentLink: Send + Sync {
     async fn send_message(&self, message: Message) -> Result<Reply> {
         match message {
             Message::Request(request) => self.call(request).await,
-            other => bail!("the line to this agent does not carry {other:?}"),
+            other => bail!("the connection to this agent does not support {other:?}"),
         }
     }
 

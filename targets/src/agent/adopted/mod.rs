@@ -114,7 +114,7 @@ impl Adopted {
     /// Starts the system and returns its first pid.
     fn start(&mut self, log: Option<File>) -> Result<i32> {
         let start = self.service.start.clone();
-        ensure!(!start.is_empty(), "nobody said how to start it");
+        ensure!(!start.is_empty(), "no start command is configured");
         let mut command = self.service.shell(&start);
         match log {
             Some(log) => command.stdout(log.try_clone()?).stderr(log),
@@ -163,7 +163,7 @@ pub(super) fn pids() -> Vec<i32> {
 pub(super) fn goes_down() -> Result<()> {
     if let Some(adopted) = adopted().as_mut() {
         let start = &adopted.service.start;
-        ensure!(!start.is_empty(), "nobody said how to start it again, so it is not ended");
+        ensure!(!start.is_empty(), "the system is not stopped, because no start command is configured");
         fs::write(&adopted.down, adopted.service.start_script())
             .with_context(|| format!("writing {}", adopted.down.display()))?;
         adopted.looked = None;
@@ -224,11 +224,11 @@ pub(super) fn probe(fault: &str) -> Result<()> {
     if adopted.service.pids.is_empty() {
         let remedy =
             "add service = \"NAME.service\", container = \"NAME\" or pids = \"pidof NAME\" to [running]";
-        return unavailable("nobody said which processes the system has".to_owned(), remedy);
+        return unavailable("the system's processes are not specified".to_owned(), remedy);
     }
     if fault == "kill" && adopted.service.start.is_empty() {
         let remedy = "add start = \"COMMAND\" to [running]";
-        return unavailable("nobody said how to start the system again".to_owned(), remedy);
+        return unavailable("no command to restart the system is configured".to_owned(), remedy);
     }
     let service = &adopted.service;
     for (key, command) in [("start", &service.start), ("stop", &service.stop)] {
@@ -240,7 +240,7 @@ pub(super) fn probe(fault: &str) -> Result<()> {
         }
     }
     if pids.contains(&1) {
-        let what = "the system is process 1 there, which nothing can stop or end from inside".to_owned();
+        let what = "the system is pid 1 there, which cannot be paused or killed from inside".to_owned();
         return unavailable(what, "reach the machine that it runs on, and name it by container = \"NAME\"");
     }
     let Some(&pid) = adopted.look().first() else {

@@ -168,8 +168,8 @@ impl Calls {
             let mut command = Command::new("true");
             calls.watch(&mut command)?;
             sys::rehearse_call(&mut command, Rehearsal::ANSWER);
-            let status = command.status().context("starting a process to try it on")?;
-            ensure!(status.success(), "the process to try it on ended with {status}");
+            let status = command.status().context("starting a test process")?;
+            ensure!(status.success(), "the test process ended with {status}");
             Ok(())
         };
         tried().map_err(|error| {

@@ -161,6 +161,6 @@ fn report(mut writer: PipeWriter, outcome: anyhow::Result<String>) -> ! {
 fn read_outcome(mut reader: PipeReader) -> anyhow::Result<anyhow::Result<String>> {
     let mut text = String::new();
     reader.read_to_string(&mut text)?;
-    let told: Told = serde_json::from_str(&text).context("the process that tried it died")?;
+    let told: Told = serde_json::from_str(&text).context("the test process died")?;
     Ok(told.map_err(anyhow::Error::from))
 }

@@ -39,7 +39,7 @@ impl FromStr for SshAddress {
         };
         let (host, port) = match host.strip_prefix('[') {
             Some(rest) => {
-                let (host, after) = rest.split_once(']').ok_or_else(|| wrong("a bracket is open"))?;
+                let (host, after) = rest.split_once(']').ok_or_else(|| wrong("a bracket is not closed"))?;
                 (host, after.strip_prefix(':'))
             }
             None => host.split_once(':').map_or((host, None), |(host, port)| (host, Some(port))),

@@ -15,7 +15,7 @@ pub(super) fn of_ssh(
     is_via: bool,
     said: &[String],
 ) -> Unavailable {
-    let mut line = said.last().map_or("ssh ended without a word", String::as_str);
+    let mut line = said.last().map_or("ssh exited without a message", String::as_str);
     let has = |words: &[&str]| said.iter().any(|line| words.iter().any(|word| line.contains(word)));
     if is_via {
         let what = format!("{node} ({address}): `{ssh} sh` runs no shell there ({line})");
@@ -23,7 +23,7 @@ pub(super) fn of_ssh(
     }
     let (what, remedy) = if has(&["IDENTIFICATION HAS CHANGED"]) {
         (
-            "its host key is not the one that is known",
+            "its host key has changed",
             format!(
                 "make sure that it is the right machine, then remove the old key: ssh-keygen -R {}",
                 known_as(address)
@@ -45,7 +45,7 @@ pub(super) fn of_ssh(
         )
     } else if has(&["Could not resolve hostname"]) {
         (
-            "its name is not known",
+            "its host name cannot be resolved",
             format!("correct it, or add it to ~/.ssh/config or /etc/hosts: `{ssh}` must work"),
         )
     } else if has(&["Bad owner or permissions", "Bad configuration option", "command-line", "terminating, "])
@@ -57,10 +57,10 @@ pub(super) fn of_ssh(
     } else if has(&["Connection refused"]) {
         (
             "it cannot be reached",
-            format!("see that sshd runs there, and at that port (HOST:PORT is another): `{ssh}` must work"),
+            format!("check that sshd listens on that port (set another with HOST:PORT): `{ssh}` must work"),
         )
     } else {
-        ("it cannot be reached", format!("see that it is up and that `{ssh}` works"))
+        ("it cannot be reached", format!("check that it is up and that `{ssh}` works"))
     };
     Unavailable::new(format!("{node} ({address}): {what} (ssh: {line})"), remedy)
 }
@@ -111,7 +111,7 @@ const SUDO_REFUSALS: [&str; 9] = [
 
 /// Explains a command that failed on the node while the binary was copied or the agent was started.
 pub(super) fn of_command(node: &str, address: &SshAddress, doing: &str, said: &[String]) -> Unavailable {
-    let line = said.last().map_or("no word why", String::as_str);
+    let line = said.last().map_or("no error message", String::as_str);
     let has = |words: &[&str]| said.iter().any(|line| words.iter().any(|word| line.contains(word)));
     let remedy = if has(&["No space left", "Disk quota exceeded"]) {
         "make room there, or choose another place with --ssh-dir"
@@ -130,7 +130,7 @@ pub(super) fn of_command(node: &str, address: &SshAddress, doing: &str, said: &[
     } else if has(&["Permission denied", "Read-only file system", "cannot execute"]) {
         "choose a place with --ssh-dir that may be written to and is not mounted noexec"
     } else {
-        "see that machine"
+        "investigate on that machine"
     };
     Unavailable::new(format!("{node} ({address}): {doing} failed ({line})"), remedy)
 }

@@ -146,7 +146,7 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
         };
         match tokio::time::timeout(FETCH_TIMEOUT, fetching).await {
             Ok(fetched) => fetched,
-            Err(_) => bail!("no end within {} s", FETCH_TIMEOUT.as_secs()),
+            Err(_) => bail!("timed out after {} s", FETCH_TIMEOUT.as_secs()),
         }
     }
 }

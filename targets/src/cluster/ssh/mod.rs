@@ -261,8 +261,7 @@ fn warn_of_missing_rights(machine: &Machine) {
 /// The node's name, and the addresses at which other nodes reach it.
 fn node(machine: &Machine, of: usize) -> Result<Node> {
     let Remote { name, address, .. } = &machine.remote;
-    let remedy =
-        || format!("write the address by which the other nodes reach it behind it: {address}/10.0.0.1");
+    let remedy = || format!("append the address at which the other nodes reach it: {address}/10.0.0.1");
     let (ip, other_ips) = match (address.ips.split_first(), machine.ip) {
         (Some((&ip, others)), _) => (ip, others.to_vec()),
         (None, Some(ip)) if of == 1 || !ip.is_loopback() => (ip, Vec::new()),
@@ -271,7 +270,7 @@ fn node(machine: &Machine, of: usize) -> Result<Node> {
             return Err(Unavailable::new(what, remedy()).into());
         }
         (None, None) => {
-            let what = format!("{name} ({address}) does not say at which address ssh arrives");
+            let what = format!("{name} ({address}) does not report its own IP address");
             return Err(Unavailable::new(what, remedy()).into());
         }
     };

@@ -137,7 +137,7 @@ impl Remote {
         };
         match timeout(within, ending).await {
             Ok(status) => Ok(Ended { status: status?, output, said: running.hear_out().await }),
-            Err(_) => bail!("{} ({}): no end within {} s", self.name, self.address, within.as_secs()),
+            Err(_) => bail!("{} ({}): timed out after {} s", self.name, self.address, within.as_secs()),
         }
     }
 

@@ -39,6 +39,6 @@ impl Said {
 
     /// The last line.
     pub(super) fn last(&self) -> String {
-        self.lines().pop().unwrap_or_else(|| "ssh ended without a word".to_owned())
+        self.lines().pop().unwrap_or_else(|| "ssh exited without a message".to_owned())
     }
 }

@@ -55,7 +55,7 @@ impl FromStr for Via {
         }
         words.extend(word);
         if quote.is_some() {
-            return Err(format!("a quotation mark is open in {text}"));
+            return Err(format!("a quotation mark is not closed in {text}"));
         }
         if !text.contains(NODE) {
             return Err(format!("{NODE} is missing, as in 'docker exec -i {NODE}'"));

@@ -106,7 +106,7 @@ impl Connection {
         self.stream.read_u16().await?;
         let mut payload = vec![0; self.stream.read_u32().await? as usize + 1];
         self.stream.read_exact(&mut payload).await?;
-        ensure!(payload.pop() == Some(END), "a frame without its end");
+        ensure!(payload.pop() == Some(END), "missing AMQP frame-end byte");
         Ok((kind, payload))
     }
 
@@ -164,10 +164,10 @@ impl Connection {
         let (_, header) = self.read_frame().await?;
         let length = header.get(4..12).and_then(|bytes| bytes.try_into().ok()).map(u64::from_be_bytes);
         let mut body = Vec::new();
-        while (body.len() as u64) < length.context("a message without a length")? {
+        while (body.len() as u64) < length.context("truncated AMQP content header")? {
             body.extend(self.read_frame().await?.1);
         }
-        let tag = arguments.get(..8).context("a message without a number")?;
+        let tag = arguments.get(..8).context("missing AMQP delivery tag")?;
         Ok(Some((tag.to_vec(), serde_json::from_slice(&body)?)))
     }
 

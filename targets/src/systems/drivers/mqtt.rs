@@ -70,7 +70,7 @@ impl Connection {
             let byte = self.0.read_u8().await?;
             length |= usize::from(byte & 127) << shift;
             shift += 7;
-            ensure!(shift <= 28, "a packet without a length");
+            ensure!(shift <= 28, "invalid MQTT packet length");
             if byte < 128 {
                 break;
             }
@@ -159,7 +159,7 @@ impl Protocol for Mqtt {
         let (kind, body) = connection.packet().await?;
         match (kind, body.get(1)) {
             (CONNACK, Some(0)) => {}
-            (CONNACK, Some(4 | 5)) => bail!("the broker lets no client in without another user and password"),
+            (CONNACK, Some(4 | 5)) => bail!("the broker rejected the user name or password"),
             _ => bail!("refused by the broker: {body:?}"),
         }
         Ok(connection)
@@ -182,7 +182,7 @@ impl Protocol for Mqtt {
         let own = self.0.prefix();
         for message in connection.retained(&format!("{own}#"), &self.0.key("probe")).await? {
             let topic = String::from_utf8(message.topic)?;
-            ensure!(topic.starts_with(&own), "the broker sent {topic}, which nobody asked for");
+            ensure!(topic.starts_with(&own), "the broker sent {topic}, which was not subscribed to");
             connection.retain(&topic, b"").await?;
         }
         Ok(true)

@@ -201,7 +201,7 @@ fn proof(way: &str, password: &str, salt: &[u8]) -> Result<Vec<u8>> {
         NATIVE => scram::by_sha1(password, salt),
         "caching_sha2_password" => scram::by_sha256(password, salt),
         _ => bail!(
-            "the user's password is proven by {way}, which squall does not support: use caching_sha2_password"
+            "the user authenticates with {way}, which squall does not support: use caching_sha2_password"
         ),
     })
 }

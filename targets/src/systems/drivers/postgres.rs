@@ -70,7 +70,7 @@ impl Connection {
         if login.tls.is_some() {
             // SSLRequest. The server answers `S` if it supports TLS.
             stream.write_all(&[8_u32.to_be_bytes(), 80_877_103_u32.to_be_bytes()].concat()).await?;
-            ensure!(stream.read_u8().await? == b'S', "the server does not encrypt: leave tls and ca out");
+            ensure!(stream.read_u8().await? == b'S', "the server does not support TLS: omit tls and ca");
         }
         let stream = BufReader::new(login.secure(stream, host).await?);
         let mut connection = Connection { stream, is_replica: false, is_discarded: false };
@@ -93,7 +93,7 @@ impl Connection {
 
     /// Answers an authentication request with the method that the server asks for.
     async fn prove(&mut self, asked: &[u8], user: &str, login: &Login, scram: &mut Scram) -> Result<()> {
-        let (kind, asked) = asked.split_first_chunk().context("a request for nothing")?;
+        let (kind, asked) = asked.split_first_chunk().context("truncated authentication request")?;
         let kind = u32::from_be_bytes(*kind);
         ensure!(
             kind == 0 || login.password.is_some(),
@@ -111,7 +111,7 @@ impl Connection {
             }
             11 => scram.prove(&text(asked))?.into_bytes(),
             12 => return scram.check(&text(asked)),
-            _ => bail!("the server wants another proof than a password ({kind})"),
+            _ => bail!("unsupported authentication method ({kind})"),
         };
         let length = (answer.len() as u32 + 4).to_be_bytes();
         Ok(self.stream.write_all(&[&b"p"[..], &length, &answer].concat()).await?)
@@ -177,7 +177,7 @@ impl Session for Connection {
         let (mut answer, mut refusal) = (Answer::default(), None);
         loop {
             match self.message().await? {
-                (b'D', body) => answer.rows.push(row(&body).context("a row that is cut off")?),
+                (b'D', body) => answer.rows.push(row(&body).context("truncated data row")?),
                 (b'C', body) => {
                     // A command tag such as `INSERT 0 1` or `UPDATE 1` ends with the row count.
                     let tag = String::from_utf8_lossy(&body);

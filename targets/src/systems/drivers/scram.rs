@@ -46,7 +46,7 @@ impl Scram {
             found.with_context(|| format!("the server's challenge has no {name}"))
         };
         let (nonce, salt, rounds) = (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse()?);
-        ensure!(nonce.starts_with(&self.nonce), "the server's challenge is for somebody else");
+        ensure!(nonce.starts_with(&self.nonce), "the server's challenge has the wrong nonce");
         let mut salted = [0; 32];
         pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, self.password.as_bytes(), &mut salted);
         let last = format!("c=biws,r={nonce}");
@@ -60,7 +60,7 @@ impl Scram {
     /// Verifies the server's signature (`v=…`), which proves that the server knows the password too.
     pub(super) fn check(&self, answer: &str) -> Result<()> {
         let signature = self.signature.map(|signature| format!("v={}", BASE64.encode(signature)));
-        ensure!(signature.as_deref() == Some(answer), "the server does not know the password itself");
+        ensure!(signature.as_deref() == Some(answer), "the server's SCRAM signature is invalid");
         Ok(())
     }
 }

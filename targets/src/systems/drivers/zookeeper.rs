@@ -74,7 +74,7 @@ impl Body {
     }
 
     fn take(&mut self, count: usize) -> Result<Vec<u8>> {
-        anyhow::ensure!(self.0.len() >= count, "an answer that is cut off");
+        anyhow::ensure!(self.0.len() >= count, "truncated response");
         Ok(self.0.drain(..count).collect())
     }
 
@@ -99,7 +99,7 @@ impl Session {
         session.stream.write_all(&text(&hello)).await?;
         let mut answer = session.frame().await?;
         answer.int()?;
-        anyhow::ensure!(answer.int()? > 0, "the server gives out no session");
+        anyhow::ensure!(answer.int()? > 0, "the server refused a session");
         if login.user.is_some() {
             let who = format!("{}:{}", login.user_or(""), login.password());
             let head = [AUTH_NUMBER, AUTH, 0].map(i32::to_be_bytes).concat();

@@ -345,7 +345,7 @@ impl FileTarget {
             match self.ask(question, node).await {
                 Ok(true) => return Ok(()),
                 Ok(false) if Instant::now() > deadline => {
-                    bail!("{} has another answer", self.told(question, node))
+                    bail!("{} gave an unexpected answer", self.told(question, node))
                 }
                 Err(error) if Instant::now() > deadline => return Err(error),
                 _ => sleep(TRY_EVERY).await,
@@ -446,7 +446,7 @@ impl Target for FileTarget {
         let deadline = Instant::now() + self.ready_within();
         while let Err(error) = self.asker.run(&words, self.ready_within()).await {
             if Instant::now() > deadline {
-                return Err(error.context(StartTimeout("the nodes could not be made a cluster".to_owned())));
+                return Err(error.context(StartTimeout("the nodes could not form a cluster".to_owned())));
             }
             sleep(TRY_EVERY).await;
         }
@@ -481,14 +481,14 @@ impl Target for FileTarget {
         // HTTP probes support neither passwords nor certificates.
         if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {
             let mut client = self.client(self.op_sets[0])?.open(&node.node).await?;
-            return client.ready().await.with_context(|| format!("{} lets no client in", node.name()));
+            return client.ready().await.with_context(|| format!("{} does not accept clients", node.name()));
         }
         match &self.spec.ready {
             None => Ok(()),
             Some(question) => match self.ask(question, &node.node).await {
                 Ok(true) => Ok(()),
                 Ok(false) => bail!(
-                    "{} is not ready: {} has another answer",
+                    "{} is not ready: {} gave an unexpected answer",
                     node.name(),
                     self.told(question, &node.node)
                 ),

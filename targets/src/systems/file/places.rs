@@ -63,7 +63,7 @@ pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Resul
     // anything.
     for name in named.iter().filter(|name| name.len() > 2 && !known.clone().any(|known| known == **name)) {
         if let Some(nearest) = Unknown::new("placeholder", name, known.clone()).nearest() {
-            bail!("{{{name}}} stands for nothing: did you mean {{{nearest}}}?");
+            bail!("{{{name}}} is not a placeholder: did you mean {{{nearest}}}?");
         }
     }
     // Drivers and `promises` refer to options by name, without a placeholder.
@@ -71,7 +71,7 @@ pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Resul
     for option in options.iter().filter(|_| !driver) {
         ensure!(
             used.contains(option) || promises.is_some_and(|promises| has_key(promises, option)),
-            "option {option} changes nothing: {{{option}}} stands nowhere in the file"
+            "option `{option}` is unused: the file has no `{{{option}}}`"
         );
     }
     Ok(())
@@ -243,8 +243,8 @@ mod tests {
             Ok(())
         );
         let misspelt = check("a = [\"{fsyn}\"]", false).unwrap_err();
-        assert_eq!(misspelt, "{fsyn} stands for nothing: did you mean {fsync}?");
-        assert!(check("a = \"b\"", false).unwrap_err().contains("fsync changes nothing"));
+        assert_eq!(misspelt, "{fsyn} is not a placeholder: did you mean {fsync}?");
+        assert!(check("a = \"b\"", false).unwrap_err().contains("`fsync` is unused"));
         assert_eq!(check("client.promises.set.fsync = { no = \"a\" }", false), Ok(()));
         assert_eq!(check("a = \"b\"", true), Ok(()));
     }

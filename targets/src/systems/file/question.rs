@@ -69,7 +69,7 @@ impl Question {
         let ways = [self.url.is_some(), self.tcp.is_some(), self.run.is_some()];
         ensure!(
             ways.iter().filter(|way| **way).count() == 1,
-            "a question has either a url or tcp = PORT or run = [COMMAND]"
+            "a probe has either a url or tcp = PORT or run = [COMMAND]"
         );
         ensure!(
             self.at.as_ref().is_none_or(|at| at.starts_with('/') && self.contains.is_some()),
@@ -77,10 +77,10 @@ impl Question {
         );
         ensure!(
             self.has_answer() || (self.contains.is_none() && self.equal.is_none()),
-            "a port that only accepts has no answer: contains and equal need a url, run, or say beside tcp"
+            "a bare tcp probe has no answer: contains and equal need a url, run, or say beside tcp"
         );
         ensure!(self.url.is_some() || self.body.is_none(), "only a url has a body");
-        ensure!(self.tcp.is_some() || self.say.is_none(), "only tcp has something to say");
+        ensure!(self.tcp.is_some() || self.say.is_none(), "say needs tcp = PORT");
         ensure!(
             self.mongodb.is_none() || self.tcp.is_some() && self.say.is_none(),
             "mongodb needs tcp = PORT, and takes no say"

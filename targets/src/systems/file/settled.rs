@@ -38,14 +38,14 @@ impl Settling for FileTarget {
             let leading = self.primaries(cluster).await;
             if leading.len() != wanted {
                 let who = if leading.is_empty() { "no node".to_owned() } else { leading.join(", ") };
-                bail!("{who} believes to lead, where {wanted} should");
+                bail!("expected {wanted} leader(s), but leadership is claimed by {who}");
             }
         }
         if let Some(question) = &settled.each {
             let asked = cluster.nodes.iter().map(|handle| async {
                 match self.ask(question, &handle.node).await {
                     Ok(true) => Ok(()),
-                    Ok(false) => bail!("{} has another answer", self.told(question, &handle.node)),
+                    Ok(false) => bail!("{} gave an unexpected answer", self.told(question, &handle.node)),
                     Err(error) => Err(error.context(handle.name().to_owned())),
                 }
             });
@@ -68,7 +68,7 @@ impl Settling for FileTarget {
             }
             ensure!(
                 said.iter().all(|(_, text)| !text.trim().is_empty()),
-                "nobody answers {}",
+                "no node prints anything for {}",
                 settled.same.join(" ")
             );
         }

@@ -288,7 +288,7 @@ impl ClientSpec {
         } else {
             ensure!(self.login.is_none(), "a client of your own logs in by itself: login is for drivers");
             ensure!(!self.argv.is_empty(), "the client's argv is empty");
-            ensure!(!self.op_sets.is_empty(), "the client knows no op-sets");
+            ensure!(!self.op_sets.is_empty(), "the client lists no op-sets");
         }
         let known = self.known()?;
         self.promises.as_ref().map_or(Ok(()), |promise| promise.checked(options, &known))
@@ -381,7 +381,7 @@ impl Spec {
             let is_group = ["first", "others"].contains(&name.as_str());
             ensure!(
                 is_group || matches!(text, FileText::Text(_)),
-                "files.{name} is a text, or its name stands in quotes: files.\"server.conf\""
+                "files.{name} must be a string; put a dotted name in quotes: files.\"server.conf\""
             );
         }
         let options: Vec<&str> = self.options.keys().map(String::as_str).collect();
@@ -400,7 +400,7 @@ impl Spec {
         let each = self.settled.iter().filter_map(|settled| settled.each.as_ref());
         ensure!(
             self.primaries.iter().chain(each.clone()).all(|question| question.within().is_none()),
-            "only [ready] and after take within"
+            "`within` is not allowed in [primaries] or settled.each"
         );
         let after = self.process.iter().filter_map(|process| process.after.as_ref());
         for question in self.ready.iter().chain(&self.primaries).chain(each).chain(after).chain(&self.setup) {
@@ -489,7 +489,7 @@ mod tests {
         assert!(error(&format!("{process}[client]\nargv = [\"a\"]\nop-sets = []")).contains("op-sets"));
         assert!(error(&format!("{process}[ready]\ncontains = \"a\"")).contains("url or tcp"));
         assert!(error(&format!("{process}[ready]\ntcp = 1\nurl = \"http://a\"")).contains("url or tcp"));
-        assert!(error(&format!("{process}[ready]\ntcp = 1\ncontains = \"a\"")).contains("only accepts"));
+        assert!(error(&format!("{process}[ready]\ntcp = 1\ncontains = \"a\"")).contains("bare tcp probe"));
         let driver = |rest: &str| error(&format!("{process}[client]\ndriver = {rest}"));
         assert!(driver("\"etc\"").contains("did you mean `etcd`?"));
         assert!(driver("\"etcd\"\nargv = [\"a\"]").contains("no argv"));

@@ -41,7 +41,7 @@ impl Line {
     pub(super) async fn receive(&mut self) -> Result<Message> {
         let mut line = String::new();
         ensure!(self.0.read_line(&mut line).await? > 0, "the node ended the connection");
-        serde_json::from_str(&line).with_context(|| format!("no message came: {line}"))
+        serde_json::from_str(&line).with_context(|| format!("invalid message: {line}"))
     }
 
     /// Sends a request to the relay itself, and returns whether its program accepts requests.
@@ -117,7 +117,7 @@ impl Network {
         }
         match self.state().waiting.get(&node.name) {
             Some(why) => bail!("{why}"),
-            None => bail!("it was not told to begin"),
+            None => bail!("it has not been sent init yet"),
         }
     }
 

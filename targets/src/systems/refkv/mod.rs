@@ -344,7 +344,7 @@ impl Settling for RefKv {
         for node in &cluster.nodes {
             let answer = answers.iter().find(|(name, _)| name == node.name());
             if answer.is_none_or(|(_, answer)| answer["settled"] != true) {
-                bail!("{} has or lacks changes that other nodes do not, or follows no primary", node.name());
+                bail!("{} is not in sync with the other nodes, or follows no primary", node.name());
             }
         }
         Ok(())

@@ -61,9 +61,9 @@ impl Nats {
             };
             match &answer["message"] {
                 Value::Null if error(&answer) == NO_MESSAGE => break,
-                Value::Null => bail!("no answer of the stream: {answer}"),
+                Value::Null => bail!("unexpected JetStream reply: {answer}"),
                 message => {
-                    let offset = message["seq"].as_u64().context("a message without a number")?;
+                    let offset = message["seq"].as_u64().context("missing sequence number")?;
                     messages.push(json!([offset, data(message)?]));
                     next = offset + 1;
                 }

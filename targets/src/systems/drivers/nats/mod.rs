@@ -170,7 +170,7 @@ fn data(message: &Value) -> Result<Value> {
 /// The completion of a publish, according to the stream's acknowledgement.
 fn stored(answer: &Value) -> Completion {
     match answer {
-        Value::Null => Completion::fail("no stream takes it"),
+        Value::Null => Completion::fail("no stream responded"),
         answer if WRONG_LAST_SEQUENCE.contains(&error(answer)) => Completion::fail(CHANGED),
         answer if answer["error"].is_null() && answer["seq"].is_u64() => Completion::ok(),
         answer => Completion::info(answer["error"]["description"].as_str().unwrap_or("no acknowledgement")),
@@ -216,8 +216,8 @@ impl Nats {
         };
         match &answer["message"] {
             Value::Null if error(&answer) == NO_MESSAGE => Ok((Value::Null, 0)),
-            Value::Null => bail!("no answer of the stream: {answer}"),
-            message => Ok((data(message)?, message["seq"].as_u64().context("a message without a number")?)),
+            Value::Null => bail!("unexpected JetStream reply: {answer}"),
+            message => Ok((data(message)?, message["seq"].as_u64().context("missing sequence number")?)),
         }
     }
 
@@ -238,7 +238,7 @@ impl Nats {
         let Some(answer) = self.ask_stream(connection, "INFO", "").await? else { return Ok(Vec::new()) };
         let number = |name: &str| answer["state"][name].as_u64();
         let (Some(first), Some(last)) = (number("first_seq"), number("last_seq")) else {
-            bail!("no answer of the stream: {answer}")
+            bail!("unexpected JetStream reply: {answer}")
         };
         let get = format!("$JS.API.STREAM.MSG.GET.{}", self.stream());
         let asked: Vec<String> = (first.max(1)..=last).map(|seq| json!({"seq": seq}).to_string()).collect();
@@ -248,7 +248,7 @@ impl Nats {
             for answer in connection.ask_all(&get, "", asked).await? {
                 match &answer["message"] {
                     Value::Null if error(&answer) == NO_MESSAGE => {}
-                    Value::Null => bail!("no answer of the stream: {answer}"),
+                    Value::Null => bail!("unexpected JetStream reply: {answer}"),
                     message if message["subject"] == scratch => {}
                     message => elements.push(data(message)?),
                 }
