@@ -1,7 +1,7 @@
-//! Makes runs that look real, to look at reports: `cargo run -p squall-results --example synthetic -- DIR [OPS]`.
+//! Generates realistic runs for previewing reports: `cargo run -p squall-results --example synthetic -- DIR [OPS]`.
 //!
-//! DIR becomes a store with a valid run, an invalid one with several anomalies, an unknown, an empty and a torn one,
-//! and, with OPS, one of that many operations. It prints where each report is, its size and how long it took to make.
+//! Creates a store in DIR with five runs: valid, invalid with several anomalies, unknown, empty and truncated. With
+//! OPS, it adds a run of that many operations. Prints the path, size and rendering time of each report.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -79,7 +79,7 @@ fn faults(seconds: u64) -> Vec<FaultEvent> {
     events
 }
 
-/// Clients that read and write independent registers while faults come and go.
+/// Simulates clients that read and write independent registers during the given faults.
 fn history(ops: u64, config: &RunConfig, faults: &[FaultEvent], random: &mut Random) -> History {
     let threads = u64::from(config.concurrency);
     let pause = (config.time_limit_s * 1e9) as u64 * threads / ops.max(1);
@@ -131,7 +131,7 @@ fn history(ops: u64, config: &RunConfig, faults: &[FaultEvent], random: &mut Ran
     events.into_iter().collect()
 }
 
-/// The indices of the first `n` events after a time that satisfy a test.
+/// The indices of the first `n` events at or after the time `from` that satisfy `test`.
 fn pick(history: &History, from: u64, n: usize, test: impl Fn(&Op) -> bool) -> Vec<usize> {
     let events = history.iter().filter(|event| event.time_ns() >= from).map(|event| event.to_op());
     events.filter(test).map(|op| op.index).take(n).collect()

@@ -1,4 +1,4 @@
-//! Two runs side by side.
+//! A side-by-side comparison of two runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ use crate::stats::activity::step_for;
 use crate::stats::totals::mismatches;
 use crate::{Activity, Figures, Report, Run, RunConfig, RunData, RunStatus, seed_hex};
 
-/// Two runs, line by line.
+/// A comparison of two runs, with one row per property.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Comparison {
-    /// Their ids.
+    /// The ids of the runs.
     pub runs: [String; 2],
     /// Verdicts, measurements, faults and settings.
     pub rows: Vec<Row>,
-    /// Their operations over time, in equal steps.
+    /// The operations of each run over time. Both use the same bucket width.
     pub activity: [Activity; 2],
 }
 
@@ -30,7 +30,7 @@ pub struct Row {
     pub section: &'static str,
     /// The property.
     pub name: String,
-    /// Its values; empty where a run has none.
+    /// The value in each run; empty if the run lacks the property.
     pub values: [String; 2],
     /// Whether the values differ.
     pub differs: bool,
@@ -43,7 +43,7 @@ impl Comparison {
     /// Reads and compares two runs.
     ///
     /// # Errors
-    /// One of them cannot be read.
+    /// Fails if either run cannot be read.
     pub fn of(runs: [&Run; 2]) -> Result<Comparison> {
         let data = [runs[0].load()?, runs[1].load()?];
         let step = step_for(data.iter().map(|data| data.history.end_ns()).max().unwrap_or(0));
@@ -110,7 +110,7 @@ fn properties(run: &Run, data: &RunData) -> Properties {
         ("fail", totals.fail),
         ("of them cas mismatches", mismatches),
         ("info", totals.info),
-        // Released names, for scripts that read the JSON. The terminal and the page leave these rows out.
+        // Row names from earlier releases, kept for scripts that read the JSON. Terminal and HTML output omit them.
         ("cas mismatches", mismatches),
         ("refused", totals.fail.saturating_sub(mismatches)),
         ("unknown", totals.info),
@@ -138,7 +138,7 @@ fn confirmed(faults: &FaultCount) -> String {
     }
 }
 
-/// The fields of `run.toml` that say how the run was made. The command line repeats them, and notes are results.
+/// The fields of `run.toml` that configure the run. Omits `argv`, which repeats them, and notes, which are results.
 fn settings(config: &RunConfig) -> Vec<(String, String)> {
     let mut all = vec![("command".to_owned(), config.test()), ("seed".to_owned(), seed_hex(config.seed))];
     let left_out: BTreeSet<&str> = ["argv", "seed", "notes", "refused", "zero_unix_ns", "inputs"].into();
@@ -154,7 +154,7 @@ fn settings(config: &RunConfig) -> Vec<(String, String)> {
     all
 }
 
-/// A value without the quotes of TOML, lists with commas.
+/// Formats a value without TOML's quotes. Lists are comma-separated.
 fn plain(value: &toml::Value) -> String {
     match value {
         toml::Value::String(text) => text.clone(),

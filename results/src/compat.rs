@@ -1,5 +1,5 @@
-//! Support for earlier releases: exhaustive types that forward to today's, and the parser of sentences that come
-//! without their parts.
+//! Support for earlier releases: deprecated exhaustive types that forward to the current ones, and a parser for anomaly
+//! sentences that are stored as plain text, without structured parts.
 #![expect(deprecated, missing_docs)]
 
 use std::fmt;
@@ -86,7 +86,7 @@ impl Store {
     }
 }
 
-/// Recovers the parts of a sentence from its words, for verdicts of earlier versions and of other crates' checkers.
+/// Parses a plain-text sentence into its parts, for verdicts from earlier versions and from other crates' checkers.
 ///
 /// Frozen: it matches the wording of verdicts that are already stored, and must not follow changes to the checkers.
 pub(crate) fn parse_sentence(text: &str) -> Sentence {
@@ -100,7 +100,7 @@ pub(crate) fn parse_sentence(text: &str) -> Sentence {
     parts.chain(unplaced.map(|meaning| Part::new("", Some(meaning)))).collect()
 }
 
-/// The sentence of an anomaly in two: what happened, and how it was seen, which may be empty.
+/// Splits the sentence of an anomaly into what happened and how it was observed. The second half may be empty.
 ///
 /// Sentences read `what: how`, or `key 7: what: how`.
 pub fn halves(sentence: &str) -> (&str, &str) {
@@ -143,7 +143,7 @@ fn processes(text: &str) -> Vec<Part> {
     parts
 }
 
-/// The length of the JSON text at the start, or of what is left of one that was cut with `…`.
+/// The length of the JSON string at the start of `text`. A truncated string ends at its `…`.
 fn quoted(text: &str) -> usize {
     let mut escaped = false;
     for (at, c) in text.char_indices().skip(1) {

@@ -21,7 +21,7 @@ pub struct Coverage(BTreeMap<String, BTreeMap<String, Reach>>);
 pub struct Reach {
     /// The number of runs that tried it.
     pub tried: u64,
-    /// The number of those in which it had an effect.
+    /// The number of those runs in which the item had an effect.
     pub reached: u64,
 }
 
@@ -29,7 +29,7 @@ impl Reach {
     /// The number of attempts without any effect after which a hunt gives an item up.
     const ATTEMPTS_MAX: u64 = 4;
 
-    /// Whether the item has had no effect in so many runs that it is not worth another.
+    /// Whether the item has been tried so often without effect that another run is not worthwhile.
     pub fn is_futile(self) -> bool {
         self.tried >= Self::ATTEMPTS_MAX && self.reached == 0
     }
@@ -64,7 +64,7 @@ impl Coverage {
     /// The item of [`LEADER`](Self::LEADER) for the runs in which a partition isolated the leader.
     pub const ISOLATED: &str = "runs that isolated the leader";
 
-    /// Adds an item that could be tried, so that it counts as a gap until it is.
+    /// Registers an item that could be tried. The item counts as a gap until a run tries it.
     pub fn expect(&mut self, group: &str, item: &str) -> &mut Reach {
         self.0.entry(group.to_owned()).or_default().entry(item.to_owned()).or_default()
     }

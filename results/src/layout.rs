@@ -2,7 +2,7 @@
 
 use maud::{Markup, PreEscaped, html};
 
-/// The path and the title of each page that the bar links to.
+/// The path and title of each page in the navigation bar.
 const NAVIGATION: [(&str, &str); 3] = [("/", "Runs"), ("/hunts", "Hunts"), ("/trend", "Trend")];
 
 /// The contents of `<head>`, with a content security policy and inline styles.
@@ -17,7 +17,7 @@ pub(crate) fn head(title: &str, policy: &str, styles: &[&str]) -> Markup {
     }
 }
 
-/// The start of the bar. A served page links to the others and marks the one with the title `current`.
+/// The left part of the navigation bar. A served page links to the other pages and highlights the one titled `current`.
 pub(crate) fn navigation(is_served: bool, current: &str) -> Markup {
     html! {
         @if is_served {

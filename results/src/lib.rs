@@ -1,8 +1,8 @@
-//! What is left of a run: its directory, its report, and the pages that show both.
+//! Stores the results of runs, renders their reports, and serves both in a browser.
 //!
-//! A [`Store`] is a folder of runs. A [`Run`] is one directory that stands alone: `run.toml`, `history.jsonl.zst`,
-//! `faults.jsonl`, `verdict.json`, `report.html`, the nodes' logs. Nothing here judges: a failure to record or to
-//! report is an `Err` for the caller to mention, and never changes a verdict.
+//! A [`Store`] is a folder of runs. A [`Run`] is one self-contained directory: `run.toml`, `history.jsonl.zst`,
+//! `faults.jsonl`, `verdict.json`, `report.html` and the nodes' logs. This crate checks no histories: a failure to
+//! record or to report is an `Err` for the caller to print, and never changes a verdict.
 
 mod comparison;
 mod compat;

@@ -1,4 +1,4 @@
-//! Histories for elle-cli, which has a model for each kind of operations and takes no others.
+//! Exports histories for elle-cli, which has one model per kind of workload and accepts no other operations.
 
 use std::collections::HashSet;
 
@@ -14,7 +14,7 @@ use crate::stats::operations::client_operations;
 pub struct Elle {
     /// The text of an `.edn` file.
     pub edn: Vec<u8>,
-    /// The model to judge it by: `elle-cli --model list-append history.edn`.
+    /// The elle-cli model to check the history with: `elle-cli --model list-append history.edn`.
     pub model: &'static str,
 }
 
@@ -22,7 +22,7 @@ pub struct Elle {
 /// transactions.
 ///
 /// # Errors
-/// A sentence, where it has no model for them.
+/// Returns a message for the user if elle-cli has no model for these operations.
 pub fn elle(history: &History) -> Result<Elle, String> {
     let functions = functions(history);
     let only = |known: &[&str]| functions.iter().all(|f| known.contains(f));
@@ -32,7 +32,7 @@ pub fn elle(history: &History) -> Result<Elle, String> {
         ["txn"] if has_micro_op(history, "append") => ("list-append", clients(history)),
         ["txn"] => ("rw-register", clients(history)),
         _ if only(&["read", "write", "cas"]) && keyed => ("rw-register", transactions(history)?),
-        // Knossos takes a read of null for one that says nothing.
+        // Knossos treats a read of null as a read whose result is unknown.
         _ if only(&["read", "write", "cas", "delete"]) && !keyed => {
             ("cas-register", numbered(&without_deletes(history)))
         }
@@ -70,7 +70,7 @@ pub fn elle(history: &History) -> Result<Elle, String> {
     Ok(Elle { edn, model })
 }
 
-/// Without the nemesis, whose operations are none of the models'.
+/// The history without nemesis operations, which no model accepts.
 fn clients(history: &History) -> History {
     history.iter().filter(|event| event.is_client()).map(|event| event.to_op()).collect()
 }
@@ -80,7 +80,7 @@ fn has_micro_op(history: &History, f: &str) -> bool {
     client_operations(history).any(|span| holds(span.begun.value()))
 }
 
-/// Operations on keys as transactions of one or two steps. Elle tells writes apart by their values.
+/// Converts keyed operations to transactions of one or two steps. Elle needs the writes to a key to be unique.
 fn transactions(history: &History) -> Result<History, String> {
     let mut written = HashSet::new();
     for span in client_operations(history).filter(|span| span.begun.f() != "read") {

@@ -1,6 +1,6 @@
 //! OpenTelemetry's traces in JSON: a run is one trace, with a span for each operation and each fault.
 //!
-//! Names are those of OpenTelemetry's semantic conventions for databases; what they do not know is called `squall.…`.
+//! Attribute names follow OpenTelemetry's semantic conventions for databases. All others begin with `squall.`.
 
 use serde_json::{Value, json};
 use squall_history::{Type, Valid, faults};
@@ -8,15 +8,15 @@ use squall_history::{Type, Valid, faults};
 use crate::stats::operations::{Operation, client_operations};
 use crate::{RunData, seed_hex};
 
-/// Spans of one request: a collector takes a few megabytes at once.
+/// The maximum number of spans per request. A collector accepts only a few megabytes at once.
 const REQUEST_SPANS: usize = 2_000;
 
-/// Kinds of spans, and states of them.
+/// OTLP's codes for span kinds and for the error status.
 const INTERNAL: u8 = 1;
 const CLIENT: u8 = 3;
 const ERROR: u8 = 2;
 
-/// The trace of a run, in requests for a collector.
+/// The trace of a run, as an iterator over requests for a collector.
 pub struct Otlp {
     resource: Value,
     spans: std::vec::IntoIter<Value>,
@@ -35,7 +35,7 @@ impl Iterator for Otlp {
     }
 }
 
-/// The trace of a run. It begins at this time, in nanoseconds since 1970.
+/// Builds the trace of a run that started at `began_ns`, in nanoseconds since the Unix epoch.
 pub fn otlp(data: &RunData, began_ns: u64) -> Otlp {
     let config = &data.config;
     let resource = attributes([
@@ -59,7 +59,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// A span with this number, from 1: the run itself, its faults, then its operations.
+    /// Builds the span with id `nth`. The run itself is span 1; its faults follow, then its operations.
     fn span(&self, nth: usize, name: &str, kind: u8, (start_ns, end_ns): (u64, u64), about: Value) -> Value {
         let time = |ns: u64| (self.began_ns + ns).to_string();
         let mut span = json!({
@@ -121,7 +121,7 @@ impl Writer<'_> {
     fn operation(&self, operation: &Operation<'_>) -> Value {
         let (begun, outcome) = (operation.begun, operation.outcome());
         let error = operation.ended.and_then(|ended| ended.error());
-        // That a compare-and-set found another value is an answer.
+        // A compare-and-set mismatch is a normal response, not an error.
         let failed = outcome != Type::Ok && !operation.ended.is_some_and(|ended| ended.is_mismatch());
         let mut about = vec![
             ("db.system.name", self.data.config.target.as_str().into()),
@@ -141,7 +141,7 @@ impl Writer<'_> {
                 error.map_or("timeout", |error| error.split(':').next().unwrap_or(error)).into(),
             ));
         }
-        // Numbers above those of all faults, which have less than an event each.
+        // The offset keeps the span ids of operations above those of all faults.
         let nth = (1 << 32) + begun.index();
         let times = (begun.time_ns(), operation.end_ns);
         let mut span = self.span(nth, begun.f(), CLIENT, times, attributes(about));
@@ -165,7 +165,7 @@ fn attributes(pairs: impl IntoIterator<Item = (&'static str, Value)>) -> Value {
     pairs.into_iter().map(|(key, value)| json!({"key": key, "value": typed(value)})).collect()
 }
 
-/// The same for the same run, so that it may be exported twice: FNV-1a of its id.
+/// The FNV-1a hash of the run's id. It is deterministic, so exporting a run twice gives the same trace.
 fn trace_id(id: &str) -> String {
     const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
     const BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;

@@ -16,7 +16,7 @@ const ANOMALIES: u32 = 1;
 const FAULTS: u32 = 2;
 const CLIENTS: u32 = 3;
 
-/// A file under way: events in one array, a line each.
+/// A trace file being written: one JSON array with one event per line.
 struct Trace<'a> {
     out: &'a mut dyn Write,
     is_first: bool,
@@ -61,7 +61,7 @@ impl Trace<'_> {
 /// Writes a run as trace events.
 ///
 /// # Errors
-/// Those of the output.
+/// Fails if writing to `out` fails.
 pub fn write_perfetto(data: &RunData, out: &mut dyn Write) -> io::Result<()> {
     let about = json!({"run": data.id, "seed": seed_hex(data.config.seed), "command": data.config.again()});
     write!(out, "{{\"displayTimeUnit\":\"ms\",\"otherData\":{about},\"traceEvents\":[")?;
@@ -92,7 +92,7 @@ pub fn write_perfetto(data: &RunData, out: &mut dyn Write) -> io::Result<()> {
     out.write_all(b"\n]}\n")
 }
 
-/// Faults of one kind that overlap have tracks of their own.
+/// Writes the faults, grouped by kind. Overlapping faults of the same kind go on separate tracks.
 fn write_faults(data: &RunData, trace: &mut Trace<'_>) -> io::Result<()> {
     let faults = faults(&data.faults, data.history.end_ns());
     if faults.is_empty() {

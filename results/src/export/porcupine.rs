@@ -1,5 +1,5 @@
-//! The logs that Porcupine's own tests read: a register under Jepsen's logger of 2014, or puts and gets of several
-//! keys.
+//! Exports the two log formats that Porcupine's tests read: Jepsen's 2014 log format for one register, and a key-value
+//! format with puts and gets.
 
 use squall_history::{History, Raw, Type, Value, split_input, split_output};
 
@@ -7,20 +7,20 @@ use super::registers::{is_numeric, numbered, without_deletes};
 use super::{functions, keys, only_key};
 use crate::stats::operations::{Operation, client_operations};
 
-/// What Porcupine reads.
+/// A history in a format that Porcupine reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Porcupine {
     /// One log: of one register (`parseJepsenLog`), or of puts and gets of several keys (`parseKvLog`).
     Log(String),
-    /// A log for each key, since its model of several keys has no compare-and-set.
+    /// One log per key, since Porcupine's key-value model has no compare-and-set.
     Logs(Vec<(String, String)>),
 }
 
-/// Writes reads, writes, deletes and compare-and-sets as Porcupine's tests read them. What certainly did not happen is
-/// left out.
+/// Converts reads, writes, deletes and compare-and-sets to the format of Porcupine's tests. Operations that definitely
+/// did not take effect are omitted.
 ///
 /// # Errors
-/// A sentence, where the logs cannot say what happened.
+/// Returns a message for the user if neither log format can express the history.
 pub fn porcupine(history: &History) -> Result<Porcupine, String> {
     let history = &without_deletes(history);
     let functions = functions(history);
@@ -51,7 +51,7 @@ pub fn porcupine(history: &History) -> Result<Porcupine, String> {
     }
 }
 
-/// The lines of operations in the order of their events: what was begun, and how it ended if that says anything.
+/// Formats the log in event order: a line per invocation, and a line per completion for which `ended` returns one.
 fn lines(
     history: &History,
     begun: impl Fn(&Operation<'_>) -> String,
@@ -66,8 +66,8 @@ fn lines(
     lines.into_iter().fold(String::new(), |text, (_, line)| text + &line + "\n")
 }
 
-/// Whether an operation says anything: a read that returned nothing does not, nor what was refused. That a
-/// compare-and-set found another value is an observation.
+/// Whether an operation belongs in the log. Failed operations and `info` reads carry no information. The exception is a
+/// compare-and-set mismatch, which is an observation.
 fn is_told(span: &Operation<'_>) -> bool {
     match span.outcome() {
         Type::Ok | Type::Invoke => true,
@@ -76,7 +76,7 @@ fn is_told(span: &Operation<'_>) -> bool {
     }
 }
 
-/// Whether its key and its argument or result are strings, as in Porcupine's map. Null is a missing key.
+/// Whether the operation's key and value are strings, as Porcupine's key-value model requires. Null is a missing key.
 fn is_of_texts(span: Operation<'_>) -> bool {
     let [key, argument, result] = split(&span);
     let value = if is_read(&span) { result } else { argument };
@@ -94,7 +94,7 @@ fn is_read(span: &Operation<'_>) -> bool {
     matches!(span.begun.f(), "read" | "get")
 }
 
-/// The log of one register. It holds no values but numbers, and no null in a compare-and-set.
+/// Formats the log of one register. The format allows only numbers as values, and no null in a compare-and-set.
 fn register(history: &History) -> String {
     let numbers;
     let history = if is_numeric(history) {
@@ -123,7 +123,7 @@ fn register(history: &History) -> String {
     lines(history, |span| tell(span, "invoke", &span.begun.value()), ended)
 }
 
-/// Puts, appends and gets of several keys, whose values are texts. What was never written is the empty one.
+/// Formats puts, appends and gets of several keys. Values are strings; a key that was never written reads as `""`.
 fn key_value(history: &History) -> String {
     let text = |value: &Value| match value {
         Value::Null => "\"\"".to_owned(),

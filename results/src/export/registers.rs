@@ -1,4 +1,4 @@
-//! Histories of registers for tools that know fewer operations, or numbers alone.
+//! Rewrites register histories for tools that support fewer operations, or only numeric values.
 
 use std::collections::HashMap;
 
@@ -21,7 +21,7 @@ pub(super) fn without_deletes(history: &History) -> History {
     same
 }
 
-/// The values that the operations of one register name. A read without an answer names none.
+/// The register values that an event mentions. A read mentions a value only in its `ok` event.
 fn values(f: &str, kind: Type, value: Value) -> Vec<Value> {
     match (f, value) {
         ("read", _) if kind != Type::Ok => Vec::new(),
@@ -30,7 +30,7 @@ fn values(f: &str, kind: Type, value: Value) -> Vec<Value> {
     }
 }
 
-/// Whether all values of one register are numbers from 0, or null where nothing was written yet.
+/// Whether all values of one register are non-negative integers, apart from reads of null before the first write.
 pub(super) fn is_numeric(history: &History) -> bool {
     let fits = |event: squall_history::OpRef<'_>| {
         let is_read = event.f() == "read";
@@ -40,8 +40,8 @@ pub(super) fn is_numeric(history: &History) -> bool {
     history.initial().is_none() && history.iter().filter(|event| event.is_client()).all(fits)
 }
 
-/// The same history of one register with a number for each value, from 0 for the first one, which a client of its own
-/// writes.
+/// Replaces each distinct value in a register's history with a number. The initial value becomes 0, and an extra client
+/// writes it first.
 pub(super) fn numbered(history: &History) -> History {
     let initial = history.initial().cloned().unwrap_or_default();
     let mut numbers = HashMap::from([(initial.to_string(), 0)]);

@@ -1,4 +1,4 @@
-//! Events as a JSON array and as a table.
+//! Exports events as a JSON array or as CSV.
 
 use std::io::{self, Write};
 
@@ -8,11 +8,11 @@ use squall_history::{History, write_jsonl};
 /// Writes one array of operations.
 ///
 /// # Errors
-/// Those of the output.
+/// Fails if writing to `out` fails.
 pub fn write_json(history: &History, out: &mut dyn Write) -> io::Result<()> {
     let mut lines = Vec::new();
     write_jsonl(history, &mut lines)?;
-    // A first line may say how the values are meant, in a way that other tools do not know.
+    // Skip the optional header line, which describes how to interpret the values. Other tools cannot read it.
     let is_op = |line: &&[u8]| !line.is_empty() && !line.starts_with(b"{\"history\":");
     for (nth, line) in lines.split(|&byte| byte == b'\n').filter(is_op).enumerate() {
         out.write_all(if nth == 0 { b"[" } else { b",\n" })?;
@@ -26,7 +26,7 @@ pub fn write_json(history: &History, out: &mut dyn Write) -> io::Result<()> {
 /// A function or an error that a spreadsheet would run as a formula gets an apostrophe in front, which `read` removes.
 ///
 /// # Errors
-/// Those of the output.
+/// Fails if writing to `out` fails.
 pub fn write_csv(history: &History, out: &mut dyn Write) -> io::Result<()> {
     let quoted = |text: &str| format!("\"{}\"", text.replace('"', "\"\""));
     // Errors come from the system under test, and quotes alone do not keep a cell from being a formula.

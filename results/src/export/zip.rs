@@ -1,4 +1,4 @@
-//! A run as a zip file, to attach or to keep.
+//! Exports a run as a zip file, for attaching to an issue or for archiving.
 
 use std::fs;
 use std::io::{self, Write};
@@ -10,11 +10,11 @@ use flate2::{Compression, Crc};
 
 use crate::Run;
 
-/// Sizes and places have 32 bits, the number of files 16.
+/// The zip format stores sizes and offsets in 32 bits, and the number of files in 16.
 const BYTES_MAX: usize = u32::MAX as usize;
 const FILES_MAX: usize = u16::MAX as usize;
 
-/// What both headers of a file say of it.
+/// The metadata of a file, for its local header and its central directory header.
 struct Entry {
     name: String,
     crc: u32,
@@ -24,7 +24,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// From the version that is needed to the lengths of name and extra field.
+    /// The fields that both headers share, from "version needed to extract" to "extra field length".
     fn fields(&self) -> Vec<u8> {
         // Version 2.0, names in UTF-8, deflated, and 1980-01-01 as the time.
         let mut fields: Vec<u8> =
@@ -36,10 +36,10 @@ impl Entry {
     }
 }
 
-/// Writes the files of a run below a folder with its name. Links are left out, and so are files in the making.
+/// Writes a zip file with the files of a run, in a folder named after the run. Skips symlinks and `.tmp` files.
 ///
 /// # Errors
-/// A file cannot be read, or the output not written.
+/// Fails if a file cannot be read or the output cannot be written.
 pub fn write_zip(run: &Run, out: &mut dyn Write) -> Result<()> {
     let mut paths = Vec::new();
     find_files(run.dir(), String::new(), &mut paths)
@@ -84,7 +84,7 @@ pub fn write_zip(run: &Run, out: &mut dyn Write) -> Result<()> {
     Ok(out.write_all(&end.concat())?)
 }
 
-/// The regular files below a folder, by their paths from it.
+/// Collects the relative paths of all regular files under a folder.
 fn find_files(dir: &Path, below: String, paths: &mut Vec<String>) -> io::Result<()> {
     let mut entries: Vec<fs::DirEntry> = fs::read_dir(dir)?.collect::<io::Result<_>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);

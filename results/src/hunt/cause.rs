@@ -1,5 +1,5 @@
 //! Describes the violations of an invalid run by their causes: the anomaly, the faults before it, the crash point, and
-//! the line with which a node died.
+//! the log line that a node printed as it crashed.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ const LOSE_DATA: [&str; 3] = ["power", "files", "kill"];
 /// The faults that are blamed only if no other one was in force.
 const RARELY_ALONE: [&str; 3] = ["memory", "disk", "maintenance"];
 
-/// Families that a loss of data does not explain.
+/// Anomaly families that data loss does not explain.
 const NOT_A_LOSS: [&str; 12] = [
     "phantom-read",
     "phantom",
@@ -42,7 +42,7 @@ const NOT_A_LOSS: [&str; 12] = [
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Cause {
-    /// The best guess from this run alone.
+    /// The best guess at the signature, based on this run alone.
     pub signature: Signature,
     /// The anomaly as the checker named it.
     pub kind: String,
@@ -72,7 +72,7 @@ impl Cause {
         let (witnesses, crashes) = (Witnesses::of(&data.history), Crash::all(&data.history));
         let mut injected = faults(&data.faults, data.history.end_ns());
         injected.retain(|fault| !fault.failed);
-        // A fault acts from its intent on. A restart is journaled as injected only when the node answers again.
+        // A fault may act as soon as its intent is journaled. A restart counts as injected only once the node answers.
         for fault in &mut injected {
             let intent = data.faults.iter().find(|event| event.id == fault.id);
             fault.start_ns = intent.map_or(fault.start_ns, |intent| intent.time_ns);
@@ -90,7 +90,7 @@ impl Cause {
                 None if anomaly.kind != "not-recovered" => {
                     let family = family(&anomaly.kind);
                     let has_loss = causes.iter().any(|earlier| earlier.signature.anomaly == LOST_WRITE);
-                    // A cycle is one anomaly, whichever order closes it.
+                    // The `-realtime` and `-process` variants of a cycle count as the same anomaly.
                     let is_first =
                         families.insert(family.trim_end_matches("-realtime").trim_end_matches("-process"));
                     if !is_first || (has_loss && !NOT_A_LOSS.contains(&family)) {
@@ -133,7 +133,7 @@ impl Signature {
     }
 }
 
-/// The faults that have to do with a violation.
+/// The faults related to a violation.
 #[derive(Default)]
 struct Blame<'a> {
     blamed: Vec<&'a Fault>,
@@ -149,9 +149,9 @@ struct Blame<'a> {
 }
 
 impl<'a> Blame<'a> {
-    /// For an anomaly in what clients saw. A destructive fault between the operations of the witness takes the blame;
-    /// else the fault that the report names first; else the last fault. Faults that a lost write survived are not
-    /// blamed.
+    /// Assigns blame for an anomaly that clients observed: to the destructive faults between the operations of the
+    /// witness; else to the fault that the report names first; else to the last fault. Faults that a lost write
+    /// survived are not blamed.
     fn of_witness(anomaly: &Anomaly, witnesses: &Witnesses<'_>, faults: &'a [Fault]) -> Blame<'a> {
         let Some((from_ns, to_ns, operations)) = witnesses.extent(anomaly) else {
             return Blame::of_state(u64::MAX, faults);
@@ -159,7 +159,7 @@ impl<'a> Blame<'a> {
         // A single operation shows damage that may have been done at any earlier time.
         let from_ns = if operations == 1 { 0 } else { from_ns };
         let destroys = |fault: &&Fault| is_destructive(fault) && fault.overlaps(from_ns, to_ns);
-        // A node that is down has lost its data already, whereas a disk fails as long as its fault lasts.
+        // A node loses its data at the moment it goes down, whereas a disk fails for the whole duration of its fault.
         let survived = witnesses.survived(anomaly, faults);
         let is_between = |fault: &&Fault| {
             (fault.start_ns >= from_ns || fault.fault == "disk") && !survived.contains(fault)
@@ -192,7 +192,7 @@ impl<'a> Blame<'a> {
         Blame { blamed, others, survived, losses, is_loss, log: String::new() }
     }
 
-    /// For a bad state that was noticed at this time: the destructive faults before it, or else the last fault.
+    /// Assigns blame for a bad state seen at `time_ns`: to the earlier destructive faults, or else to the last fault.
     fn of_state(time_ns: u64, faults: &'a [Fault]) -> Blame<'a> {
         let others: Vec<&Fault> = faults.iter().filter(|fault| fault.start_ns <= time_ns).collect();
         let mut blamed: Vec<&Fault> = others.iter().copied().filter(|fault| is_destructive(fault)).collect();
@@ -202,8 +202,8 @@ impl<'a> Blame<'a> {
         Blame { blamed, others, ..Blame::default() }
     }
 
-    /// For a cluster that did not recover: the fault with which its writes stopped, if they did. Later faults have only
-    /// met a cluster that was down already.
+    /// Assigns blame for a cluster that did not recover: to the fault during which writes stopped, if they did. Later
+    /// faults hit a cluster that was already down.
     fn of_outage(history: &History, faults: &'a [Fault]) -> Blame<'a> {
         let writes = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok && op.f() != "read");
         let last_write_ns = writes.map(|op| op.time_ns()).max().unwrap_or(0);
@@ -214,7 +214,7 @@ impl<'a> Blame<'a> {
     }
 
     fn of_crash(crash: &Crash, faults: &'a [Fault]) -> Blame<'a> {
-        // A Rust panic has its place on the first line and its message on the second.
+        // A Rust panic has its source location on the first line and its message on the second.
         let lines = if crash.log.first().is_some_and(|line| line.ends_with(':')) { 2 } else { 1 };
         let line = Vec::from_iter(crash.log.iter().take(lines).map(|line| line.trim())).join(" ");
         let log = match &crash.signal {
@@ -236,7 +236,7 @@ impl<'a> Blame<'a> {
         let point = self.blamed.iter().rev().find_map(point_of);
         let family = if self.is_loss { LOST_WRITE } else { family(&anomaly.kind) };
         let mut signature = Signature { anomaly: family.to_owned(), log: self.log, ..Signature::default() };
-        // The line with which a node died identifies the defect, whichever fault led there.
+        // A crash's log line identifies the defect, whichever fault triggered it.
         if signature.log.is_empty() {
             signature.faults = classes(&self.blamed);
             signature.point = point.iter().map(|point| format!("{}:{}", point.call, point.file)).collect();

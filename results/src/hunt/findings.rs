@@ -33,7 +33,7 @@ pub struct Finding {
     pub status: Status,
     /// The reason in the file of known findings, if the finding is listed there.
     pub reason: Option<String>,
-    /// The index of a run in the hunt and of a cause in that run, shortest run first.
+    /// Pairs of (index of a run in the hunt, index of a cause in that run), shortest run first.
     pub(super) hits: Vec<(usize, usize)>,
 }
 
@@ -102,7 +102,7 @@ impl Hunt {
                 None => findings.push(Finding { hits: vec![*hit], ..unseen(own.clone(), Status::New, None) }),
             }
         }
-        // A bug that a fault at a random time shows as well does not depend on a crash point.
+        // If a fault at a random time triggers the same bug, the bug does not depend on a crash point: merge the two.
         for at in (0..findings.len()).rev() {
             let general = findings[at].signature.without_point();
             let is_general = |it: &Finding| it.status == Status::New && it.signature == general;
@@ -118,7 +118,7 @@ impl Hunt {
             let general = signature.without_point();
             hits.iter().map(cause).any(|cause| signature.matches(cause) || cause.signature == general)
         };
-        // An entry whose violations all belong to another finding is neither seen on its own nor gone.
+        // Drop an entry whose violations all went to another finding: it has no hits, but it is not gone either.
         findings.retain(|finding| !finding.hits.is_empty() || !is_seen(&finding.signature));
         for signature in self.header.previous.iter().filter(|signature| !is_seen(signature)) {
             if !findings.iter().any(|finding| finding.signature == *signature) {

@@ -32,7 +32,7 @@ pub struct Known {
     /// The key of a crash point, or only its call, or its call and file.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub point: String,
-    /// A part of the line with which a node died. Numbers are ignored.
+    /// A substring of the log line that a node printed as it crashed. Numbers are ignored.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub log: String,
     /// Why the finding is accepted.

@@ -12,7 +12,7 @@ use crate::{Run, Store, Timestamp};
 /// How many levels of folders are searched: enough for `artifacts/NAME/results/runs/hunts/ID`.
 const DEPTH_MAX: usize = 8;
 
-/// The files below a folder whose names are wanted, sorted. The folders of runs are not searched.
+/// The files under `dir` whose names satisfy `is_wanted`, sorted. Run folders are not searched.
 pub fn files_below(dir: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Vec<PathBuf> {
     let (mut found, mut folders) = (Vec::new(), vec![(dir.to_owned(), 0)]);
     while let Some((dir, depth)) = folders.pop() {
@@ -29,8 +29,8 @@ pub fn files_below(dir: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Vec<PathBuf>
     found
 }
 
-/// Of the results of several jobs, those of the newest job: the newest result of each shard, in the order of the
-/// shards. `about` gives a result's time, what was run, and its shard.
+/// Keeps only the results of the newest job: the newest result of each shard, in shard order. `about` returns a
+/// result's time, a description of what was run, and its shard.
 pub fn newest_job<T>(mut parts: Vec<T>, about: impl Fn(&T) -> (Timestamp, &str, &Shard)) -> Vec<T> {
     parts.sort_by_key(|part| std::cmp::Reverse(about(part).0));
     let job = |part: &T| {
@@ -45,8 +45,8 @@ pub fn newest_job<T>(mut parts: Vec<T>, about: impl Fn(&T) -> (Timestamp, &str, 
 }
 
 impl HuntWriter {
-    /// Stores the union of hunts of one target, with copies of their kept runs and of those runs' schedules. The known
-    /// findings are these, or else those that the hunts recorded.
+    /// Stores the union of several hunts of one target, with copies of their kept runs and of those runs' schedules.
+    /// `known` gives the known findings; if it is `None`, the ones that the hunts recorded are used.
     ///
     /// # Errors
     /// The hunts have different targets, or the store cannot be written.
@@ -118,7 +118,7 @@ fn import_schedule(again: &str, part: &Hunt, merged: &Hunt) -> Result<String> {
 }
 
 impl Store {
-    /// Copies a run of another store into this one, unless it is there already. Returns its id here.
+    /// Copies a run from another store, unless this store already has it. Returns the run's id in this store.
     ///
     /// # Errors
     /// The run cannot be read, or the store cannot be written.
@@ -135,7 +135,7 @@ impl Store {
     }
 }
 
-/// Copies the files and folders in `from`. Links are left out, since they may lead anywhere.
+/// Copies the files and folders in `from`. Skips symlinks, since they may point anywhere.
 fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;

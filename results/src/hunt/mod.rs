@@ -34,7 +34,7 @@ use crate::{Coverage, Run, Timestamp};
 /// The format of `hunt.json` and `runs.jsonl` that this version writes.
 pub const FORMAT: u32 = 1;
 
-/// A hunt, read from its folder or under way.
+/// A hunt, either loaded from its folder or in progress.
 #[derive(Clone, Debug)]
 pub struct Hunt {
     /// The folder, whose name is the hunt's id.
@@ -53,12 +53,12 @@ pub struct Header {
     pub version: String,
     /// The name of the target.
     pub target: String,
-    /// The command without the flags that only say how long and where the hunt runs. Secrets are redacted.
+    /// The command line, without the flags that only set how long and where the hunt runs. Secrets are redacted.
     pub command: String,
-    /// In hexadecimal.
+    /// The seed, in hexadecimal.
     pub seed: String,
     pub started: Timestamp,
-    /// The time spent hunting, over all sessions. Of a merged hunt, that of the longest part.
+    /// The time spent hunting, including resumed sessions. For a merged hunt, the time of the longest part.
     pub elapsed_s: f64,
     /// How often the hunt was resumed.
     pub resumed: u32,
@@ -74,7 +74,7 @@ pub struct Header {
     /// The reasons why the result is incomplete, such as a missing shard.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// The most runs that are kept for one finding; `None` if all are kept.
+    /// The maximum number of runs to keep per finding; `None` keeps all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_per_finding: Option<usize>,
     /// The measurements of the calibration, in a sentence.
@@ -112,7 +112,7 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// A sentence about the shards of a job that are not among these; `None` if all are there.
+    /// A message that names the shards of the job that are missing from `shards`; `None` if none is missing.
     pub fn missing(shards: &[&Shard]) -> Option<String> {
         let count = shards.first()?.count;
         let missing =
@@ -132,14 +132,14 @@ impl fmt::Display for Shard {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HuntRun {
-    /// The run's id in the store. The folder is gone unless the run was kept.
+    /// The run's id in the store. The run's folder is deleted unless the run is kept.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub id: String,
     pub outcome: Outcome,
     pub workload: String,
     /// When the run ended, from the start of the hunt.
     pub after_s: f64,
-    /// The length of the history.
+    /// The duration of the history.
     pub duration_s: f64,
     pub ops: u64,
     /// The number of faults that took effect.
@@ -153,12 +153,12 @@ pub struct HuntRun {
     /// The violations of an invalid run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<Cause>,
-    /// The maintenance operations that were started, each with its last error; that is empty if it ever succeeded.
+    /// The maintenance operations that were started, each with its last error, or an empty string if it ever succeeded.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub maintenance: BTreeMap<String, String>,
 }
 
-/// The verdict of a run, or that it has none.
+/// The verdict of a run, or `Error` if it has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
@@ -180,17 +180,17 @@ impl Hunt {
         self.runs.iter().filter(move |run| run.outcome == outcome)
     }
 
-    /// The operations of all runs.
+    /// The total number of operations in all runs.
     pub fn ops(&self) -> u64 {
         self.runs.iter().map(|run| run.ops).sum()
     }
 
-    /// The faults of all runs that took effect.
+    /// The total number of faults that took effect in all runs.
     pub fn faults(&self) -> u64 {
         self.runs.iter().map(|run| run.faults).sum()
     }
 
-    /// A warning for each maintenance operation that was started and succeeded in no run.
+    /// A warning for each maintenance operation that was started but never succeeded in any run.
     pub fn failed_maintenance(&self) -> Vec<String> {
         let mut errors: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (name, error) in self.runs.iter().flat_map(|run| &run.maintenance) {
@@ -204,7 +204,7 @@ impl Hunt {
         errors.into_iter().filter_map(warning).collect()
     }
 
-    /// The kept runs that exceed the cap of every finding that they show. A finding keeps its shortest runs.
+    /// The stored runs that can be deleted: every finding that they show already has its maximum of shorter runs.
     fn surplus(&self, findings: &[Finding]) -> Vec<Run> {
         let Some(cap) = self.header.keep_per_finding else { return Vec::new() };
         let invalid = self.runs.iter().enumerate().filter(|(_, run)| !run.causes.is_empty());

@@ -16,17 +16,17 @@ const STYLES: [&str; 3] = [
     include_str!("../web/site/site.css"),
     include_str!("../web/site/hunt.css"),
 ];
-/// Applies the choice of dark or light that was made on a report.
+/// A script that applies the dark or light color scheme that the user chose on a report.
 const THEME: &str =
     "try { document.documentElement.dataset.theme = localStorage['squall-theme'] ?? ''; } catch {}";
 
-/// The most runs without a verdict that are listed.
+/// The maximum number of runs without a verdict that the page lists.
 const ERRORS_MAX: usize = 20;
-/// A group of the coverage with more items starts closed.
+/// A coverage group with more items than this starts collapsed.
 const OPEN_ITEMS_MAX: usize = 24;
-/// The most bars of the chart.
+/// The maximum number of bars in the chart.
 const BARS_MAX: u64 = 60;
-/// The series of the chart from the bottom: the class and the label.
+/// The CSS class and label of each series of the chart, from bottom to top.
 const SERIES: [(&str, &str); 5] = [
     ("is-new", "new finding"),
     ("is-known", "known finding"),
@@ -65,7 +65,7 @@ impl Hunt {
         text
     }
 
-    /// The verdict as a class of the style sheet.
+    /// The hunt's overall verdict, as a CSS class name.
     fn word(&self, findings: &[Finding]) -> &'static str {
         let is_decided = |run: &HuntRun| matches!(run.outcome, Outcome::Valid | Outcome::Invalid);
         let is_whole = self.header.warnings.is_empty() && self.runs_with(Outcome::Error).next().is_none();
@@ -197,7 +197,7 @@ impl Hunt {
         let steps = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600];
         let step = steps.into_iter().find(|step| seconds / step < BARS_MAX).unwrap_or(seconds / BARS_MAX + 1);
         let mut bars = vec![[0_usize; SERIES.len()]; (seconds / step) as usize + 1];
-        // New findings come first, so they win where a run shows several.
+        // New findings come first in the list, so in reverse order they take precedence if a run shows several.
         let hits =
             findings.iter().rev().flat_map(|finding| finding.hits.iter().map(|hit| (hit.0, finding.status)));
         let statuses: HashMap<usize, Status> = hits.collect();

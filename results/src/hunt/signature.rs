@@ -8,7 +8,7 @@ use crate::report::shortened;
 /// The family of all anomalies that show a loss of acknowledged data.
 pub(super) const LOST_WRITE: &str = "lost-write";
 
-/// Anomalies that are one defect seen through different workloads. The first name is that of the family.
+/// Groups of anomalies that different workloads report for the same defect. The first name in a group names the family.
 const FAMILIES: [&[&str]; 7] = [
     &[
         LOST_WRITE,
@@ -38,7 +38,7 @@ const FAMILIES: [&[&str]; 7] = [
     &["divergence", "diverged"],
 ];
 
-/// Kinds of fault that have the same effect on a node: the name of the class, its words in a title, and its kinds.
+/// Classes of faults that have the same effect on a node: the class name, its wording in a title, and its fault kinds.
 const CLASSES: [(&str, &str, &[&str]); 12] = [
     ("network", "a network fault", &["partition", "packets", "regions"]),
     ("kill", "a kill or restart", &["restart", "term", "rolling", "crash-loop", "flags"]),
@@ -54,13 +54,13 @@ const CLASSES: [(&str, &str, &[&str]); 12] = [
     ("leader", "a leadership transfer", &[]),
 ];
 
-/// Words of timestamps in log lines.
+/// The month and weekday names that appear in log timestamps.
 const DATE_WORDS: [&str; 19] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon", "Tue", "Wed",
     "Thu", "Fri", "Sat", "Sun",
 ];
 
-/// The longest log line in a title.
+/// The maximum length of a log line in a title.
 const TITLE_LOG_CHARS: usize = 100;
 
 /// The identity of a finding. An empty field matches everything.
@@ -75,7 +75,7 @@ pub struct Signature {
     /// The crash point as `call:file`. The stack is left out, because it changes with each build of the target.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub point: String,
-    /// The line with which a node died, with `N` for numbers.
+    /// The log line that a node printed as it crashed, with numbers replaced by `N`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub log: String,
 }
@@ -90,7 +90,7 @@ impl Signature {
         format!("{:08x}", text.bytes().fold(0x811c_9dc5, step))
     }
 
-    /// The same anomaly after the same faults, wherever they were injected.
+    /// This signature without its crash point.
     #[must_use]
     pub fn without_point(&self) -> Signature {
         Signature { point: String::new(), ..self.clone() }
@@ -123,7 +123,7 @@ pub(super) fn family(kind: &str) -> &str {
     FAMILIES.iter().find(|family| family.contains(&kind)).map_or(kind, |family| family[0])
 }
 
-/// The class of a kind of fault: `network` for `partition`. The class of a class is that class.
+/// The class of a fault kind: `network` for `partition`. A class name maps to itself.
 pub(super) fn fault_class(kind: &str) -> &str {
     CLASSES.iter().find(|(_, _, kinds)| kinds.contains(&kind)).map_or(kind, |(class, ..)| class)
 }
@@ -133,7 +133,7 @@ pub fn fault_classes() -> impl Iterator<Item = &'static str> {
     CLASSES.into_iter().map(|(class, ..)| class)
 }
 
-/// A log line without what differs between runs: each word with a digit, and each timestamp or address, becomes `N`.
+/// Normalizes a log line across runs: each word with a digit, and each timestamp or address, becomes `N`.
 pub(super) fn without_numbers(line: &str) -> String {
     let mut text = String::new();
     // The length of `text` after the last `N`, while only separators have followed.

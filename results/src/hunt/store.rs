@@ -15,10 +15,10 @@ const DIR: &str = "hunts";
 const RUNS: &str = "runs.jsonl";
 
 impl Hunt {
-    /// The name of the file that makes a folder a hunt.
+    /// The name of the file that marks a folder as a hunt.
     pub const FILE: &str = "hunt.json";
 
-    /// Reads a hunt. A line that a kill cut off is left out.
+    /// Reads a hunt. Skips a line that was truncated because the writer was killed.
     ///
     /// # Errors
     /// `hunt.json` cannot be read, or has a newer format.
@@ -45,14 +45,14 @@ impl Hunt {
         self.dir.join("report.html")
     }
 
-    /// The folder of the schedules that the hunt drew.
+    /// The folder of the fault schedules that the hunt generated.
     pub fn schedules_dir(&self) -> PathBuf {
         self.dir.join("schedules")
     }
 
     /// The folder of a run, unless it was removed.
     pub fn kept(&self, run: &HuntRun) -> Option<Run> {
-        // A hunt may come from another machine, so an id must not lead out of the store.
+        // A hunt may come from another machine, so do not trust the id: it must not be a path out of the store.
         let is_name = Path::new(&run.id).file_name().is_some_and(|name| *name == *run.id);
         let run = Run::at(self.dir.parent()?.parent()?.join(&run.id));
         (is_name && run.config_path().exists()).then_some(run)
@@ -148,11 +148,11 @@ impl HuntWriter {
         let path = hunt.dir.join(RUNS);
         let open = || {
             let mut runs = File::options().create(true).append(true).open(&path)?;
-            // Some network file systems have no locks; only a lock that is held counts.
+            // Some network file systems do not support locks, so fail only if another process actually holds the lock.
             if matches!(runs.try_lock(), Err(TryLockError::WouldBlock)) {
                 bail!("another process is running this hunt");
             }
-            // A kill may have cut off the last line.
+            // The last line may be incomplete if the previous writer was killed.
             if fs::read(&path)?.last().is_some_and(|&byte| byte != b'\n') {
                 runs.write_all(b"\n")?;
             }
@@ -181,7 +181,7 @@ impl HuntWriter {
             self.findings = self.hunt.findings();
             for run in self.hunt.surplus(&self.findings).iter().filter(|run| run.remarks().labels.is_empty())
             {
-                // A folder that stays does no harm.
+                // Ignore errors: a leftover folder is harmless.
                 let _ = fs::remove_dir_all(run.dir());
             }
         }
@@ -191,7 +191,7 @@ impl HuntWriter {
     /// Writes the header and the page.
     ///
     /// # Errors
-    /// One of them cannot be written.
+    /// Fails if either file cannot be written.
     pub fn save(&self) -> Result<()> {
         files::replace_json(&self.hunt.dir.join(Hunt::FILE), &self.hunt.header)?;
         let page = self.hunt.page(&self.findings, Links::Files);

@@ -1,4 +1,4 @@
-//! The anomalies of a verdict, with what the page needs of each.
+//! The anomalies of a verdict, with the details that the report page needs for each.
 
 use serde_json::Value;
 use squall_history::sentence::{Mark, Meaning, Sentences};
@@ -8,22 +8,23 @@ use super::blame::{self, Near};
 use super::html::capitalized;
 use super::ops::{OpRow, Ops};
 
-/// Anomalies beyond these would only slow the page down: they are marked on the timeline, and the verdict has them all.
+/// The maximum number of anomaly cards; more would slow the page down. The rest are still marked on the timeline and
+/// listed in the verdict.
 pub(crate) const CARDS: usize = 100;
 
-/// An anomaly with what the rest of the page needs of it.
+/// An anomaly with the details that the report page needs.
 pub(crate) struct Found<'a> {
     pub(crate) checker: &'a str,
     pub(crate) anomaly: &'a Anomaly,
     /// The parts of the anomaly's sentence and steps.
     pub(crate) sentences: &'a Sentences,
-    /// The operations of the witness by start.
+    /// The operations of the witness, sorted by start time.
     pub(crate) rows: Vec<OpRow>,
-    /// The edges of its cycle, by the first events of their operations.
+    /// The edges of the anomaly's cycle. Each operation is identified by the index of its first event.
     pub(crate) edges: Vec<(u32, u32)>,
-    /// The faults that its operations met, or else the nearest.
+    /// The faults that overlap the witness' operations, or else the nearest fault.
     pub(crate) faults: Vec<Near<'a>>,
-    /// The crash that it reports.
+    /// The crash that the anomaly reports, if any.
     pub(crate) crash: Option<Crash>,
 }
 
@@ -36,7 +37,7 @@ impl Found<'_> {
             && self.edges.iter().all(is_continued)
     }
 
-    /// Whether the anomaly or an edge of its cycle is about this key.  The first steps describe the edges.
+    /// Whether the anomaly or an edge of its cycle is about this key. The first steps describe the edges.
     pub(crate) fn names_key(&self, key: &Value) -> bool {
         let Anomaly { sentence, steps, edges, .. } = self.anomaly;
         let steps = steps.iter().take(if edges.is_empty() { steps.len() } else { edges.len() });
@@ -47,7 +48,7 @@ impl Found<'_> {
     /// The headline of the anomaly, and the rest of its sentence.
     pub(crate) fn headline(&self) -> (String, String) {
         let (first, then) = self.sentences.sentence(&self.anomaly.sentence).headline();
-        // Both halves of a crash begin with the name of a process.
+        // Both halves of a crash's sentence begin with a process name, which must not be capitalized.
         if self.crash.is_some() { (first, then) } else { (capitalized(&first), capitalized(&then)) }
     }
 
@@ -60,7 +61,7 @@ impl Found<'_> {
         self.sentences.get(text).is_some_and(|sentence| sentence.has(meaning))
     }
 
-    /// From the first beginning to the last end among the witness.
+    /// The time span of the witness, from its earliest start to its latest end.
     pub(crate) fn extent(&self) -> Option<(u64, u64)> {
         let start = self.rows.iter().map(|row| row.start_ns).min()?;
         // An event such as a crash has no duration, so the half second before it is shown.
@@ -93,12 +94,12 @@ pub(crate) fn find<'a>(
     found
 }
 
-/// A verdict, then its parts and theirs, in order.
+/// A verdict and all its nested parts, in preorder.
 pub(crate) fn with_parts(verdict: &Verdict) -> Vec<&Verdict> {
     [verdict].into_iter().chain(verdict.parts.iter().flat_map(with_parts)).collect()
 }
 
-/// How many anomalies the checkers counted: at least those that they explain.
+/// The number of anomalies that the checkers counted, which is at least the number that they explain in detail.
 pub(crate) fn counted(verdict: &Verdict) -> u64 {
     const COUNTS: [&str; 4] = ["anomalies", "anomalies_at_least", "violations", "keys_invalid"];
     let of_one = |verdict: &&Verdict| {
@@ -108,7 +109,7 @@ pub(crate) fn counted(verdict: &Verdict) -> u64 {
     with_parts(verdict).iter().filter(|part| !part.anomalies.is_empty()).map(of_one).sum()
 }
 
-/// The events at which checkers found what they do not explain.
+/// The events at which checkers found anomalies that they do not explain in detail.
 pub(crate) fn unexplained(verdict: &Verdict) -> Vec<u32> {
     with_parts(verdict).into_iter().flat_map(Verdict::unexplained).map(|event| event as u32).collect()
 }

@@ -11,7 +11,7 @@ use squall_history::{Fault, FaultEvent};
 pub(crate) struct Band<'a> {
     #[serde(flatten)]
     fault: &'a Fault,
-    /// Links on which nothing passed: see [`links`].
+    /// The links that dropped all packets: see [`links`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     cuts: Vec<String>,
     /// Links on which packets were lost, delayed or changed.
@@ -19,7 +19,7 @@ pub(crate) struct Band<'a> {
     disturbs: Vec<String>,
 }
 
-/// The faults with their links, which the intents in the journal hold.
+/// Pairs each fault with the links that it affected, taken from its intent record in the fault journal.
 pub(crate) fn bands<'a>(faults: &'a [Fault], journal: &[FaultEvent], nodes: &[String]) -> Vec<Band<'a>> {
     let planned = journal.iter().filter(|event| event.args.is_object());
     let args: HashMap<u64, &Value> = planned.map(|event| (event.id, &event.args)).collect();
@@ -31,10 +31,10 @@ pub(crate) fn bands<'a>(faults: &'a [Fault], journal: &[FaultEvent], nodes: &[St
     faults.iter().map(band).collect()
 }
 
-/// For each node the senders whose links to it are affected, as a bit mask in hexadecimal digits: digit `i` has the
-/// nodes `4 * i` to `4 * i + 3`, the first as its lowest bit. A partition of 100 nodes has 5,000 links.
+/// For each node, the senders whose links to it are affected, as a hexadecimal bit mask. Digit `i` covers nodes `4 * i`
+/// to `4 * i + 3`, with the first in its lowest bit. A mask is used because a partition of 100 nodes has 5,000 links.
 ///
-/// `by_receiver` has the senders of each receiver, as a list or as the names of an object.
+/// `by_receiver` maps each receiver to its senders, given as a list or as the keys of an object.
 fn links(by_receiver: &Value, nodes: &[String]) -> Vec<String> {
     let mask = |receiver: &String| {
         let senders = &by_receiver[receiver];

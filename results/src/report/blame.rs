@@ -1,18 +1,18 @@
-//! Which faults an anomaly is told with: those that its operations met, or else the nearest one.
+//! Chooses the faults to show with an anomaly: the ones that overlap its operations, or else the nearest one.
 
 use squall_history::{Anomaly, Fault, History, OpRef, Process, Type, Value};
 
 use super::ops::{OpRow, Ops, Outcome, split};
 use super::units;
 
-/// A fault that had ended this long before an operation has nothing to do with it.
+/// A fault that ended more than this long before an operation is considered unrelated to it.
 const JUST_NS: u64 = 2_000_000_000;
 
-/// The faults that can take acknowledged data from a node, the likeliest first.
+/// The faults that can make a node lose acknowledged data, the likeliest first.
 const LOSE_DATA: [&str; 8] =
     ["power", "files", "replace", "kill", "crash-loop", "restart", "term", "rolling"];
 
-/// A fault and when it was, as seen from the operations of a proof.
+/// A fault and its timing relative to the operations of a witness.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Near<'a> {
     pub(crate) fault: &'a Fault,
@@ -21,23 +21,23 @@ pub(crate) struct Near<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum When {
-    /// It was in force while an operation ran.
+    /// The fault was active while an operation ran.
     During,
-    /// It was healed so many nanoseconds before an operation began.
+    /// The fault was healed this many nanoseconds before an operation began.
     Healed(u64),
-    /// It came so many nanoseconds after an operation had ended, and before the last began.
+    /// The fault began this many nanoseconds after an operation ended, and before the last operation began.
     Between(u64),
 }
 
 impl Near<'_> {
-    /// `during partition {n1} | {n2}`, `200 ms after kill n1 was healed` or `in between: kill n1`, where the operations
-    /// were.
+    /// Describes when the operations ran relative to the fault: `during partition {n1} | {n2}`, `200 ms after kill n1
+    /// was healed` or `in between: kill n1`.
     pub(crate) fn name(&self) -> String {
         let [before, after] = self.around();
         format!("{before} {} {}{after}", self.fault.fault, self.fault.what)
     }
 
-    /// The words of that name before and after the fault.
+    /// The text that goes before and after the fault in that description.
     pub(crate) fn around(&self) -> [String; 2] {
         match self.when {
             When::During => ["during".to_owned(), String::new()],
@@ -79,8 +79,8 @@ impl<'a> Witnesses<'a> {
     }
 }
 
-/// The faults to name with an anomaly whose witness has these operations. A loss of data comes first with the fault
-/// between its operations that can cause one.
+/// The faults to show with an anomaly whose witness consists of `rows`. For data loss, the list starts with the fault
+/// between those operations that most likely caused the loss.
 pub(crate) fn faults<'a>(
     history: &History,
     anomaly: &Anomaly,
@@ -100,7 +100,7 @@ pub(crate) fn faults<'a>(
 
 /// The faults between a write and the operation that missed it.
 struct Loss<'a> {
-    /// The one most likely to have destroyed the data.
+    /// The fault most likely to have destroyed the data.
     cause: Near<'a>,
     /// The faults after which the data was still read.
     survived: Vec<&'a Fault>,
@@ -152,8 +152,8 @@ fn last_seen(history: &History, rows: &[OpRow]) -> Option<u64> {
     Some(invoked.time_ns())
 }
 
-/// The faults that were in force while any of these operations ran, those of the last operation first; if there are
-/// none, the nearest that ended just before one of them, or came between two.
+/// The faults that were active during any of these operations, ordered by the latest operation that they overlap,
+/// latest first. If there are none, the nearest fault that ended just before an operation or began between two.
 fn met_or_nearest<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>> {
     let mut met: Vec<(u64, &Fault)> = Vec::new();
     for fault in bands {
@@ -170,12 +170,13 @@ fn met_or_nearest<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> 
     nearest.min_by_key(|near| distance(near.when)).into_iter().collect()
 }
 
-/// When an operation ended. One that never did says nothing of what came after it began.
+/// The end time of an operation. For an operation that never completed, only its start time is meaningful.
 fn end(row: &OpRow) -> u64 {
     if row.outcome == Outcome::Open { row.start_ns } else { row.end_ns }
 }
 
-/// `recovered` is the event after which operations only look for damage: a healing before them is no cause.
+/// The timing of `fault` relative to `rows`. Operations after the event `recovered` only look for damage, so a fault
+/// that was healed just before them is not considered a cause.
 fn near<'a>(rows: &[OpRow], fault: &'a Fault, recovered: usize) -> Option<Near<'a>> {
     let last = rows.iter().map(|row| row.start_ns).max()?;
     let healed = rows
@@ -200,7 +201,7 @@ fn distance(when: When) -> u64 {
     }
 }
 
-/// The event at which the cluster had recovered from the last healing; beyond the last if it never did.
+/// The index of the event at which the cluster had recovered from the last healing; `usize::MAX` if it never did.
 pub(super) fn recovered(history: &History) -> usize {
     let recovered = |event: &OpRef<'_>| {
         event.process() == Process::Nemesis && event.f() == "recover" && event.kind() != Type::Invoke

@@ -1,4 +1,4 @@
-//! The section of the anomalies: the first one in full, the others as lines that open.
+//! The report's section on anomalies: the first card is expanded, and the others are collapsed to one line each.
 
 use maud::{Markup, html};
 use squall_history::text::{count, thousands};
@@ -13,12 +13,12 @@ use super::words::Words;
 use super::{graph, sketch, units};
 use crate::{PointHit, RunData};
 
-/// Lines that show at once.
+/// The number of anomalies that are listed before the "N more" toggle.
 const LINES: usize = 8;
-/// Faults that are named.
+/// The maximum number of faults, or crash points, that a card lists.
 const FAULTS: usize = 6;
 
-/// Cards for these anomalies, of `counted` that there are.
+/// Renders a card for each anomaly in `found`. `counted` is the total number of anomalies, which may be larger.
 pub(crate) fn section(
     data: &RunData,
     ops: &Ops,
@@ -81,7 +81,7 @@ fn card(
             }
             @if !found.rows.is_empty() && graph.is_none() && crash.is_none() { (in_order(data, found, &words)) }
             (proof(found))
-            // The faults of a foreign history are unknown.
+            // The faults of an imported history are unknown.
             @if !data.faults.is_empty() || !data.config.argv.is_empty() { (active_faults(found)) }
             (crash_points(&PointHit::before(anomaly, data)))
             (context.card(data, found, nth))
@@ -99,7 +99,7 @@ fn log_of(crash: &Crash) -> Markup {
     }
 }
 
-/// `lost-write` as words; names from the literature, such as `G2-item`, stay.
+/// Turns `lost-write` into `lost write`. Names from the literature, such as `G2-item`, are unchanged.
 fn kind(kind: &str) -> String {
     if kind.contains(char::is_uppercase) { kind.to_owned() } else { kind.replace('-', " ") }
 }
@@ -119,7 +119,7 @@ fn in_order(data: &RunData, found: &Found<'_>, words: &Words<'_>) -> Markup {
     }
 }
 
-/// The steps of the proof, except for those that only repeat an operation, which is there already.
+/// The steps of the proof, except for those that only repeat an operation that the card already shows.
 fn proof(found: &Found<'_>) -> Markup {
     let steps = found.reasons();
     html! {
@@ -156,7 +156,7 @@ fn active_faults(found: &Found<'_>) -> Markup {
     }
 }
 
-/// The crash points before an anomaly, the latest first and with its stack open.
+/// The crash points before an anomaly, latest first. The stack of the latest is expanded.
 fn crash_points(hits: &[PointHit]) -> Markup {
     html! {
         @for (nth, hit) in hits.iter().take(FAULTS).enumerate() {

@@ -1,7 +1,7 @@
 //! Operations as binary columns of variable-length integers (LEB128), which a browser decodes in one pass.
 //!
-//! A million register operations take about 18 MB as text of the page, 18 bytes each, where JSON would take 150.
-//! `data.js` is the other half: the order and meaning of the columns must agree.
+//! A million register operations take about 18 MB of page text, or 18 bytes each, where JSON would take 150. `data.js`
+//! is the decoder, and must agree with this file on the order and meaning of the columns.
 
 use std::collections::HashMap;
 
@@ -12,9 +12,9 @@ use squall_history::{History, OpRef, Process, Type};
 use super::html::shortened;
 use super::ops::{OpRow, Ops, split};
 
-/// Values whose JSON is longer are cut: a report is for reading, the history has the whole.
+/// Values with longer JSON are truncated to keep the report readable. The history has the full values.
 const TEXT_CHARS: usize = 2_000;
-/// Once the texts of a report take this much, further ones are cut to [`TEXT_CHARS_FULL`].
+/// Once a report's strings total this many bytes, further ones are truncated to [`TEXT_CHARS_FULL`].
 const TEXTS_BYTES: usize = 32 << 20;
 const TEXT_CHARS_FULL: usize = 120;
 
@@ -34,7 +34,7 @@ const ALONE: u64 = 4;
 /// Differences of integers up to this magnitude, zigzag-coded, are exact as JavaScript numbers, which have 53 bits.
 const EXACT: i64 = 1 << 51;
 
-/// What the page needs to decode the columns.
+/// The metadata that the page needs to decode the columns.
 #[derive(Debug, Serialize)]
 pub(crate) struct Layout {
     /// Number of operations.
@@ -43,11 +43,11 @@ pub(crate) struct Layout {
     events: usize,
     /// Bytes of each column, in order.
     columns: Vec<usize>,
-    /// Functions by number.
+    /// The function names, indexed by their number in the columns.
     functions: Vec<String>,
     /// Whether operations carry `[key, value]`.
     pub(crate) keyed: bool,
-    /// Number of texts that are keys: they come first, from number 1.
+    /// The number of keys. They come first among the texts, and are numbered from 1.
     keys: usize,
 }
 
@@ -107,7 +107,7 @@ struct Encoder {
     values: Vec<u8>,
     last_start: u64,
     last_first: i64,
-    /// By key, the last integer seen: the next is usually near.
+    /// The last integer seen for each key. The next one is usually close, so it is encoded as a difference.
     near: Vec<i64>,
 }
 

@@ -1,4 +1,4 @@
-//! The graph of a proof, as SVG: operations below each other, orderings as arrows that read as sentences.
+//! The dependency graph of a proof as SVG: a column of operations, joined by arrows labelled to read as sentences.
 
 use maud::{Markup, html};
 use squall_history::{Edge, History, Relation};
@@ -10,21 +10,21 @@ use super::units;
 use super::words::Words;
 use crate::RunConfig;
 
-/// More make no picture; the steps of the proof are there as text.
+/// The maximum number of operations in a graph. Larger proofs are shown only as text.
 const NODES: usize = 16;
-/// Characters of a line.
+/// The maximum number of characters per line.
 const CHARS: usize = 46;
 const CHAR_PX: f64 = 6.7;
 const LINE: f64 = 17.0;
 const GAP: f64 = 46.0;
-/// Room for what stands at an arrow.
+/// The width reserved for an arrow's label.
 const LABEL: f64 = 150.0;
 
 struct Node<'a> {
     row: &'a OpRow,
     who: String,
     lines: Vec<String>,
-    /// The upper edge.
+    /// The top edge of the box.
     y: f64,
 }
 
@@ -34,14 +34,14 @@ impl Node<'_> {
     }
 }
 
-/// An arrow: where it runs, and where its text begins.
+/// An arrow: its SVG path and the position of its label.
 struct Arrow<'a> {
     path: String,
     text: (f64, f64),
     edge: &'a Edge,
 }
 
-/// Draws the orderings between operations; `None` where there are none, or too many for a picture.
+/// Draws the orderings between operations. Returns `None` if there are none, or too many operations to draw.
 pub(crate) fn draw(
     config: &RunConfig,
     history: &History,
@@ -102,7 +102,7 @@ fn nodes<'a>(
     nodes
 }
 
-/// Between neighbours an arrow goes straight through the gap, between others around the right side.
+/// Routes the arrows: straight through the gap between adjacent boxes, and around the right side otherwise.
 fn arrows<'e>(ops: &Ops, nodes: &[Node<'_>], edges: &[&'e Edge], right: f64) -> Vec<Arrow<'e>> {
     let place = |event: usize| {
         let first = ops.of_event(event)?.first;
@@ -136,7 +136,7 @@ fn arrows<'e>(ops: &Ops, nodes: &[Node<'_>], edges: &[&'e Edge], right: f64) -> 
     arrows
 }
 
-/// What an arrow says, and the field's name for it beside that.
+/// The label of an arrow: plain words, followed by the technical name such as `rw`.
 fn meaning(arrow: &Arrow<'_>) -> Markup {
     let (x, y) = arrow.text;
     let (words, name) = in_words(arrow.edge);
@@ -148,7 +148,7 @@ fn meaning(arrow: &Arrow<'_>) -> Markup {
     }
 }
 
-/// An ordering as the verb between its operations, and its name in the literature.
+/// The verb phrase that links the two operations of an edge, and the edge's name in the literature.
 fn in_words(edge: &Edge) -> (&str, &str) {
     match edge.relation() {
         Some((Relation::Rw, _)) => ("did not see", "rw"),

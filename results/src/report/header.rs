@@ -1,4 +1,4 @@
-//! The top of the report: the verdict and what it covered. And how the run was made, which comes later.
+//! The top of the report, with the verdict and what the run covered, and the later section on the run's settings.
 
 use maud::{Markup, html};
 use squall_history::text::{count, thousands};
@@ -10,19 +10,19 @@ use super::html::{capitalized, prose};
 use super::units;
 use crate::{Evidence, RunConfig, RunData, RunStatus, Timestamp, Totals};
 
-/// Below this many ok operations a key says little.
+/// A key with fewer ok operations than this is reported as barely tested.
 const FEW: u64 = 10;
 
-/// A headline of more characters is set smaller.
+/// A headline longer than this many characters uses a smaller font.
 const LONG: usize = 72;
-/// Faults that are named.
+/// The maximum number of faults that the header lists.
 const FAULTS: usize = 2;
 
 pub(crate) fn status(data: &RunData) -> RunStatus {
     data.verdict.as_ref().map_or(RunStatus::Incomplete, |verdict| verdict.valid.into())
 }
 
-/// What a run covered, in a line: `2,391 ops: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
+/// One line on what a run covered: `2,391 ops: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
 pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
     let totals = Totals::of(&data.history, &data.faults);
     if totals.ops == 0 {
@@ -39,7 +39,7 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
         thousands(totals.fail),
         thousands(totals.info)
     );
-    // Of a history from elsewhere nobody knows its faults.
+    // The faults of an imported history are unknown.
     if !bands.is_empty() || !data.config.argv.is_empty() {
         line += &format!("; {}", FaultSummary::of(bands));
     }
@@ -61,7 +61,7 @@ fn keys_with_few_ok(history: &History) -> u64 {
     oks_by_key(history).iter().filter(|ok| **ok < FEW).count() as u64
 }
 
-/// What went wrong, or that nothing did.
+/// Renders the header: the verdict, the worst anomaly if there is one, the coverage and any warnings.
 pub(crate) fn render(
     data: &RunData,
     verdict: Option<&Verdict>,
@@ -73,7 +73,7 @@ pub(crate) fn render(
     let status = status(data);
     let worst = found.first().filter(|_| status == RunStatus::Invalid);
     let summary = summary(data, verdict, status);
-    // Of a summary that ends with the sentence, only what comes before it is new.
+    // If the summary ends with the anomaly's sentence, which is already the headline, keep only the part before it.
     let sentence = worst.map_or("", |worst| worst.anomaly.sentence.as_str());
     let found = summary.strip_suffix(sentence).map_or(summary.as_str(), |found| found.trim_end_matches(": "));
     let (first, then) = worst.map_or_else(|| (capitalized(&summary), String::new()), Found::headline);
@@ -107,7 +107,7 @@ pub(crate) fn render(
     }
 }
 
-/// How the run was made, and how to make it again. A history from elsewhere was no run of squall.
+/// Renders the run's settings and the command that repeats it. Empty for an imported history.
 pub(crate) fn settings(data: &RunData) -> Markup {
     html! {
         @if !data.config.target.is_empty() {
@@ -130,7 +130,7 @@ pub(crate) fn settings(data: &RunData) -> Markup {
     }
 }
 
-/// What was found, in a line.
+/// A one-line summary of the result.
 fn summary(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> String {
     match (verdict, status) {
         (Some(verdict), _) if !verdict.summary.is_empty() => verdict.summary.clone(),
@@ -152,7 +152,7 @@ fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<St
     leads
 }
 
-/// What makes a run weaker than it looks.
+/// Warnings that the run is weaker evidence than its verdict suggests.
 pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Vec<String> {
     let mut warnings = data.notes.clone();
     let asked = !data.config.nemeses.is_empty() || !bands.is_empty();

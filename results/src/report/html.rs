@@ -1,10 +1,10 @@
-//! Text that goes into a page, beside what `maud` escapes by itself.
+//! Text helpers for HTML pages, beyond the escaping that `maud` does.
 
 use std::fmt::Write;
 
 use maud::{Markup, html};
 
-/// A relative path as a link: RFC 3986 unreserved characters and `/` stay.
+/// Percent-encodes a relative path for a link. RFC 3986 unreserved characters and `/` are left as they are.
 pub(crate) fn percent_encoded(path: &str) -> String {
     let mut out = String::new();
     for byte in path.bytes() {
@@ -20,13 +20,13 @@ pub(crate) fn percent_encoded(path: &str) -> String {
     out
 }
 
-/// JSON that can stand inside a script element: `<` occurs in JSON only inside strings, where `\u003c` means the same,
-/// and without it no value can close the element or open a comment.
+/// Escapes JSON for embedding in a script element. `<` occurs in JSON only inside strings, where `\u003c` is
+/// equivalent; without `<`, no value can close the element or open a comment.
 pub(crate) fn json_in_script(json: &str) -> String {
     json.replace('<', "\\u003c")
 }
 
-/// Text cut to so many characters, with an ellipsis where something is missing.
+/// Truncates `text` to `chars` characters, and appends an ellipsis if anything was removed.
 pub(crate) fn shortened(text: &str, chars: usize) -> String {
     match text.char_indices().nth(chars) {
         None => text.to_owned(),
@@ -34,7 +34,7 @@ pub(crate) fn shortened(text: &str, chars: usize) -> String {
     }
 }
 
-/// The text with a capital at its start, where it begins with a word.
+/// Capitalizes `text` if it begins with a plain lowercase word.
 pub(crate) fn capitalized(text: &str) -> String {
     let word = text.chars().take_while(|c| c.is_ascii_lowercase()).count();
     match text[word..].chars().next() {
@@ -43,9 +43,9 @@ pub(crate) fn capitalized(text: &str) -> String {
     }
 }
 
-/// A sentence: what stands between backquotes is code.
+/// Renders a sentence, with text between backquotes as `<code>`.
 pub(crate) fn prose(text: &str) -> Markup {
-    // A backquote without a partner stays what it is.
+    // An unmatched backquote is kept as a literal character.
     let parts: Vec<&str> = text.split('`').collect();
     let lone = parts.len().is_multiple_of(2).then_some(parts.len() - 1);
     html! {

@@ -14,15 +14,15 @@ use super::words::Words;
 use super::{header, sketch, units};
 use crate::{PointHit, Reruns, Run, RunData, Timestamp};
 
-/// The most operations and faults that are listed.
+/// The maximum number of operations, and of faults, that are listed.
 const ROWS: usize = 20;
 
-/// The start-up lines that are quoted because they mention a version.
+/// The maximum number of start-up lines that are quoted because they mention a version.
 const VERSION_LINES: usize = 3;
 const CHARS: usize = 300;
 
 impl Run {
-    /// A bug report on the worst anomaly of this run, whose data was loaded.
+    /// Formats a bug report on the worst anomaly of this run. `data` is the run's loaded data.
     ///
     /// # Errors
     /// The run has no anomaly.
@@ -196,7 +196,7 @@ fn write_reproduction(
     writeln!(text, "`squall export RUN --to zip` packs the run {id} with its history, logs and data.")
 }
 
-/// A code block that no line can end.
+/// A Markdown code block whose fence is longer than any run of backquotes in `lines`, so that no line can close it.
 fn fenced(language: &str, lines: &[String]) -> String {
     let body = printable(&lines.join("\n")).into_owned();
     let longest = body.split(|c| c != '`').map(str::len).max().unwrap_or_default();

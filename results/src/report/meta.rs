@@ -1,4 +1,4 @@
-//! What the scripts get beside the columns.
+//! The JSON metadata that the page's scripts receive in addition to the columns.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +15,18 @@ use super::words::{Words, brief};
 use super::{columns, sketch};
 use crate::{ClockSample, RoleChange, RunConfig, RunData};
 
-/// Operations of an anomaly that are replayed.
+/// The maximum number of operations of an anomaly that the replay shows.
 const REPLAYED: usize = sketch::OPS;
-/// Characters of an operation there.
+/// The maximum length of an operation's description in the replay.
 const CHARS: usize = 200;
-/// Bytes of values that are read for an anomaly to tell what nodes showed.
+/// The maximum number of bytes of values to scan per anomaly to find out what reads returned on each node.
 const SEEN_BYTES: usize = 1 << 18;
 
 #[derive(Serialize)]
 pub(crate) struct Meta<'a> {
     id: &'a str,
     end_ns: u64,
-    /// Whether events have times; else they are counted.
+    /// Whether events have timestamps. If not, their indices serve as times.
     timed: bool,
     layout: &'a columns::Layout,
     bands: Vec<Band<'a>>,
@@ -42,7 +42,7 @@ pub(crate) struct Meta<'a> {
     clocks: Vec<ClockLine<'a>>,
 }
 
-/// What the clocks of one node showed: samples as `[time, offset, offset of the monotonic clock]`, in nanoseconds.
+/// The clock samples of one node, as `[time, offset, offset of the monotonic clock]` in nanoseconds.
 #[derive(Serialize)]
 struct ClockLine<'a> {
     node: &'a str,
@@ -58,13 +58,13 @@ struct AnomalyMeta<'a> {
     end_ns: u64,
     /// First events of the witness's operations.
     events: Vec<u32>,
-    /// The operations that only support its cycle.
+    /// The operations that support the anomaly's cycle but are not part of it.
     outside: Vec<u32>,
-    /// Digits after the point that tell its moments apart.
+    /// The number of decimal places needed to distinguish the anomaly's timestamps.
     digits: u32,
-    /// Of the first operations: what each was asked to do, and what it did.
+    /// For each replayed operation, a description of its invocation and one of its result.
     told: Vec<[String; 2]>,
-    /// What reads of the same object returned meanwhile: the node, the time, the value.
+    /// The results of reads of the same object during the anomaly, as (node, time, value).
     seen: Vec<(usize, u64, String)>,
 }
 
@@ -81,7 +81,7 @@ impl<'a> Meta<'a> {
         let (cards, others) = found.split_at(found.len().min(CARDS));
         let mut also: Vec<u32> = others.iter().filter_map(|found| Some(found.rows.last()?.first)).collect();
         also.extend(verdict.map(anomaly::unexplained).unwrap_or_default());
-        // The faults of a held cluster may be healed hours later.
+        // Ignore the healing times if the cluster was held open after the run: they may be hours later.
         let healed = faults.iter().filter(|_| !data.config.was_held()).map(|fault| fault.end_ns);
         let end_ns = healed.max().unwrap_or(0).max(ops.end_ns);
         Meta {
@@ -140,15 +140,15 @@ impl<'a> AnomalyMeta<'a> {
     }
 }
 
-/// What reads of the anomaly's object returned until its end, as far as it changed from one at the same node to the
-/// next.
+/// The results of reads of the anomaly's object while the anomaly lasted. A result that repeats the previous one on the
+/// same node is omitted.
 fn seen(data: &RunData, ops: &Ops, found: &Found<'_>, words: &Words<'_>) -> Vec<(usize, u64, String)> {
     let Some((start_ns, end_ns)) = found.extent() else { return Vec::new() };
     let from = ops.rows.partition_point(|row| row.start_ns < start_ns);
     let to = ops.rows.partition_point(|row| row.start_ns <= end_ns);
     let mut bytes = SEEN_BYTES;
     let mut seen: Vec<(usize, u64, String)> = Vec::new();
-    // The last ones matter most.
+    // Scan backwards, since the latest reads matter most and the byte budget may run out.
     for row in ops.rows[from..to].iter().rev().filter(|row| row.end_ns <= end_ns) {
         let event = data.history.get(row.last as usize);
         let size = if let Raw::Text(text) = event.raw() { text.len() } else { 0 };

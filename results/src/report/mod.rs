@@ -1,8 +1,8 @@
-//! The report of a run: one HTML file that needs nothing else, neither a network nor its neighbours.
+//! The report of a run: one self-contained HTML file that needs no network and no other files.
 //!
-//! Rust writes the text, the tables and the pictures of the proofs, so that they are there without a script. The
-//! operations go along as binary columns (see [`columns`]), from which `report.js` and its parts draw the shared time
-//! axis.
+//! Rust renders the text, the tables and the diagrams of the proofs, so that they appear without JavaScript. The
+//! operations are embedded as binary columns (see [`columns`]), from which `report.js` and its parts draw the charts on
+//! a shared time axis.
 
 mod anomaly;
 mod bands;
@@ -49,7 +49,7 @@ pub(crate) use units::span;
 
 const PAGE: &str = include_str!("../web/report/report.html");
 const STYLE: &str = include_str!("../web/report/report.css");
-/// In order: later parts use earlier ones.
+/// The page's scripts in dependency order: later ones use earlier ones.
 const SCRIPTS: [&str; 19] = [
     include_str!("../web/report/data.js"),
     include_str!("../web/report/rows.js"),
@@ -79,40 +79,40 @@ pub struct Report<'a> {
     run: Option<&'a Run>,
 }
 
-/// A run in a few lines.
+/// A short summary of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outline {
-    /// What it covered: `2,391 ops in 60.0 s: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
+    /// The run's coverage: `2,391 ops in 60.0 s: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
     pub coverage: String,
-    /// What makes it weaker than it looks, a sentence each.
+    /// Warnings that the run is weaker evidence than its verdict suggests, one sentence each.
     pub warnings: Vec<String>,
     /// The faults that were in force at the worst anomaly, with their receipts.
     pub during: Vec<String>,
 }
 
-/// What clients met in one state of the cluster.
+/// The availability and latency that clients observed in one state of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Availability {
-    /// `normal`, or a kind of fault: an operation counts for each one that was in force while it ran. After `partition`
-    /// there may be `partition, majority side` and `partition, minority side`, by the node that was asked.
+    /// `normal`, or a kind of fault. An operation counts towards every fault that was active while it ran. `partition`
+    /// may be followed by `partition, majority side` and `partition, minority side`, split by the client's node.
     pub state: String,
-    /// Operations of clients.
+    /// The number of client operations.
     pub ops: u64,
-    /// Operations that the system answered: with ok, or that a compare-and-set found another value. An answer
-    /// that had to wait for the healing does not count.
+    /// The number of operations that the system answered, with ok or with a compare-and-set mismatch. An answer that
+    /// arrived only after the fault was healed does not count.
     pub answered: u64,
     /// Median latency of operations that were ok.
     pub p50_ns: Option<u64>,
-    /// Latency that 99 % of them did not exceed.
+    /// The 99th percentile latency of operations that were ok.
     pub p99_ns: Option<u64>,
     /// The longest time from a healing until every node that the fault had touched answered again.
     pub recovered_ns: Option<u64>,
-    /// Old reads and lost writes of those operations.
+    /// The stale reads and lost writes among these operations.
     pub losses: Losses,
 }
 
 impl<'a> Report<'a> {
-    /// The report of that data. Nothing is computed yet.
+    /// Creates the report of a run. Nothing is computed yet.
     pub fn new(data: &'a RunData) -> Report<'a> {
         Report { data, run: None }
     }
@@ -123,7 +123,7 @@ impl<'a> Report<'a> {
         Report { run: Some(run), ..self }
     }
 
-    /// What the page says first, for a terminal: so both say the same.
+    /// The summary at the top of the page, as plain text, so that the terminal and the page agree.
     pub fn outline(&self) -> Outline {
         self.outline_and_nearest_fault().0
     }
@@ -146,12 +146,12 @@ impl<'a> Report<'a> {
         (outline, nearest.map(|near| format!("{} (receipt: {})", near.name(), near.fault.evidence())))
     }
 
-    /// The faults of the run, of which the last may go on to its end.
+    /// The faults of the run. A fault that was never healed lasts until the end of the history.
     fn bands(&self) -> Vec<Fault> {
         faults(&self.data.faults, self.data.history.end_ns())
     }
 
-    /// The faults with which the worst anomaly is told.
+    /// The faults to show with the worst anomaly.
     fn worst<'b>(&self, bands: &'b [Fault]) -> Vec<Near<'b>> {
         let Some(verdict) = &self.data.verdict else { return Vec::new() };
         let anomalies = verdict.all_anomalies();
@@ -159,7 +159,7 @@ impl<'a> Report<'a> {
         blame::faults(&self.data.history, worst, &Ops::of(&self.data.history).witness(worst), bands)
     }
 
-    /// Old reads and lost writes of the whole run.
+    /// The stale reads and lost writes of the whole run.
     pub fn losses(&self) -> Losses {
         Losses::of(&self.data.history)
     }
@@ -179,8 +179,9 @@ impl<'a> Report<'a> {
         scorecard.scores.into_iter().map(availability).collect()
     }
 
-    /// For each state of [`availability`](Report::availability) in which clients were at work, the share of their time
-    /// in which they were served, from 0 to 1. Unlike a share of operations, it counts blocked clients in full.
+    /// For each state of [`availability`](Report::availability) in which clients were active, the fraction of client
+    /// time in which they were served, from 0 to 1. Unlike a fraction of operations, this gives blocked clients their
+    /// full weight.
     pub fn time_served(&self) -> Vec<(String, f64)> {
         let scores = Scorecard::of(self.data, &Ops::of(&self.data.history), &self.bands()).scores;
         let at_work = scores.iter().filter(|score| score.client_ns > 0);
@@ -199,17 +200,17 @@ impl<'a> Report<'a> {
         recoveries.iter().filter_map(|(_, recovery)| recovery.took_ns).chain(probed).max()
     }
 
-    /// The whole page.
+    /// Renders the whole page to a string.
     pub fn render(&self) -> String {
         let mut page = Vec::new();
         self.write(&mut page).expect("writing to memory does not fail");
         String::from_utf8(page).expect("the page is made of strings")
     }
 
-    /// Writes the page to a file, which is replaced as a whole.
+    /// Writes the page to a file, replacing it atomically.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// Fails if the file cannot be written.
     pub fn save(&self, path: &Path) -> anyhow::Result<()> {
         files::replace(path, |out| self.write(out))
     }
@@ -254,7 +255,7 @@ impl<'a> Report<'a> {
                     )?;
                 }
                 "settings" => write!(out, "{}", header::settings(data).0)?,
-                // Without times nothing lasted, and nothing was late.
+                // Without timestamps there are no durations or latencies to show.
                 "scorecard" if !data.history.is_timed() => {}
                 "scorecard" => {
                     let card = Scorecard::of(data, &ops, &bands);
@@ -294,7 +295,7 @@ impl Run {
         data.and_then(|data| Report::new(&data).worst_recovery_ns()).or(totals.recovery_ns)
     }
 
-    /// Renders `report.html` from what the directory holds, and returns its path.
+    /// Renders `report.html` from the files in the run's directory, and returns its path.
     pub fn write_report(&self) -> anyhow::Result<PathBuf> {
         self.write_report_of(&self.load()?)
     }
@@ -307,7 +308,7 @@ impl Run {
     }
 }
 
-/// JSON texts, one a line: JSON has no raw line breaks inside.
+/// Writes one JSON text per line. This is unambiguous because the texts contain no raw line breaks.
 fn write_texts(out: &mut dyn Write, texts: &[String]) -> io::Result<()> {
     for text in texts {
         out.write_all(json_in_script(text).as_bytes())?;

@@ -1,5 +1,5 @@
-//! Verdicts as they are told of a run. A checker knows processes alone; which node each of them talked to is known
-//! here.
+//! Adds node names to the verdict of a run. A checker sees only processes; the run's configuration says which node each
+//! process talked to.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ impl RunData {
     }
 }
 
-/// Which nodes have an element at the end, where the anomaly is about one of a set: by the last read of each node.
+/// For an anomaly about a set element, says which nodes have the element according to each node's last read.
 fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<String> {
     if !["lost-write", "stale-read"].contains(&anomaly.kind.as_str()) {
         return None;
@@ -56,7 +56,7 @@ fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<S
     let events = || anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
     let element = value(events().find(|event| event.f() == "add")?)?;
     let known = events().find(|event| event.kind() == Type::Ok)?.index();
-    // By node, the completion of the read that began last.
+    // For each node, the completion of the read that began last.
     let mut last: BTreeMap<&str, OpRef<'_>> = BTreeMap::new();
     for read in client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known) {
         let ok = read.ok().filter(|&ok| value(ok).is_some());
@@ -75,7 +75,7 @@ fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<S
         format!("{names} {} it", if nodes.len() == 1 { one } else { many })
     };
     let [have, lack] = [says(&with, ["has", "have"]), says(&without, ["lacks", "lack"])];
-    // That one node lacks it has been said already.
+    // The anomaly's sentence already says that one node lacks the element.
     Some(match (with.len(), without.len()) {
         (0, 0 | 1) => return None,
         (0, _) => lack,

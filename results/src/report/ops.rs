@@ -1,4 +1,4 @@
-//! Operations: events in pairs.
+//! Pairs the invocations and completions of a history into operations.
 
 use crate::stats::operations::{Operation, operations};
 use squall_history::{Anomaly, History, OpRef, Process, Type, Value};
@@ -6,31 +6,31 @@ use squall_history::{Anomaly, History, OpRef, Process, Type, Value};
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It took effect.
+    /// The operation took effect.
     Ok,
-    /// It did not.
+    /// The operation did not take effect.
     Fail,
-    /// Nobody knows, and the client said so.
+    /// The client reported that the outcome is unknown.
     Info,
-    /// Nothing was heard of it until the end.
+    /// The operation had not completed when the history ended.
     Open,
 }
 
-/// An operation: an invocation with its completion, or an event that stands alone.
+/// An operation: an invocation with its completion, or a single unpaired event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpRow {
     pub(crate) start_ns: u64,
-    /// Its completion, or the end of the run.
+    /// The time of the completion, or the end of the run if there was none.
     pub(crate) end_ns: u64,
     /// Index of its first event.
     pub(crate) first: u32,
-    /// Index of its last event: the same where there is only one.
+    /// Index of its last event; equal to `first` if there is only one.
     pub(crate) last: u32,
     pub(crate) outcome: Outcome,
     pub(crate) client: bool,
 }
 
-/// Every operation of a history by the time of its start.
+/// All operations of a history, sorted by start time.
 #[derive(Debug, Default)]
 pub(crate) struct Ops {
     pub(crate) rows: Vec<OpRow>,
@@ -41,7 +41,7 @@ pub(crate) struct Ops {
 
 impl Ops {
     pub(crate) fn of(history: &History) -> Ops {
-        // Without times the page counts events, as the checkers' sentences do. A file's own counter may differ.
+        // Without timestamps, use event indices, as the checkers' sentences do. The file's own indices may differ.
         let timed = history.is_timed();
         let time = |event: OpRef<'_>| if timed { event.time_ns() } else { event.index() as u64 };
         let end_ns = if timed { history.end_ns() } else { history.len().saturating_sub(1) as u64 };
@@ -58,7 +58,7 @@ impl Ops {
             let ended = if outcome == Outcome::Open { end_ns } else { time(last) };
             rows.push(OpRow {
                 start_ns,
-                // A clock that ran backwards in a foreign history must not give a negative length.
+                // A clock that ran backwards in an imported history must not produce a negative duration.
                 end_ns: ended.max(start_ns),
                 first: event.index() as u32,
                 last: last.index() as u32,
@@ -75,7 +75,7 @@ impl Ops {
         Ops { rows, row_of_event, end_ns }
     }
 
-    /// The operations of a witness, by start.
+    /// The operations of a witness, sorted by start time.
     pub(crate) fn witness(&self, anomaly: &Anomaly) -> Vec<OpRow> {
         let mut rows: Vec<OpRow> =
             anomaly.witness.iter().filter_map(|event| self.of_event(*event)).copied().collect();

@@ -7,7 +7,7 @@ use squall_history::text::thousands;
 
 use super::moment;
 
-/// The changes that are shown. The journal has them all.
+/// The maximum number of changes shown. The fault journal has them all.
 pub(in crate::report) const SHOWN: usize = 8;
 
 /// An entry of `changed_files` in a receipt.
@@ -27,7 +27,7 @@ pub(in crate::report) struct Change<'a> {
     pub(in crate::report) what: String,
 }
 
-/// The changes until a time, the latest first.
+/// The changes up to `until_ns`, latest first.
 pub(in crate::report) fn before(journal: &[FaultEvent], until_ns: i64) -> Vec<Change<'_>> {
     let mut changes = Vec::new();
     for event in journal.iter().rev().filter(|event| event.time_ns as i64 <= until_ns) {

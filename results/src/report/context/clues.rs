@@ -14,14 +14,14 @@ use crate::store::evidence::Evidence;
 use crate::store::evidence::line_kinds::line_kind;
 use crate::store::evidence::logs::{Level, LogLine, Logs};
 
-/// The kinds of lines that are shown, and the characters of each.
+/// The maximum number of line kinds shown, and the maximum length of each line.
 const SHOWN: usize = 14;
 const CHARS: usize = 300;
 
 /// Start-up lines and stack frames are shown only to fill the list up to this length.
 const FILLED: usize = 4;
 
-/// Fields of a JSON line that say nothing of the event, and those that hold its message.
+/// The fields of a JSON log line that do not describe the event, and the fields that hold its message.
 const NOISE: [&str; 7] = ["level", "ts", "time", "timestamp", "t", "caller", "logger"];
 const MESSAGE: [&str; 2] = ["msg", "message"];
 
@@ -33,13 +33,13 @@ pub(super) struct Clues {
     counts: HashMap<u32, usize>,
     /// The kinds that nodes also write during their start-up, and so after every restart.
     at_start: HashSet<u32>,
-    /// The kinds that valid runs did not have.
+    /// The kinds that never appeared in valid runs.
     unusual: HashSet<u32>,
 }
 
 /// The lines of one kind around an anomaly.
 pub(in crate::report) struct Clue<'a> {
-    /// The first of them.
+    /// The first of these lines.
     pub(in crate::report) line: &'a LogLine,
     /// The position of that line in the run.
     pub(in crate::report) position: usize,
@@ -64,7 +64,7 @@ impl Clues {
         clues
     }
 
-    /// The kinds of lines in a window that are worth showing, the most telling first.
+    /// The kinds of lines in a window that are worth showing, the most informative first.
     pub(super) fn around<'a>(&self, lines: &'a [LogLine], window: &Window) -> Vec<Clue<'a>> {
         let mut clues: HashMap<u32, Clue<'a>> = HashMap::new();
         for (position, line) in lines.iter().enumerate().filter(|(_, line)| window.contains(line)) {
@@ -83,8 +83,8 @@ impl Clues {
         }
         let mut clues: Vec<Clue<'a>> = clues.into_values().collect();
         clues.sort_by_key(|clue| {
-            // A kind that the run has only here is rare however often it repeats. Counts are compared roughly, so
-            // that lines of similar rarity stay in order of time.
+            // A kind that occurs only in this window is rare, however often it repeats here. Counts are compared on a
+            // log scale, so that lines of similar rarity stay in time order.
             let elsewhere = (clue.in_run - clue.here + 1).ilog2().div_ceil(2);
             let is_error = clue.line.level == Level::Error;
             (clue.is_routine, !clue.is_unusual, !is_error, elsewhere, Reverse(clue.line.level), clue.position)
@@ -102,7 +102,7 @@ impl Window {
 }
 
 impl Clue<'_> {
-    /// The line, shortened. A JSON line begins with its message, and lacks its time and level.
+    /// The line, shortened. A JSON line is shown with its message first, and without its time and level.
     pub(in crate::report) fn text(&self) -> String {
         let fields =
             serde_json::from_str::<serde_json::Map<String, Value>>(&self.line.text).unwrap_or_default();

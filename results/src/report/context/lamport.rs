@@ -12,12 +12,12 @@ use crate::report::anomaly::Found;
 use crate::report::html::shortened;
 use crate::store::evidence::messages::{Action, MessageEvent, Messages};
 
-/// A diagram has at most this many messages that hold a value of the witness, other messages, and nodes.
+/// Limits per diagram: messages that contain a value of the witness, other messages, and nodes.
 const MENTIONS: usize = 24;
 const OTHERS: usize = 12;
 const NODES: usize = 6;
 
-/// A longer list in a message is a whole state, which holds every value.
+/// A longer list in a message is taken to be a full copy of the state, which contains every value and is no match.
 const BATCH_MAX: usize = 16;
 
 /// The width of a column, the height of a row, and the height of the names above them, in pixels.
@@ -28,14 +28,14 @@ const TOP: usize = 44;
 /// The column of all clients.
 const CLIENTS: &str = "clients";
 
-/// A message with the indices of its events. Clients and services record none.
+/// A message with the indices of its send and receive events. Clients and services record no events.
 #[derive(Clone, Copy)]
 struct Message {
     sent: Option<usize>,
     received: Option<usize>,
 }
 
-/// An end of an arrow. Nodes come first, in their order.
+/// The sender or receiver of a message. Nodes sort first, by index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Party {
     Node(usize),
@@ -51,7 +51,7 @@ fn party(name: &str) -> Party {
     }
 }
 
-/// Pairs each sending with its receipt, by the sender's number.
+/// Pairs each send event with its receive event, by sender and message number.
 fn pair(events: &[MessageEvent]) -> Vec<Message> {
     let id = |event: &'_ MessageEvent| event.number.map(|number| (number, party(&event.src)));
     let mut receipts = std::collections::BTreeMap::new();
@@ -73,14 +73,14 @@ impl Message {
         &events[self.sent.or(self.received).unwrap_or_default()]
     }
 
-    /// Whether it went to another node and did not arrive there.
+    /// Whether the message was sent to another node and did not arrive.
     fn is_lost(self, events: &[MessageEvent]) -> bool {
         let event = self.first(events);
         self.received.is_none() && matches!(party(&event.dest), Party::Node(node) if node != event.node)
     }
 }
 
-/// The nodes of the diagram: those that the witness asked come first.
+/// The nodes of the diagram. Nodes that the witness' operations were sent to have priority.
 pub(super) fn nodes(data: &RunData, found: &Found<'_>, window: &Window) -> BTreeSet<usize> {
     let asked = found.rows.iter().map(|row| data.history.get(row.first as usize).process());
     let mut nodes = BTreeSet::new();
@@ -94,13 +94,14 @@ pub(super) fn nodes(data: &RunData, found: &Found<'_>, window: &Window) -> BTree
     nodes
 }
 
-/// The messages that hold a value of the witness, and some others, each nearest in time to its operations.
+/// Chooses the messages that contain a value of the witness, and some others, preferring those nearest in time to the
+/// witness' operations.
 fn choose(data: &RunData, found: &Found<'_>, Messages { events, whole }: &Messages) -> Vec<Message> {
     let mut values = BTreeSet::new();
     for row in found.rows.iter().take(MENTIONS) {
         values.extend(numbers(&data.history.get(row.first as usize).value().to_string()).map(str::to_owned));
     }
-    // Without the receiver's whole record, a message without a receipt may have arrived.
+    // If the receiver's record is incomplete, a message without a receive event may still have arrived.
     let is_known = |message: &Message| {
         let is_recorded =
             matches!(party(&message.first(events).dest), Party::Node(node) if whole.contains(&node));
@@ -135,7 +136,7 @@ fn mentions(event: &MessageEvent, values: &BTreeSet<String>) -> bool {
     })
 }
 
-/// The row of each event: after the earlier events of its node, after its sending, and otherwise in order of time.
+/// Assigns each event a row: below earlier events of its node, a receive below its send, and otherwise in time order.
 fn rows(messages: &[Message], events: &[MessageEvent]) -> HashMap<usize, usize> {
     let sending: HashMap<usize, usize> = messages.iter().filter_map(|it| it.received.zip(it.sent)).collect();
     let mut waiting: BTreeSet<usize> =
@@ -147,7 +148,7 @@ fn rows(messages: &[Message], events: &[MessageEvent]) -> HashMap<usize, usize> 
         };
         let is_sent = |at: &usize| sending.get(at).is_none_or(|sent| rows.contains_key(sent));
         let ready = waiting.iter().copied().filter(is_next).filter(is_sent);
-        // Only a damaged record has no event that is ready.
+        // Some event is always ready, unless the record is damaged.
         let next = ready.min_by_key(|&at| events[at].time_ns).unwrap_or(first);
         rows.insert(next, rows.len());
         waiting.remove(&next);
@@ -161,7 +162,7 @@ fn describe(event: &MessageEvent) -> (String, String) {
         Ok(message) => {
             (message["body"]["type"].as_str().unwrap_or("?").to_owned(), message["body"].to_string())
         }
-        // It was too long to be recorded whole.
+        // The message was truncated when it was recorded.
         Err(_) => {
             let kind = event.json.split_once("\"type\"").and_then(|(_, rest)| rest.split('"').nth(1));
             (kind.unwrap_or("?").to_owned(), format!("{}…", event.json))

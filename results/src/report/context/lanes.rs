@@ -1,4 +1,4 @@
-//! The states of each node over time, and the log lines, as the scripts of the page get them.
+//! The states of each node over time, and the log lines, in the form that the page's scripts read.
 
 use std::collections::HashMap;
 
@@ -9,7 +9,7 @@ use squall_history::{Crash, Fault, Phase};
 use crate::store::evidence::logs::Logs;
 use crate::{RoleChange, RunData};
 
-/// A state other than up. A later variant is drawn over an earlier one.
+/// A node state other than plain "up". Later variants are drawn on top of earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(in crate::report) enum State {
@@ -34,7 +34,7 @@ fn state_under(fault: &Fault) -> Option<State> {
     }
 }
 
-/// The times in which a node reported itself as leader.
+/// The periods in which a node reported itself as leader.
 pub(super) fn terms(roles: &[RoleChange], node: &str, end_ns: u64) -> impl Iterator<Item = Span> + use<> {
     let own: Vec<&RoleChange> = roles.iter().filter(|change| change.node == node).collect();
     let begun = own.iter().enumerate().filter(|(_, change)| change.leads);
@@ -52,7 +52,7 @@ pub(in crate::report) fn lanes(
     end_ns: u64,
 ) -> Vec<Vec<Span>> {
     let crashes = Crash::all(&data.history);
-    // A receipt may come long after the kill: a power failure first waits for the disk.
+    // Start at the intent, since the receipt may come long after the kill: a power failure first waits for the disk.
     let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent);
     let intents: HashMap<u64, u64> = intents.map(|event| (event.id, event.time_ns)).collect();
     let start_ns = |fault: &Fault| intents.get(&fault.id).copied().unwrap_or(fault.start_ns);
@@ -62,7 +62,7 @@ pub(in crate::report) fn lanes(
             own.filter_map(|it| Some((state_under(it)?, start_ns(it), it.end_ns))).collect();
         let stops: Vec<Span> = spans.iter().filter(|span| span.0 != State::Paused).copied().collect();
         for (_, crash) in crashes.iter().filter(|(_, crash)| crash.node == *node && crash.is_exit()) {
-            // Only the end of a fault, or that of the run, starts it again.
+            // A crashed node stays down until a fault that stops it is healed, or until the run ends.
             let started = stops.iter().map(|span| span.2).filter(|&ns| ns > crash.time_ns).min();
             spans.push((State::Crashed, crash.time_ns, started.unwrap_or(end_ns)));
         }

@@ -1,4 +1,4 @@
-//! The packets between nodes as a table: who talked to whom, and what was dropped.
+//! A table of the packets between nodes: how many were sent and dropped on each link.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use super::{Window, moment};
 use crate::report::units;
 use crate::store::evidence::traffic::{Link, Traffic};
 
-/// The links that are listed for a cluster that is too large for a matrix.
+/// The number of links that are listed if the cluster is too large for a matrix.
 const LISTED: usize = 12;
 
 type Links = BTreeMap<[usize; 2], Link>;

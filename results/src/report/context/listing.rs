@@ -16,7 +16,7 @@ use crate::report::words::{Words, brief};
 use crate::store::evidence::logs::Level;
 use crate::{Run, RunData};
 
-/// How far a listing reaches to both sides of a time.
+/// How far a listing extends before and after a given time.
 const AROUND_NS: i64 = 1_000_000_000;
 
 /// The part of a run to list.
@@ -35,7 +35,7 @@ pub struct Selection {
 pub enum Around {
     /// The anomaly with this number in the report, from 1.
     Anomaly(usize),
-    /// Nanoseconds since the run's second 0.
+    /// Nanoseconds since time zero of the run.
     Time(i64),
 }
 
@@ -43,17 +43,17 @@ pub enum Around {
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// Nanoseconds since the run's second 0. An operation is listed at its start.
+    /// Nanoseconds since time zero of the run. An operation is listed at its start.
     pub time_ns: i64,
     /// `log`, `fault`, `crash` or `op`.
     pub kind: &'static str,
-    /// The node, if it concerns only one.
+    /// The node, if the entry concerns only one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// `warning` or `error` for such a log line; `ok`, `fail` or `info` for an operation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<&'static str>,
-    /// The line, or the event in words.
+    /// The log line, or a description of the event.
     pub text: String,
     /// The index of an operation's first event in the history.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,7 +61,7 @@ pub struct Entry {
     /// The process of an operation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
-    /// The completion of an operation.
+    /// The completion time of an operation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_ns: Option<u64>,
     /// Whether the operation is in the witness of an anomaly.
@@ -76,7 +76,7 @@ pub struct Listing<'a> {
     times: [i64; 2],
     nodes: Vec<usize>,
     key: Option<Value>,
-    /// The operations of witnesses by their first events, in the words of their anomalies.
+    /// The description of each witness operation as its anomaly words it, keyed by the operation's first event.
     witnesses: HashMap<u32, String>,
     /// Whether operations outside the witness are listed only if they are on the key.
     is_around_anomaly: bool,
@@ -168,7 +168,7 @@ impl<'a> Listing<'a> {
         entries
     }
 
-    /// The operations of clients, by their start. Around an anomaly, only its witness and the operations on its key.
+    /// The client operations, sorted by start. Around an anomaly, only the witness and the operations on its key.
     pub fn operations(&self) -> Vec<Entry> {
         let RunData { config, history, .. } = self.data;
         let (anomaly, sentences) =
@@ -212,8 +212,8 @@ impl<'a> Listing<'a> {
         self.ops.clients().filter_map(entry).collect()
     }
 
-    /// `None` if an operation is not on the key. In a history without keys the key is an element, and the remark says
-    /// whether a read returned it.
+    /// The remark to append to an operation, or `None` if the operation does not touch `key`. In a history without
+    /// keys, `key` is a set element, and the remark says whether a read returned it.
     fn remark(&self, row: &OpRow, key: &Value) -> Option<String> {
         let history = &self.data.history;
         [row.first, row.last].into_iter().find_map(|event| {

@@ -22,18 +22,18 @@ use crate::store::evidence::logs::Logs;
 use crate::store::evidence::traffic::Traffic;
 use crate::{RoleChange, Run, RunData};
 
-/// How long before and after the operations of an anomaly its context reaches.
+/// How far the context of an anomaly extends before and after its operations.
 const BEFORE_NS: i64 = 1_000_000_000;
 const AFTER_NS: i64 = 500_000_000;
 
-/// The context includes the start and the healing of a fault that is named with the anomaly, if they are this near.
+/// The context extends to the start and healing of a fault shown with the anomaly, if they are within this distance.
 const FAULT_WITHIN_NS: i64 = 5_000_000_000;
 
-/// The cards that get log lines and packets, and those that get a diagram. Both are large.
+/// The number of cards that include log lines and packets, and the number that include a diagram. Both are large.
 const CARDS_WITH_CONTEXT: usize = 8;
 const CARDS_WITH_DIAGRAM: usize = 2;
 
-/// The evidence of a stored run, read for its report. A history without a run has none.
+/// The evidence of a stored run, loaded for its report. Empty for a history that has no run folder.
 #[derive(Default)]
 pub(super) struct Context<'a> {
     run: Option<&'a Run>,
@@ -47,7 +47,7 @@ pub(super) struct Context<'a> {
 /// The time and the nodes around an anomaly.
 pub(super) struct Window {
     pub(super) times: [i64; 2],
-    /// The indices of the nodes that its operations and its faults touched. In a small cluster all nodes count.
+    /// The indices of the nodes that the anomaly's operations and faults touched. In a small cluster, all nodes.
     pub(super) nodes: BTreeSet<usize>,
 }
 
@@ -62,7 +62,7 @@ impl Window {
         if let Some(last) = data.faults.last().filter(|_| found.anomaly.kind == "not-recovered") {
             from_ns = from_ns.min(last.time_ns as i64 - BEFORE_NS);
         }
-        // Nodes often say what went wrong only when they meet again.
+        // Nodes often log the problem only once they are reconnected.
         let healed = named().map(|fault| fault.end_ns as i64).filter(|&ns| ns <= end_ns + FAULT_WITHIN_NS);
         let times = [from_ns.max(0), healed.fold(end_ns, i64::max) + AFTER_NS];
         let all = &data.config.nodes;

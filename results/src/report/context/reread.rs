@@ -1,4 +1,4 @@
-//! Decides what to read from every node after a violation, and what the answers mean.
+//! Decides what to read from every node after a violation, and interprets the responses.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -13,10 +13,10 @@ use crate::report::ops::{OpRow, Ops, Outcome};
 use crate::report::words::brief;
 use crate::store::evidence::AfterHealing;
 
-/// The most keys that are read.
+/// The maximum number of keys to read.
 const KEYS_MAX: usize = 8;
 
-/// The most different results that a sentence names.
+/// The maximum number of distinct results that a sentence lists.
 const RESULTS_MAX: usize = 3;
 
 /// The read that shows whether the writes of an anomaly have survived.
@@ -29,17 +29,18 @@ pub struct Reread {
     writes: Vec<Write>,
 }
 
-/// A write of the witness that every node must have in the end.
+/// A write in the witness that every node must eventually have.
 struct Write {
     key: Option<Value>,
     value: Value,
     is_element: bool,
-    /// The nodes at which a read missed it, after it was known to have happened.
+    /// The nodes on which a read missed the write after it was known to have taken effect.
     missed_on: Vec<String>,
 }
 
 impl Reread {
-    /// `probe` is an operation of the workload that changes nothing. `None` if it cannot read the anomaly's keys.
+    /// Builds the read from `probe`, a read-only operation of the workload. Returns `None` if such an operation cannot
+    /// read the anomaly's keys.
     pub fn of(config: &RunConfig, history: &History, anomaly: &Anomaly, probe: &Op) -> Option<Reread> {
         let (ops, keyed) = (Ops::of(history), history.is_keyed());
         let witness: Vec<OpRow> = ops.witness(anomaly).into_iter().filter(|row| row.client).collect();
@@ -75,7 +76,7 @@ impl Reread {
             let (key, value, is_element) =
                 (access.key.cloned(), access.value.clone(), access.kind == Kind::Add);
             let write = Write { key, value, is_element, missed_on: Vec::new() };
-            // A write of unknown outcome has happened once a read has returned it.
+            // A write with an unknown outcome is known to have taken effect once a read returns it.
             let seen = reads
                 .iter()
                 .filter(|(read, it)| read.outcome == Outcome::Ok && write.is_in(it) == Some(true));
@@ -89,7 +90,7 @@ impl Reread {
         Some(Reread { op, witness: anomaly.witness.clone(), keyed, keys, writes })
     }
 
-    /// Whether more reads can show nothing new: all nodes agree, and have every write.
+    /// Whether further reads are pointless because all nodes agree and have every write.
     pub fn is_settled(&self, answers: &[(String, Result<Value, String>)]) -> bool {
         answers.iter().all(|(_, answer)| {
             let has_all = |result| self.writes.iter().all(|write| self.has(result, write) != Some(false));
@@ -134,7 +135,7 @@ impl Reread {
         };
         let judged = || self.writes.iter().map(|write| (write, with(write, true), with(write, false)));
         if let Some((write, ..)) = judged().find(|(_, have, lack)| have.is_empty() && !lack.is_empty()) {
-            // A node that did not answer may still have it.
+            // A node that did not answer may still have the write.
             let fate = if node == "node" { "lost for good" } else { "still missing" };
             return format!("{fate}: no {node} has {}", write.name());
         }
@@ -154,7 +155,7 @@ impl Reread {
         self.agreement(results, node)
     }
 
-    /// Whether the nodes return the same, where no write says what they should return.
+    /// Describes whether the nodes return the same values, for when no write determines what they should return.
     fn agreement(&self, results: &BTreeMap<String, Value>, node: &str) -> String {
         let on = |key: &Option<Value>| {
             key.as_ref().map(|key| format!(" for key {}", brief(key))).unwrap_or_default()
@@ -260,10 +261,10 @@ impl Write {
     }
 }
 
-/// The completion of an operation that was ok, and else its invocation, with the event's value.
+/// The event that holds an operation's data, with its value: the completion of an ok read, or else the invocation.
 fn last_event<'a>(history: &'a History, row: &OpRow) -> (OpRef<'a>, Value) {
     let (first, last) = (history.get(row.first as usize), history.get(row.last as usize));
-    // The answer to a write need not repeat what was written.
+    // The completion of a write need not repeat the written value.
     let is_read = ["read", "get", "txn"].contains(&first.f()) && last.kind() == Type::Ok;
     let event = if is_read { last } else { first };
     (event, event.value())
@@ -276,7 +277,7 @@ fn differing_element<T>(groups: &[(Value, T)]) -> Option<&Value> {
     lists.into_iter().flatten().find(|element| sets.iter().any(|set| !set.contains(element)))
 }
 
-/// A value that all nodes return. Of a long list, only its length and a repeated element say something.
+/// Describes a value that all nodes return. A long list is reduced to its length and its first duplicate, if any.
 fn described(value: &Value) -> String {
     let Some(elements) = value.as_array().filter(|_| brief(value).contains('…')) else {
         return brief(value);
@@ -287,7 +288,7 @@ fn described(value: &Value) -> String {
     format!("the same {}{}", count(elements.len(), "element"), repeated.unwrap_or_default())
 }
 
-/// The elements of a set come in any order.
+/// Sorts the elements of a set, which may be returned in any order, so that results can be compared.
 fn comparable(value: &Value, is_set: bool) -> Value {
     let mut value = value.clone();
     if let Some(elements) = value.as_array_mut().filter(|_| is_set) {
