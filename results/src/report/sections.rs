@@ -13,9 +13,9 @@ use super::{percent_encoded, units};
 use crate::store::evidence::logs::Logs;
 use crate::{Evidence, RunData, RunFile, RunStatus};
 
-/// More faults than this are in the journal only.
+/// The maximum number of faults in the table. The rest are only in the journal.
 const FAULTS: usize = 500;
-/// The sides of a partition that are spelled out.
+/// The maximum number of sides of a partition that are listed.
 const SIDES: usize = 4;
 
 /// The controls of the log viewer, which `logs.js` fills.
@@ -160,8 +160,8 @@ fn fault(data: &RunData, band: &Fault) -> Markup {
     }
 }
 
-/// Every node of a fault whose description cannot name them all, folded away. For a partition, the senders that each
-/// side does not hear.
+/// A collapsed list of all nodes of a fault that affects too many to name in its description. For a partition, it lists
+/// the senders that each side cannot hear.
 fn all_nodes(data: &RunData, band: &Fault) -> Markup {
     if band.nodes.len() <= FEW {
         return html! {};

@@ -1,7 +1,7 @@
 //! A small timeline of just the operations of a witness, as SVG.
 //!
-//! The axis keeps the order of beginnings and ends and nothing else: what overlapped overlaps, what came first is
-//! further left, and a millisecond a minute after another is still visible.
+//! The axis is not to scale; it preserves only the order of starts and ends. Concurrent operations overlap, earlier
+//! ones are further left, and a millisecond-long operation stays visible in a witness that spans a minute.
 
 use maud::{Markup, html};
 use squall_history::sentence::Part;
@@ -18,11 +18,11 @@ const GUTTER: usize = 78;
 const STEP: usize = 22;
 const CHAR_PX: usize = 7;
 const CHARS: usize = 34;
-/// More make no picture; the report says how many are left out.
+/// The maximum number of operations in the diagram. The report says how many more are omitted.
 pub(crate) const OPS: usize = 48;
 const FAULTS: usize = 4;
 
-/// A point on the axis, in the order in which points of one moment are drawn.
+/// A point on the axis. Simultaneous points are drawn in the order of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Point {
     FaultStart(usize),
@@ -31,7 +31,7 @@ enum Point {
     FaultEnd(usize),
 }
 
-/// Draws operations, which are in order of their start, with the faults that were in force.
+/// Draws `rows`, which must be sorted by start, with the faults that were active.
 pub(crate) fn draw(history: &History, rows: &[OpRow], faults: &[&Fault], words: &Words<'_>) -> Markup {
     let rows = &rows[..rows.len().min(OPS)];
     let faults = &faults[..faults.len().min(FAULTS)];
@@ -62,7 +62,7 @@ fn who(process: Process) -> String {
     if process == Process::Nemesis { process.to_string() } else { Part::process(process).text }
 }
 
-/// The fewest digits that tell all beginnings and ends apart.
+/// The fewest decimal places that distinguish all start and end times.
 pub(crate) fn digits(history: &History, rows: &[OpRow]) -> u32 {
     if !history.is_timed() {
         return units::EVENTS;
@@ -81,7 +81,7 @@ fn lanes(history: &History, rows: &[OpRow]) -> Vec<Process> {
 
 type Extent = (usize, usize);
 
-/// Where each operation and each fault begins and ends, and the width of it all.
+/// The horizontal extent of each operation and each fault, and the total width.
 fn place(rows: &[OpRow], labels: &[String], faults: &[&Fault]) -> (Vec<Extent>, Vec<Extent>, usize) {
     let mut points: Vec<(u64, Point)> = Vec::new();
     for (at, row) in rows.iter().enumerate() {
@@ -141,7 +141,7 @@ fn draw_op(row: &OpRow, label: &str, (from, to): Extent, y: usize, digits: u32) 
     }
 }
 
-/// The style of an outcome.
+/// The CSS class of an outcome.
 pub(crate) fn class(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Ok => "ok",

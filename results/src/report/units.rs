@@ -1,4 +1,4 @@
-//! Numbers as people read them.
+//! Human-readable formatting of times, percentages and sizes.
 
 use squall_history::text::thousands;
 
@@ -7,10 +7,10 @@ pub(crate) fn moment(ns: u64) -> String {
     moment_to(ns, 3)
 }
 
-/// In place of digits, for a history without times, where readers count events.
+/// A special value of `digits` for a history without timestamps: times are shown as event indices.
 pub(crate) const EVENTS: u32 = 0;
 
-/// A moment in the run with so many digits after the point, at most 9: `7.423194 s`. With [`EVENTS`]: `event 7`.
+/// A time in the run with `digits` decimal places, at most 9: `7.423194 s`. With [`EVENTS`]: `event 7`.
 pub(crate) fn moment_to(ns: u64, digits: u32) -> String {
     if digits == EVENTS {
         return format!("event {ns}");
@@ -21,7 +21,7 @@ pub(crate) fn moment_to(ns: u64, digits: u32) -> String {
     format!("{}.{:0digits$} s", thousands(rounded / whole), rounded % whole)
 }
 
-/// The fewest digits after the point, from 3 up, that tell these moments apart.
+/// The fewest decimal places, at least 3, that distinguish these times.
 pub(crate) fn digits(moments: &[u64]) -> u32 {
     let mut sorted = moments.to_vec();
     sorted.sort_unstable();
@@ -31,7 +31,7 @@ pub(crate) fn digits(moments: &[u64]) -> u32 {
     [3, 4, 5, 6].into_iter().find(apart).unwrap_or(9)
 }
 
-/// A length of time in three digits: `950 ns`, `12.3 µs`, `4.20 ms`, `1.50 s`, `4 min 10 s`.
+/// A duration with three significant digits: `950 ns`, `12.3 µs`, `4.20 ms`, `1.50 s`, `4 min 10 s`.
 pub(crate) fn span(ns: u64) -> String {
     const MINUTE_NS: u64 = 60_000_000_000;
     match ns {
@@ -48,7 +48,7 @@ fn three_digits(value: f64, unit: &str) -> String {
     format!("{value:.decimals$} {unit}")
 }
 
-/// A share in percent that says 100 % only where nothing is missing, and 0 % only where nothing is there.
+/// A percentage that is never rounded to exactly 0 % or 100 %.
 pub(crate) fn percent(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "–".to_owned();

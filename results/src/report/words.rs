@@ -1,6 +1,6 @@
-//! Operations in words: `write 12`, `read → 12`, `r 26 → [… 63 64] without 65`, `append 26 65`.
+//! Formats operations as short text: `write 12`, `read → 12`, `r 26 → [… 63 64] without 65`, `append 26 65`.
 //!
-//! `words.js` says the same of every other operation of the run, without what a list lacks.
+//! `words.js` formats all other operations of the run in the same way, but does not say which elements a list lacks.
 
 use std::collections::HashSet;
 
@@ -11,26 +11,26 @@ use super::anomaly::Found;
 use super::html::shortened;
 use super::ops::{OpRow, Outcome, split};
 
-/// Lists of more elements are told by their last ones.
+/// A list with more elements than this is abbreviated to its last two.
 const LIST: usize = 6;
-/// Characters of a value that is neither a number nor a list of such.
+/// The maximum length of a value that is neither a number nor a list of numbers.
 const VALUE: usize = 60;
-/// Steps of a transaction that have a line of their own.
+/// The maximum number of a transaction's steps that are shown, one per line.
 const STEPS: usize = 4;
-/// The same for steps on the keys of a proof.
+/// The same limit for steps on the keys of a proof.
 const PROOF_STEPS: usize = 8;
-/// Values that a proof writes, of which a list is said to have or to lack them.
+/// The maximum number of values written in a proof to look for in a list that was read, and how many of them to name.
 const WRITTEN: usize = 64;
 const NAMED: usize = 2;
 
-/// The words for the operations of one proof.
+/// Formats the operations of one proof.
 pub(crate) struct Words<'a> {
     history: &'a History,
     proof: &'a Found<'a>,
-    /// The keys that the proof rests on, of transactions.
+    /// The keys that the proof depends on, if its operations are transactions.
     keys: HashSet<Value>,
     keyed: bool,
-    /// Whether all operations have one key, which is said elsewhere.
+    /// Whether all operations use the same key, which is then omitted because it is shown elsewhere.
     one_key: bool,
     written: Vec<Written>,
 }
@@ -51,7 +51,7 @@ pub(super) struct Step<'v> {
 }
 
 impl<'a> Words<'a> {
-    /// The words for the operations of a proof; `keyed` tells whether values of the history are `[key, value]`.
+    /// Creates the formatter for a proof. `keyed` says whether the history's values are `[key, value]`.
     pub(crate) fn of(history: &'a History, proof: &'a Found<'a>, keyed: bool) -> Words<'a> {
         let mut words =
             Words { history, proof, keys: HashSet::new(), keyed, one_key: false, written: Vec::new() };
@@ -82,13 +82,13 @@ impl<'a> Words<'a> {
         words
     }
 
-    /// The words for a list of the operations on one key: long transactions show their steps on that key.
+    /// Adapts the formatter to a listing of the operations on `key`: long transactions show their steps on that key.
     pub(super) fn about(mut self, key: Option<&Value>) -> Words<'a> {
         self.keys.extend(key.cloned());
         self
     }
 
-    /// The same words, with the key in each line even if the proof has only one.
+    /// Makes the formatter show the key on each line, even if the proof has only one key.
     pub(super) fn naming_keys(self) -> Words<'a> {
         Words { one_key: false, ..self }
     }
@@ -106,17 +106,17 @@ impl<'a> Words<'a> {
         if all.is_empty() { shared } else { all }
     }
 
-    /// What an operation did, in a line.
+    /// Describes an operation and its result on one line.
     pub(crate) fn line(&self, row: &OpRow) -> String {
         self.lines(row).join(", ")
     }
 
-    /// What an operation was asked to do, in a line.
+    /// Describes an operation's invocation, without its result, on one line.
     pub(crate) fn asked(&self, row: &OpRow) -> String {
         self.lines(&OpRow { last: row.first, outcome: Outcome::Open, ..*row }).join(", ")
     }
 
-    /// What an operation did, with a line for each step of a transaction.
+    /// Describes an operation and its result, with one line per step of a transaction.
     pub(crate) fn lines(&self, row: &OpRow) -> Vec<String> {
         let f = self.history.get(row.first as usize).f();
         let (argument, result) = (self.value(row.first), self.value(row.last));
@@ -136,7 +136,7 @@ impl<'a> Words<'a> {
             _ if argument.is_null() => {}
             _ => line += &format!(" {}", brief(argument)),
         }
-        // Of a read, that nothing was there is worth saying; of a write, what it answered is not.
+        // A null result is worth showing for a read, but not for a write.
         let answered = !result.is_null() || argument.is_null() && row.outcome == Outcome::Ok;
         if row.last != row.first && answered && (result != argument || result.is_null()) {
             line += &format!(" → {}", self.found(row, key, result));
@@ -144,7 +144,7 @@ impl<'a> Words<'a> {
         vec![line]
     }
 
-    /// What an operation that was ok read from a key, or from the only object.
+    /// The value that an ok operation read from the key `of`, or from the only object if there are no keys.
     pub(crate) fn read(&self, row: &OpRow, of: Option<&Value>) -> Option<String> {
         if row.outcome != Outcome::Ok || !row.client || row.first == row.last {
             return None;
@@ -160,7 +160,7 @@ impl<'a> Words<'a> {
     }
 
     fn transaction(&self, row: &OpRow, steps: &[Step<'_>]) -> Vec<String> {
-        // A long one shows its steps on the keys of the proof; repeated reads or writes of a key are dropped first.
+        // A long transaction shows only its steps on the proof's keys. Repeated reads or writes of a key are cut first.
         let matters = |&at: &usize| steps[at].key.is_some_and(|key| self.keys.contains(key));
         let mut seen = HashSet::new();
         let (mut shown, repeated): (Vec<usize>, Vec<usize>) =
@@ -187,7 +187,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// A value that was read, and which of the values that others wrote it has or lacks, unless it shows.
+    /// Formats a value that was read. For a list, adds which values written by the proof's other operations it lacks,
+    /// and which it contains in its abbreviated part.
     fn found(&self, row: &OpRow, key: Option<&Value>, value: &Value) -> String {
         let mut text = brief(value);
         let written =
@@ -211,7 +212,7 @@ impl<'a> Words<'a> {
         text
     }
 
-    /// Whether the proof depends on what one operation saw of another: in a cycle, only along an edge.
+    /// Whether it matters to the proof if `reader` saw the write of `writer`. In a cycle, only along an edge.
     fn concerns(&self, reader: u32, writer: u32) -> bool {
         let Found { edges, rows, .. } = self.proof;
         if rows.iter().all(|row| row.first != reader) {
@@ -239,7 +240,7 @@ impl Step<'_> {
     }
 }
 
-/// The steps of a transaction, where a value is one.
+/// The steps of a transaction, or `None` if the value is not a transaction.
 pub(super) fn steps(value: &Value) -> Option<Vec<Step<'_>>> {
     let steps = value.as_array().filter(|steps| !steps.is_empty())?.iter().map(|step| {
         let (f, rest) = step.as_array()?.split_first()?;
@@ -253,7 +254,7 @@ pub(super) fn steps(value: &Value) -> Option<Vec<Step<'_>>> {
     steps.collect()
 }
 
-/// A value as short as it says something: `[… 63 64]`.
+/// Abbreviates a value: `[… 63 64]`.
 pub(crate) fn brief(value: &Value) -> String {
     let scalar = |value: &Value| !value.is_array() && !value.is_object();
     match value {

@@ -1,4 +1,4 @@
-//! What the pages ask for, and what they change.
+//! The JSON API that the pages use to read and change runs.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use super::{Site, answer, blocking, files};
 use crate::stats::activity::step_for;
 use crate::{Activity, Comparison, Figures, ListedRun, Remarks, Run, RunFile, Store, export};
 
-/// A page shows the files of a run; the rest is in its folder.
+/// The maximum number of files that a run's page lists.
 const FILES_MAX: usize = 500;
 
-/// A zip file is made in memory.
+/// The size limit for a zip download, since the zip file is built in memory.
 const ZIP_BYTES_MAX: u64 = 1 << 30;
 
-/// A run in detail, as far as it has come.
+/// The details of a run, which may still be in progress.
 #[derive(Serialize)]
 struct Details {
     summary: ListedRun,
@@ -27,10 +27,10 @@ struct Details {
     notes: Vec<String>,
     files: Vec<RunFile>,
     totals: Figures,
-    /// Compare-and-sets among the failed operations that found another value.
+    /// The number of failed operations that are compare-and-set mismatches.
     mismatches: u64,
     activity: Activity,
-    /// The run of the same test before this one.
+    /// The id of the previous run of the same test.
     before: Option<String>,
 }
 
@@ -42,7 +42,7 @@ pub(super) async fn list(State(site): State<Arc<Site>>) -> Response {
 pub(super) async fn details(State(site): State<Arc<Site>>, Path(id): Path<String>) -> Response {
     let details = blocking(move || {
         let Some(run) = site.store.run(&id)? else { return Ok(None) };
-        // The list has its status, and the run before it.
+        // The list provides the run's status and the previous run.
         let list = site.store.listed()?;
         let Some(at) = list.iter().position(|other| other.id == id) else { return Ok(None) };
         let before =

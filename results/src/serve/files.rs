@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use crate::report::percent_encoded;
 use crate::{Report, Run, Store};
 
-/// A file is read whole; a longer log is better read where it is.
+/// The size limit for a served file, since files are read into memory whole.
 const LARGEST_BYTES: u64 = 512 << 20;
 
 pub(super) struct Served {
@@ -21,7 +21,7 @@ pub(super) struct Served {
 pub(super) fn open(store: &Store, id: &str, path: &str) -> Result<Option<Served>> {
     let Some(run) = store.run(id)? else { return Ok(None) };
     if path == "report.html" && is_stale(&run) && run.write_report().is_err() {
-        // A store that cannot be written to can still be read.
+        // The store may be read-only, so render the report in memory.
         let page = Report::new(&run.load()?).with_evidence_of(&run).render();
         return Ok(Some(Served {
             content_type: content_type(path),
@@ -36,7 +36,8 @@ pub(super) fn open(store: &Store, id: &str, path: &str) -> Result<Option<Served>
     Ok(Some(Served { content_type: content_type(path), bytes }))
 }
 
-/// A report with links to the list and to the run's own page at the top. In its file it has none: there is no server.
+/// Adds links to the run list and the run's page at the top of a report. The stored file has none, because they need
+/// the server.
 fn with_links(mut page: Vec<u8>, id: &str) -> Vec<u8> {
     let begin = page.windows(5).position(|tag| tag == b"<body");
     let end = begin.and_then(|at| Some(at + page[at..].iter().position(|&byte| byte == b'>')? + 1));
@@ -52,12 +53,12 @@ fn with_links(mut page: Vec<u8>, id: &str) -> Vec<u8> {
     page
 }
 
-/// The name for a download: letters, digits and a few signs.
+/// A safe file name for a download: everything but letters, digits, `-`, `_` and `.` becomes `_`.
 pub(super) fn plain_name(id: &str) -> String {
     id.chars().map(|c| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' }).collect()
 }
 
-/// The file at a relative path, if it is one and neither `..` nor a link leads out of the directory.
+/// Resolves a relative path to a regular file. Returns `None` if `..` or a symlink leads out of `dir`.
 fn inside(dir: &Path, path: &str) -> Option<PathBuf> {
     let path = Path::new(path);
     if !path.components().all(|component| matches!(component, Component::Normal(_))) {
@@ -68,7 +69,7 @@ fn inside(dir: &Path, path: &str) -> Option<PathBuf> {
     (file.starts_with(&dir) && file.is_file()).then_some(file)
 }
 
-/// Whether the report is missing or older than something it was made from.
+/// Whether the report is missing or older than one of its source files.
 fn is_stale(run: &Run) -> bool {
     let modified = |path: PathBuf| fs::metadata(path).and_then(|meta| meta.modified()).ok();
     let Some(report) = modified(run.report_path()) else { return true };

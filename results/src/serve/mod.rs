@@ -1,9 +1,8 @@
 //! `squall serve`: the runs of a store in a browser.
 //!
-//! It listens on the loopback interface unless told otherwise, and then answers only requests that name it so: a page
-//! elsewhere that points its own host name at 127.0.0.1 gets nothing. Only there are runs deleted and labelled, and
-//! only by its own pages; on other addresses the server reads, except that a report which is missing or older than its
-//! run is rendered again.
+//! By default the server listens on the loopback interface. There it accepts only requests with a loopback `Host`
+//! header, which defeats DNS rebinding, and only its own pages may delete and label runs. On any other address the
+//! server is read-only, except that it re-renders a report that is missing or older than its run.
 
 mod api;
 mod files;
@@ -27,13 +26,13 @@ use crate::{Store, hunt};
 /// The list of hunts shows this many of the newest.
 const HUNTS_MAX: usize = 200;
 
-/// What is served, and whether it may be changed.
+/// The store that is served, and whether it may be changed.
 struct Site {
     store: Store,
     place: Place,
 }
 
-/// Serves a store until ctrl-c, and prints the address. Port 0 takes a free one.
+/// Prints the address and serves a store until ctrl-c. Port 0 picks a free port.
 pub async fn serve(store: Store, addr: SocketAddr) -> Result<()> {
     let listener = tokio::net::TcpListener::bind(addr)
         .await
@@ -42,7 +41,7 @@ pub async fn serve(store: Store, addr: SocketAddr) -> Result<()> {
     println!("runs in {} at http://{addr}/ (ctrl-c ends it)", store.dir().display());
     let stop = async {
         if tokio::signal::ctrl_c().await.is_err() {
-            // Without a handler ctrl-c ends the process as ever.
+            // If the handler cannot be installed, ctrl-c still terminates the process by default.
             std::future::pending::<()>().await;
         }
     };
@@ -62,13 +61,13 @@ async fn serve_until(
     axum::serve(listener, app).with_graceful_shutdown(stop).await.context("the web server stopped")
 }
 
-/// The pages of a store, for servers of one's own: `/`, `/hunts`, `/trend`, `/compare`, `/run/<id>`, `/api/runs`,
-/// and `/runs/<id>/` with the files of the run below it. They change nothing.
+/// A read-only router with the pages of a store, for embedding in another server: `/`, `/hunts`, `/trend`, `/compare`,
+/// `/run/<id>`, `/api/runs`, and the files of a run under `/runs/<id>/`.
 pub fn router(store: Store) -> Router {
     site(reading(), store, Place::ReadOnly)
 }
 
-/// The same pages, which delete and label runs as well.
+/// Like [`router`], plus the routes that delete and label runs.
 fn writable(store: Store) -> Router {
     let changes = Router::new()
         .route("/api/runs/{id}", delete(api::remove))
@@ -99,7 +98,7 @@ fn reading() -> Router<Arc<Site>> {
         .route("/runs/{id}/{*path}", get(run_file))
 }
 
-/// A page that asks for its data.
+/// Renders a page without embedded data. Its script fetches the data from the API.
 fn page(site: &Site, page: &Page) -> Html<String> {
     Html(page.render(site.place, &()))
 }
@@ -135,7 +134,7 @@ async fn run_file(State(site): State<Arc<Site>>, Path((id, path)): Path<(String,
     answer(file, |file| ([(header::CONTENT_TYPE, file.content_type)], file.bytes).into_response())
 }
 
-/// The response for what was found, for what is missing, and for an error.
+/// Turns a lookup result into a response: 404 for `None`, and 500 for an error.
 fn answer<T>(found: Result<Option<T>>, respond: impl FnOnce(T) -> Response) -> Response {
     match found {
         Ok(Some(found)) => respond(found),
@@ -144,7 +143,7 @@ fn answer<T>(found: Result<Option<T>>, respond: impl FnOnce(T) -> Response) -> R
     }
 }
 
-/// Reads files off the threads that serve sockets.
+/// Runs file I/O on a blocking thread, so that it does not stall the threads that serve sockets.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     tokio::task::spawn_blocking(work).await.context("the request was dropped")?
 }
@@ -153,7 +152,7 @@ async fn with_safe_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, header::HeaderValue::from_static("nosniff"));
     headers.insert(header::REFERRER_POLICY, header::HeaderValue::from_static("no-referrer"));
-    // A page elsewhere shows no button of this one as its own.
+    // Forbid framing, to prevent clickjacking.
     headers.insert(header::X_FRAME_OPTIONS, header::HeaderValue::from_static("DENY"));
     response
 }
@@ -165,7 +164,7 @@ async fn only_for_loopback(request: Request, next: Next) -> Response {
     (StatusCode::FORBIDDEN, "ask for this server as localhost\n").into_response()
 }
 
-/// Browsers name the page that asks for a change. A program may leave that out.
+/// Rejects cross-origin changes. Browsers send `Origin` with them; other clients may omit it and are allowed.
 async fn only_from_own_pages(request: Request, next: Next) -> Response {
     let headers = request.headers();
     let own =

@@ -1,4 +1,4 @@
-//! The pages of the run browser. Their texts are fixed; everything about runs reaches them as JSON.
+//! The pages of the run browser. Their HTML is static; they receive all data about runs as JSON.
 
 use maud::{DOCTYPE, PreEscaped, html};
 use serde::Serialize;
@@ -8,7 +8,7 @@ use crate::{Trend, layout};
 
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'";
-/// The colours and tables of the report, then what is special here.
+/// The report's style sheet, for colours and tables, followed by the run browser's additions.
 const STYLES: [&str; 2] = [include_str!("../web/report/report.css"), include_str!("../web/site/site.css")];
 const COMMON: &str = include_str!("../web/site/site.js");
 const CHART: &str = include_str!("../web/site/chart.js");
@@ -44,16 +44,16 @@ pub(super) const TREND: Page = Page {
 /// Where a page is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
-    /// By a server that changes runs when asked to.
+    /// Served by a server that may change runs.
     Writable,
-    /// By a server that only reads.
+    /// Served by a read-only server.
     ReadOnly,
     /// In a file beside the runs, without a server.
     File,
 }
 
 impl Page {
-    /// The page with its data, in which nothing is taken for markup.
+    /// Renders the page with `data` embedded as JSON, escaped so that it cannot be parsed as markup.
     pub(super) fn render(&self, place: Place, data: &impl Serialize) -> String {
         let json = serde_json::to_string(data).map_or("null".to_owned(), |json| json_in_script(&json));
         let script = [&["(() => {", "\"use strict\";", COMMON], self.scripts, &["})();"]].concat().join("\n");

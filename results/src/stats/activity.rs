@@ -1,11 +1,11 @@
-//! The operations of a run in steps of equal length, for charts that need no single operation.
+//! The operations of a run aggregated into time buckets ("steps") of equal length, for overview charts.
 
 use serde::Serialize;
 use squall_history::{Fault, FaultEvent, History, Type, faults, quantile};
 
 use super::operations::operations;
 
-/// Steps of a chart at most.
+/// The maximum number of steps in a chart.
 const STEPS_MAX: u64 = 150;
 
 /// The shortest step.
@@ -20,11 +20,11 @@ pub struct Activity {
     pub end_ns: u64,
     /// Operations that completed in each step with ok.
     pub ok: Vec<u32>,
-    /// Operations that were refused.
+    /// Operations that completed in each step with fail.
     pub fail: Vec<u32>,
     /// Operations whose outcome is unknown.
     pub info: Vec<u32>,
-    /// Latency that 99 % of the ok operations of a step did not exceed; `None` without any.
+    /// The 99th percentile latency of the ok operations in each step; `None` if the step has none.
     pub p99_ns: Vec<Option<u64>>,
     /// The faults.
     pub faults: Vec<Fault>,

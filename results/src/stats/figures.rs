@@ -16,7 +16,7 @@ pub struct Figures {
     /// Median latency of operations that were ok, in nanoseconds; absent in runs of earlier versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p50_ns: Option<u64>,
-    /// Latency that 99 % of them did not exceed.
+    /// The 99th percentile latency of operations that were ok, in nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p99_ns: Option<u64>,
 }

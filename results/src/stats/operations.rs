@@ -7,14 +7,14 @@ use squall_history::{History, OpRef, Type, Value};
 pub(crate) struct Operation<'a> {
     /// The invocation, or else the completion.
     pub(crate) begun: OpRef<'a>,
-    /// `None` if it never completed.
+    /// The completion; `None` if the operation never completed.
     pub(crate) ended: Option<OpRef<'a>>,
     /// The time of the completion, or else the end of the history. Never before the start.
     pub(crate) end_ns: u64,
 }
 
 impl<'a> Operation<'a> {
-    /// An operation that never completed is `Info`.
+    /// The type of the completion, or `Info` if the operation never completed.
     pub(crate) fn outcome(&self) -> Type {
         self.ended.map_or(Type::Info, OpRef::kind)
     }

@@ -7,26 +7,26 @@ use squall_history::intern::FastBuild;
 use squall_history::{self as history, FinalRecovery};
 use squall_history::{FaultEvent, FaultSummary, History, Type};
 
-/// A run in numbers, kept in `verdict.json` so that a list of runs need not read histories.
+/// The counts of a run, stored in `verdict.json` so that listing runs does not require reading their histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Totals {
     /// Client operations that were invoked.
     pub ops: u64,
-    /// Those that are known to have taken effect.
+    /// Operations that are known to have taken effect.
     pub ok: u64,
-    /// Those that are known not to have.
+    /// Operations that are known not to have taken effect.
     pub fail: u64,
-    /// Those of which nobody knows, with those that never completed.
+    /// Operations with an unknown outcome, including those that never completed.
     pub info: u64,
     /// From the start of the run to its last event, in nanoseconds.
     pub duration_ns: u64,
-    /// Faults that were injected or meant to be.
+    /// Faults that were injected or attempted.
     pub faults: u64,
-    /// Those with a receipt that shows an effect.
+    /// Faults with a receipt that shows an effect.
     pub faults_confirmed: u64,
-    /// From the end of the last healing until every node answered, in nanoseconds; absent where that was not waited
-    /// for, or some did not.
+    /// The time from the end of the last healing until every node answered, in nanoseconds. Absent if the run did not
+    /// wait for recovery, or if some node never answered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_ns: Option<u64>,
 }
@@ -67,7 +67,7 @@ impl Totals {
     }
 }
 
-/// The failed operations that are answers: compare-and-sets that found another value.
+/// The number of compare-and-set mismatches. They are recorded as fail, but are normal responses.
 pub(crate) fn mismatches(history: &History) -> u64 {
     history.iter().filter(|op| op.is_client() && op.is_mismatch()).count() as u64
 }

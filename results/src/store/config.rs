@@ -6,34 +6,33 @@ use squall_history::Process;
 
 use crate::Timestamp;
 
-/// Everything needed to repeat a run: `run.toml`. What a newer squall adds and this one does not know is kept in
-/// `extra`.
+/// Everything needed to repeat a run: `run.toml`. Unknown fields, such as those of a newer squall, are kept in `extra`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunConfig {
-    /// Version of squall that ran it.
+    /// The version of squall that made the run.
     pub version: String,
     /// The command line, program first.
     pub argv: Vec<String>,
-    /// Decides every random choice. Written in hexadecimal, because TOML integers have 63 bits.
+    /// The seed of every random choice. Written as a hexadecimal string, because TOML integers are signed 64-bit.
     #[serde(with = "hex")]
     pub seed: u64,
     /// When the run began.
     pub started: Timestamp,
-    /// What was tested.
+    /// The name of the target: the system under test.
     pub target: String,
-    /// What the clients did.
+    /// The name of the workload.
     pub workload: String,
-    /// The faults that were asked for, by name.
+    /// The names of the requested nemeses.
     pub nemeses: Vec<String>,
     /// The nodes' names, in order.
     pub nodes: Vec<String>,
     /// Number of client threads.
     pub concurrency: u32,
-    /// Requested operations a second, over all clients; absent where clients go as fast as they can.
+    /// The requested operations per second over all clients; absent if clients run as fast as they can.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_hz: Option<f64>,
-    /// How long the clients were to run.
+    /// The time limit for the clients, in seconds.
     pub time_limit_s: f64,
     /// Options of the target.
     #[serde(skip_serializing_if = "toml::Table::is_empty")]
@@ -44,18 +43,18 @@ pub struct RunConfig {
     /// Options of the nemeses.
     #[serde(skip_serializing_if = "toml::Table::is_empty")]
     pub nemesis_options: toml::Table,
-    /// The text of the file that said when which fault strikes, if there was one.
+    /// The text of the fault schedule file, if one was used.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub schedule: String,
-    /// What was noticed while it ran, one sentence each.
+    /// Warnings recorded during the run, one sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// Whatever else was written: environment, mechanisms in use, fields of other versions.
+    /// All other fields: the environment, the mechanisms in use, and fields written by other versions.
     #[serde(flatten)]
     pub extra: toml::Table,
 }
 
-/// A seed as it is printed and typed.
+/// Formats a seed in hexadecimal, as it is printed and as `--seed` accepts it.
 pub fn seed_hex(seed: u64) -> String {
     format!("{seed:08x}")
 }
@@ -74,25 +73,25 @@ mod hex {
     }
 }
 
-/// Among [`RunConfig::extra`]: see [`RunConfig::client_nodes`].
+/// A key in [`RunConfig::extra`]: see [`RunConfig::client_nodes`].
 const CLIENT_NODES: &str = "client_nodes";
 
-/// Among [`RunConfig::extra`]: see [`RunConfig::clients_move`].
+/// A key in [`RunConfig::extra`]: see [`RunConfig::clients_move`].
 const CLIENTS_MOVE: &str = "clients_move";
-/// Among [`RunConfig::extra`]: see [`RunConfig::refused`].
+/// A key in [`RunConfig::extra`]: see [`RunConfig::refused`].
 const REFUSED: &str = "refused";
-/// Among [`RunConfig::extra`]: see [`RunConfig::is_cut_off`].
+/// A key in [`RunConfig::extra`]: see [`RunConfig::is_cut_off`].
 const CUT_OFF: &str = "cut_off";
 
-/// Among [`RunConfig::extra`]: see [`RunConfig::zero_unix_ns`].
+/// A key in [`RunConfig::extra`]: see [`RunConfig::zero_unix_ns`].
 pub(crate) const ZERO: &str = "zero_unix_ns";
-/// Among [`RunConfig::extra`]: whether the cluster was held after a violation.
+/// A key in [`RunConfig::extra`]: whether the cluster was kept running after a violation.
 const HELD: &str = "held";
-/// Among [`RunConfig::extra`]: see [`RunConfig::server_version`].
+/// A key in [`RunConfig::extra`]: see [`RunConfig::server_version`].
 const SERVER_VERSION: &str = "server_version";
 
 impl RunConfig {
-    /// The version of the system under test, if its target could tell. Runs of earlier versions of squall lack it.
+    /// The version of the system under test, if the target reported one. Runs of earlier versions of squall lack it.
     pub fn server_version(&self) -> Option<&str> {
         self.extra.get(SERVER_VERSION)?.as_str()
     }
@@ -103,19 +102,19 @@ impl RunConfig {
         self.extra.extend(version.map(|version| (SERVER_VERSION.to_owned(), version.into())));
     }
 
-    /// The wall time of the history's second 0, in nanoseconds since 1970. Runs of earlier versions lack it.
+    /// The wall-clock time of the history's time zero, in Unix nanoseconds. Runs of earlier versions lack it.
     pub fn zero_unix_ns(&self) -> Option<u64> {
         self.extra.get(ZERO)?.as_integer()?.try_into().ok()
     }
 
-    /// Records the wall time of the history's second 0.
+    /// Records the wall-clock time of the history's time zero.
     #[doc(hidden)]
     pub fn set_zero(&mut self, zero: std::time::SystemTime) {
         let since = zero.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         self.extra.insert(ZERO.to_owned(), (since.as_nanos() as i64).into());
     }
 
-    /// The time from which log lines are counted. A run whose clients never began has no second 0.
+    /// The origin for log timestamps: time zero, or the start of the run if its clients never began.
     pub(crate) fn zero_or_start_unix_ns(&self) -> i64 {
         self.zero_unix_ns().unwrap_or(self.started.unix_ms.saturating_mul(1_000_000)) as i64
     }
@@ -131,11 +130,11 @@ impl RunConfig {
         self.extra.insert(HELD.to_owned(), true.into());
     }
 
-    /// The key in [`extra`](RunConfig::extra) of the model that the system promised.
+    /// The key in [`extra`](RunConfig::extra) of the consistency model that the system claims.
     #[doc(hidden)]
     pub const MODEL: &str = "model";
 
-    /// The workload and the promise by which the run is judged.
+    /// The workload and the consistency model that the run is checked against.
     #[doc(hidden)]
     pub fn origin(&self) -> Origin {
         let model = self.extra.get(RunConfig::MODEL).and_then(toml::Value::as_str);
@@ -161,7 +160,7 @@ impl RunConfig {
         self.extra.get(CLIENTS_MOVE).and_then(toml::Value::as_bool).unwrap_or(false)
     }
 
-    /// With clients that move to the next node.
+    /// Records that each new process of a thread talks to the next node.
     pub fn with_moving_clients(mut self) -> RunConfig {
         self.extra.insert(CLIENTS_MOVE.to_owned(), true.into());
         self
@@ -174,7 +173,7 @@ impl RunConfig {
         self.nodes.iter().map(String::as_str).filter(is_listed).collect()
     }
 
-    /// With clients only on the nodes at these positions.
+    /// Records that clients connect only to the nodes whose positions satisfy `serves`.
     #[doc(hidden)]
     pub fn with_client_nodes(mut self, serves: impl Fn(usize) -> bool) -> RunConfig {
         let serving = self.nodes.iter().enumerate().filter(|(position, _)| serves(*position));
@@ -188,7 +187,7 @@ impl RunConfig {
         self.extra.get(REFUSED).and_then(toml::Value::as_str)
     }
 
-    /// The command without its seed and the place of its results: runs with the same one are the same test.
+    /// The command line without `--seed` and `--results`. Runs with the same value count as the same test.
     pub fn test(&self) -> String {
         let mut test = Vec::new();
         let mut words = self.argv.iter().skip(1).skip_while(|word| *word == "test");
@@ -233,8 +232,8 @@ impl RunConfig {
         words.iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")
     }
 
-    /// The client thread behind a process: a process that ends in `info` comes back as its id plus the concurrency,
-    /// as in Jepsen, so the remainder names the thread.
+    /// The client thread that runs a process. As in Jepsen, a process that ends in `info` is replaced by one whose id
+    /// is higher by the concurrency, so the thread is the id modulo the concurrency.
     pub fn thread_of(&self, process: Process) -> Option<u32> {
         match process {
             Process::Client(id) if self.concurrency > 0 => Some(id % self.concurrency),
@@ -263,11 +262,11 @@ impl RunConfig {
     }
 }
 
-/// The position of the node that a client process talks to. Threads are dealt to the nodes in turn, and each later
-/// process of a thread talks to the node after that of the process before it.
+/// The position of the node that a client process talks to. Threads are assigned to nodes round-robin, and each new
+/// process of a thread moves on to the next node.
 ///
 /// # Panics
-/// Where there are no threads or no nodes.
+/// Panics if `concurrency` or `nodes` is zero.
 pub fn client_node(process: u32, concurrency: u32, nodes: usize) -> usize {
     let (thread, generation) = (process % concurrency, process / concurrency);
     (thread as usize + generation as usize) % nodes
@@ -281,7 +280,7 @@ pub(crate) fn slug(name: &str) -> String {
     if slug.is_empty() { "none".to_owned() } else { slug.to_owned() }
 }
 
-/// A word as it is typed in a shell, in quotes where it needs them.
+/// Quotes a word for a shell if necessary.
 pub fn shell_quoted(word: &str) -> String {
     squall_history::shell_quoted(word)
 }

@@ -4,32 +4,32 @@ use squall_history::{FaultEvent, History, Verdict};
 
 use crate::{ClockSample, RunConfig};
 
-/// Everything that a run left behind, as far as it can be read.
+/// The contents of a run's directory, as far as they can be read.
 #[derive(Clone, Debug, Default)]
 pub struct RunData {
     /// The run's id.
     pub id: String,
-    /// How it was started.
+    /// The run's configuration.
     pub config: RunConfig,
-    /// What the clients saw.
+    /// The history of operations.
     pub history: History,
     /// The fault journal, in order.
     pub faults: Vec<FaultEvent>,
-    /// What the nodes' clocks showed, in the order of their sampling; none where no clock was to be skewed.
+    /// The samples of the nodes' clocks, in order. Empty unless the run was set up to skew clocks.
     pub clocks: Vec<ClockSample>,
-    /// The verdict; `None` where there is none yet or it cannot be read.
+    /// The verdict; `None` if there is none yet or it cannot be read.
     pub verdict: Option<Verdict>,
-    /// The files of the run: what squall keeps, then the nodes' logs.
+    /// The files of the run: squall's own files, then the nodes' logs.
     pub files: Vec<RunFile>,
-    /// What was missing or torn, one sentence each.
+    /// Warnings, such as about missing or truncated files, one sentence each.
     pub notes: Vec<String>,
 }
 
-/// A file that a run left.
+/// A file in a run's directory.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct RunFile {
-    /// Path below the run's directory, with `/`: `nodes/n1/server.log`.
+    /// The path relative to the run's directory, with `/` as separator: `nodes/n1/server.log`.
     pub path: String,
-    /// Its size.
+    /// The size in bytes.
     pub bytes: u64,
 }

@@ -1,4 +1,4 @@
-//! Writing files so that a reader sees the old one or the new one, and never half of either.
+//! Atomic file replacement: a reader sees either the old or the new contents, never a partial file.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::{Context as _, Result};
 use serde::Serialize;
 
-/// Writes `path` through a neighbour and a rename. The neighbour's name is unlike any other writer's.
+/// Replaces `path` atomically: writes a uniquely named temporary file in the same folder, then renames it.
 pub(crate) fn replace(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<()> {
     static WRITES: AtomicU64 = AtomicU64::new(0);
     let nth = WRITES.fetch_add(1, Ordering::Relaxed);

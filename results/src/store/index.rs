@@ -1,7 +1,8 @@
 //! A cache of the summaries of a store's runs: `index.json`.
 //!
-//! Each entry carries the sizes and times of the files it was made from. An entry whose stamp differs is read again,
-//! and one without a directory is dropped, so the file may be lost, old or foreign and the list is still right.
+//! Each entry records the sizes and modification times of its source files. If they have changed, the run is read
+//! again, and entries without a directory are dropped. So the list is correct even if the index is missing, stale or
+//! copied from another store.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -67,7 +68,7 @@ impl Index {
         entry.summary
     }
 
-    /// The worst recovery of a run whose summary has been asked for. `measure` computes it unless it is cached.
+    /// The worst recovery time of a run, cached or else computed by `measure`. Call `summary` for the run first.
     pub(crate) fn worst_recovery_ns(&mut self, run: &Run, measure: fn(&Run) -> Option<u64>) -> Option<u64> {
         let measured = &mut self.fresh.get_mut(run.id())?.measured;
         measured.get_or_insert_with(|| Measured { worst_recovery_ns: measure(run) }).worst_recovery_ns

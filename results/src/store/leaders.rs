@@ -24,12 +24,12 @@ pub struct RoleChange {
     pub time_ns: u64,
     /// The node.
     pub node: String,
-    /// Whether it reports itself as leader from now on. A node that does not answer does not.
+    /// Whether the node reports itself as leader from now on. `false` for a node that does not answer.
     pub leads: bool,
 }
 
 impl Run {
-    /// `roles.jsonl`, which the same runs have as `leaders.jsonl`.
+    /// `roles.jsonl`: the role changes. Every run that has `leaders.jsonl` has this file too.
     #[doc(hidden)]
     pub fn roles_path(&self) -> PathBuf {
         self.dir().join("roles.jsonl")
@@ -39,7 +39,7 @@ impl Run {
         Run::load_lines(&self.roles_path(), &mut Vec::new())
     }
 
-    /// `leaders.jsonl`: the nodes that led, in runs with faults on a target that can tell.
+    /// `leaders.jsonl`: the successive leaders, in runs with faults on a target that can report its leader.
     #[doc(hidden)]
     pub fn leaders_path(&self) -> PathBuf {
         self.dir().join("leaders.jsonl")

@@ -25,21 +25,21 @@ pub enum FindError {
         /// The store's directory.
         store: PathBuf,
     },
-    /// A path leads to something else, or nowhere.
+    /// The path does not exist, or is not a run.
     NoRun {
         /// The path.
         path: PathBuf,
     },
     /// No run matches; the newest are offered instead.
     Unmatched {
-        /// What was asked for.
+        /// The search string.
         wanted: String,
         /// The newest ids.
         newest: Vec<String>,
     },
     /// Several runs match.
     Ambiguous {
-        /// What was asked for.
+        /// The search string.
         wanted: String,
         /// Every id that matches, newest first.
         candidates: Vec<String>,
@@ -95,8 +95,8 @@ impl Store {
         &self.dir
     }
 
-    /// Makes the directory of a new run with its `run.toml`. Making the directory is what claims the id, so two runs
-    /// that start in the same second get two: the later one ends in `-2`.
+    /// Creates the directory of a new run with its `run.toml`. Creating the directory claims the id atomically, so if
+    /// two runs would get the same id, the later one gets the suffix `-2`.
     pub fn create(&self, config: &RunConfig) -> Result<Run> {
         fs::create_dir_all(&self.dir).with_context(|| format!("cannot create {}", self.dir.display()))?;
         let run = Run::at(files::create_unique(&self.dir, &config.run_id())?);
@@ -114,7 +114,7 @@ impl Store {
         let mut runs: Vec<Run> =
             read.flatten().map(|entry| Run::at(entry.path())).filter(looks_like_a_run).collect();
         runs.sort_by(|a, b| sort_key(b.id()).cmp(&sort_key(a.id())));
-        // An id tells only the second.
+        // An id has a resolution of one second, so break ties by the start time in `run.toml`.
         for tied in
             runs.chunk_by_mut(|a, b| sort_key(a.id()).0 == sort_key(b.id()).0).filter(|tied| tied.len() > 1)
         {
@@ -123,12 +123,12 @@ impl Store {
         Ok(runs)
     }
 
-    /// The run with exactly this id. A path is none.
+    /// The run with exactly this id. Paths are not accepted.
     pub(crate) fn run(&self, id: &str) -> Result<Option<Run>> {
         Ok(self.runs()?.into_iter().find(|run| run.id() == id))
     }
 
-    /// What a list shows of every run, newest first. Half-written and torn runs are there, as incomplete.
+    /// The summary of every run, newest first. Partially written or damaged runs are listed as incomplete.
     pub fn listed(&self) -> Result<Vec<ListedRun>> {
         let runs = self.runs()?;
         let mut index = Index::load(&self.dir);
@@ -140,26 +140,26 @@ impl Store {
     /// Removes a run of this store with all its files.
     ///
     /// # Errors
-    /// It goes on, is none of this store's, or cannot be removed.
+    /// Fails if the run is still in progress, does not belong to this store, or cannot be removed.
     pub fn remove(&self, run: &Run) -> Result<()> {
         let own = self.runs()?.into_iter().find(|own| own.id() == run.id() && own.dir() == run.dir());
         let own =
             own.with_context(|| format!("{} is no run in {}", run.dir().display(), self.dir.display()))?;
         check_origin(&own)?;
-        // Nothing begins to run in a folder while it is removed.
+        // Hold the lock, so that no run starts in the folder while it is being removed.
         let _held = own.hold().with_context(|| format!("{} still runs", run.id()))?;
         fs::remove_dir_all(own.dir()).with_context(|| format!("cannot remove {}", own.dir().display()))
     }
 
-    /// The runs that began before this time, oldest first. Labelled runs and runs under way are left out. So are
-    /// folders that may be no runs, or may have a label: `warn` gets the reason for each.
+    /// The runs that began before `than`, oldest first, except for labelled runs and runs in progress. Folders that
+    /// might not be runs, or whose labels cannot be read, are skipped too, and `warn` is called with the reason.
     ///
     /// # Errors
     /// The store cannot be read.
     pub fn older(&self, than: Timestamp, mut warn: impl FnMut(anyhow::Error)) -> Result<Vec<ListedRun>> {
         let is_older = |run: &ListedRun| match run.started.parse::<Timestamp>() {
             Ok(started) => started < than,
-            // Its id tells the time, too.
+            // Fall back on the timestamp in the id.
             Err(_) => run.id.get(..15).is_some_and(|id| *id < *than.compact()),
         };
         let mut older = self.listed()?;
@@ -172,8 +172,8 @@ impl Store {
         Ok(older)
     }
 
-    /// A run by `latest`, by a path to it or to a file in it, by its id or the start of it, or by the start of any part
-    /// of its id (`7f3a`, `083012`), as long as it is the only one.
+    /// Finds a run by `latest`, by a path to the run or to a file in it, by its id or a prefix of the id, or by a
+    /// prefix of any part of the id (`7f3a`, `083012`). The match must be unique.
     pub fn find(&self, wanted: &str) -> Result<Run> {
         let path = Path::new(wanted);
         let names_a_place = wanted.contains(std::path::MAIN_SEPARATOR);
@@ -218,13 +218,13 @@ fn run_at_path(path: &Path) -> Option<Run> {
     looks_like_a_run(&run).then_some(run)
 }
 
-/// A directory with a file of a run in it, or named as runs are: a crash may have come before the first file.
+/// Whether the directory contains a run's file, or is named like a run: squall may have crashed before writing a file.
 fn looks_like_a_run(run: &Run) -> bool {
     run.dir().is_dir()
         && (has_the_shape_of_an_id(run.id()) || run.config_path().exists() || run.history_path().exists())
 }
 
-/// Fails unless squall made the folder: it has the `run.toml` of a run, or the name of one and nothing but its files.
+/// Fails unless squall created the folder: it must have a valid `run.toml`, or a run's name and only a run's files.
 fn check_origin(run: &Run) -> Result<()> {
     if run.config().is_ok_and(|config| config.started.unix_ms > 0) {
         return Ok(());
@@ -259,7 +259,7 @@ fn has_the_shape_of_an_id(id: &str) -> bool {
     id.len() > 16 && id.bytes().take(16).enumerate().all(shape)
 }
 
-/// Orders ids by time, and clashes by their number, so that `-10` comes after `-9`.
+/// Orders ids by time, and ids with the same name by their numeric suffix, so that `-10` comes after `-9`.
 fn sort_key(id: &str) -> (&str, usize, &str) {
     (id.get(..15).unwrap_or(id), id.len(), id)
 }

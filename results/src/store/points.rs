@@ -64,7 +64,7 @@ pub struct PointHit {
 }
 
 impl PointHit {
-    /// The point of a line of the fault journal: `receipt.measured.point`. Only `injected` lines have one.
+    /// The crash point in a fault journal entry: `receipt.measured.point`. Only `injected` entries have one.
     pub fn of(event: &FaultEvent) -> Option<PointHit> {
         PointHit::deserialize(event.receipt.as_ref()?.measured.get("point")?).ok()
     }
@@ -73,7 +73,7 @@ impl PointHit {
     pub fn before(anomaly: &Anomaly, data: &RunData) -> Vec<PointHit> {
         let witness = anomaly.witness.iter().filter(|&&at| at < data.history.len());
         let seen_ns = witness.map(|&at| data.history.get(at).time_ns()).max().unwrap_or(u64::MAX);
-        // A fault acts before its receipt is written, so the time of its intent counts.
+        // A fault takes effect before its receipt is written, so use the time of its intent.
         let intents =
             data.faults.iter().filter(|event| event.phase == Phase::Intent && event.time_ns <= seen_ns);
         let last_id = intents.map(|event| event.id).max().unwrap_or_default();
@@ -124,7 +124,7 @@ impl Run {
         read().with_context(|| format!("cannot read {}", path.display()))
     }
 
-    /// Replaces `points.json` in one step.
+    /// Replaces `points.json` atomically.
     ///
     /// # Errors
     /// The file cannot be written.

@@ -1,4 +1,4 @@
-//! What people say of a run: `remarks.toml`, which need not be there.
+//! The labels and the note that users attach to a run: the optional file `remarks.toml`.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use super::files;
 
 const FILE: &str = "remarks.toml";
 
-/// More than that is no label but a note, and more of them are read by nobody.
+/// Limits on the length and number of labels, and on the size of the note. Longer text belongs in the note.
 const LABEL_CHARS: usize = 64;
 const LABELS: usize = 32;
 const NOTE_BYTES: usize = 64 << 10;
@@ -19,7 +19,7 @@ const NOTE_BYTES: usize = 64 << 10;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remarks {
-    /// Short words to find runs by, each once.
+    /// Short, distinct tags for finding runs.
     pub labels: Vec<String>,
     /// Any text.
     pub note: String,
@@ -31,7 +31,7 @@ impl Remarks {
         toml::from_str(&text).unwrap_or_default()
     }
 
-    /// Fails if there is a file that [`Remarks::load`] does not understand in full.
+    /// Fails if the file exists and [`Remarks::load`] would ignore all or part of it.
     pub(crate) fn check(dir: &Path) -> Result<()> {
         let path = dir.join(FILE);
         let parse = || {
@@ -46,7 +46,7 @@ impl Remarks {
         parse().with_context(|| format!("cannot read {}", path.display()))
     }
 
-    /// Replaces the file in one step; without anything to say there is none.
+    /// Replaces the file atomically, or removes it if there are no labels and no note.
     pub(crate) fn save(&self, dir: &Path) -> Result<()> {
         let path = dir.join(FILE);
         let tidy = self.tidy()?;

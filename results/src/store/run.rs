@@ -18,14 +18,14 @@ use crate::{Figures, Remarks, RunConfig, RunData, RunFile, Totals};
 
 const HISTORY: &str = "history.jsonl.zst";
 
-/// One run's directory. Cheap to make: nothing is read until it is asked for.
+/// One run's directory. Cheap to construct: files are read only on demand.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
     dir: PathBuf,
     id: String,
 }
 
-/// What `verdict.json` holds: the verdict's own fields and the totals beside them.
+/// The contents of `verdict.json`: the verdict's fields, plus `totals`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct JudgedRun {
     #[serde(flatten)]
@@ -35,7 +35,7 @@ pub(crate) struct JudgedRun {
 }
 
 impl RunData {
-    /// Takes the history of a stored run, and notes what the reader warned of.
+    /// Sets the history of a stored run, and adds the parser's warnings to the notes.
     #[doc(hidden)]
     pub fn set_history(&mut self, parsed: history::Parsed) {
         self.history = parsed.history;
@@ -51,22 +51,22 @@ impl Run {
         Run { id: named.unwrap_or_else(|| dir.to_string_lossy().into_owned()), dir }
     }
 
-    /// The name of its directory.
+    /// The run's id: the name of its directory.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Its directory.
+    /// The run's directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// `run.toml`: how it was started.
+    /// `run.toml`: the configuration.
     pub fn config_path(&self) -> PathBuf {
         self.dir.join("run.toml")
     }
 
-    /// `history.jsonl.zst`: what the clients saw.
+    /// `history.jsonl.zst`: the history of operations.
     pub fn history_path(&self) -> PathBuf {
         self.dir.join(HISTORY)
     }
@@ -76,7 +76,7 @@ impl Run {
         self.dir.join("faults.jsonl")
     }
 
-    /// `clocks.jsonl`: what the nodes' clocks showed, in runs that skew them.
+    /// `clocks.jsonl`: samples of the nodes' clocks, in runs that skew them.
     pub fn clocks_path(&self) -> PathBuf {
         self.dir.join("clocks.jsonl")
     }
@@ -86,7 +86,7 @@ impl Run {
         self.dir.join("verdict.json")
     }
 
-    /// `schedule.toml`: when which fault strikes, of a run that is repeated.
+    /// `schedule.toml`: a copy of the fault schedule, for repeating the run.
     pub fn schedule_path(&self) -> PathBuf {
         self.dir.join("schedule.toml")
     }
@@ -96,7 +96,7 @@ impl Run {
         self.dir.join("report.html")
     }
 
-    /// `squall.log`: what the controller did.
+    /// `squall.log`: the controller's log.
     pub fn log_path(&self) -> PathBuf {
         self.dir.join("squall.log")
     }
@@ -122,18 +122,18 @@ impl Run {
         Ok(toml::from_str(&fs::read_to_string(self.config_path())?)?)
     }
 
-    /// Replaces `run.toml` in one step.
+    /// Replaces `run.toml` atomically.
     pub fn write_config(&self, config: &RunConfig) -> Result<()> {
         let text = toml::to_string(config).context("the run's configuration does not fit TOML")?;
         files::replace(&self.config_path(), |out| out.write_all(text.as_bytes()))
     }
 
-    /// Replaces `verdict.json` in one step. From here on the run is no longer incomplete.
+    /// Replaces `verdict.json` atomically. From then on the run is no longer listed as incomplete.
     pub fn write_verdict(&self, verdict: &Verdict, totals: &Totals) -> Result<()> {
         self.write_verdict_with(verdict, Figures { totals: *totals, ..Figures::default() })
     }
 
-    /// The same with latencies.
+    /// Like [`write_verdict`](Run::write_verdict), but also stores latencies.
     ///
     /// # Errors
     /// `verdict.json` cannot be written.
@@ -142,7 +142,7 @@ impl Run {
         files::replace_json(&self.verdict_path(), &judged)
     }
 
-    /// Writes down why the run never began.
+    /// Records why the run could not start.
     ///
     /// # Errors
     /// `run.toml` cannot be read or written.
@@ -152,22 +152,22 @@ impl Run {
         self.write_config(&config)
     }
 
-    /// Says that the run goes on, until the result is dropped or the process ends, in whatever way.
+    /// Marks the run as in progress by locking its directory, until the result is dropped or the process ends.
     ///
     /// # Errors
-    /// The directory cannot be opened, or another process runs it.
+    /// Fails if the directory cannot be opened, or another process holds the lock.
     pub fn hold(&self) -> Result<File> {
         let dir = File::open(&self.dir).with_context(|| format!("cannot open {}", self.dir.display()))?;
         dir.try_lock().with_context(|| format!("cannot lock {}", self.dir.display()))?;
         Ok(dir)
     }
 
-    /// Whether a process runs it.
+    /// Whether a process holds the run's lock, which means that the run is in progress.
     pub fn is_running(&self) -> bool {
         File::open(&self.dir).is_ok_and(|dir| matches!(dir.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 
-    /// Labels and the note, as far as there are any.
+    /// The run's labels and note. Empty if `remarks.toml` is missing or cannot be parsed.
     pub fn remarks(&self) -> Remarks {
         Remarks::load(&self.dir)
     }
@@ -175,7 +175,7 @@ impl Run {
     /// Checks that [`remarks`](Run::remarks) leaves nothing out.
     ///
     /// # Errors
-    /// `remarks.toml` is there, and cannot be read or parsed.
+    /// Fails if `remarks.toml` exists and cannot be read or parsed.
     pub fn check_remarks(&self) -> Result<()> {
         Remarks::check(&self.dir)
     }
@@ -183,24 +183,24 @@ impl Run {
     /// Replaces labels and note.
     ///
     /// # Errors
-    /// They are too long, or cannot be written.
+    /// Fails if the remarks exceed their size limits, or the file cannot be written.
     pub fn write_remarks(&self, remarks: &Remarks) -> Result<()> {
         remarks.save(&self.dir)
     }
 
-    /// Keeps other callers waiting until the result is dropped, so that a change of the remarks is not lost to another
-    /// one. It locks `run.toml`, because a running test holds the lock of the folder. `None` where that is impossible.
+    /// Takes an exclusive lock until the result is dropped, so that concurrent updates of the remarks are not lost.
+    /// Locks `run.toml`, because a running test holds the lock on the folder. Returns `None` if locking fails.
     #[doc(hidden)]
     pub fn lock_remarks(&self) -> Option<File> {
         File::open(self.config_path()).ok().filter(|file| file.lock().is_ok())
     }
 
-    /// The totals beside the verdict; `None` while there are none.
+    /// The totals in `verdict.json`; `None` if there are none yet.
     pub fn totals(&self) -> Option<Totals> {
         self.figures().map(|figures| figures.totals)
     }
 
-    /// The same with latencies.
+    /// Like [`totals`](Run::totals), but with latencies.
     pub fn figures(&self) -> Option<Figures> {
         self.judged()?.totals
     }
@@ -210,7 +210,7 @@ impl Run {
         serde_json::from_slice(&fs::read(self.verdict_path()).ok()?).ok()
     }
 
-    /// Reads the directory. What is missing or torn becomes a note; only a directory that cannot be read is an error.
+    /// Loads the run. A missing or damaged file becomes a note; only an unreadable directory is an error.
     pub fn load(&self) -> Result<RunData> {
         let mut data = self.load_without_history()?;
         if let Err(error) = self.load_history(&mut data) {
@@ -219,10 +219,10 @@ impl Run {
         Ok(data)
     }
 
-    /// Reads the history into what was read before.
+    /// Reads the history into `data`, which was loaded without it.
     ///
     /// # Errors
-    /// It is missing, or damaged before its end.
+    /// Fails if the history is missing, or is damaged anywhere but at its end.
     pub fn load_history(&self, data: &mut RunData) -> Result<(), ReadError> {
         data.set_history(history::read_file(self.history_path())?);
         Ok(())
@@ -238,7 +238,7 @@ impl Run {
         }
     }
 
-    /// The same as [`load`](Run::load), for those who have the history, or read it next.
+    /// Like [`load`](Run::load), but skips the history, for callers that already have it or read it separately.
     ///
     /// # Errors
     /// The directory cannot be read.
@@ -252,7 +252,7 @@ impl Run {
         match fs::read(self.verdict_path()).map(|json| serde_json::from_slice::<JudgedRun>(&json)) {
             Ok(Ok(judged)) => data.verdict = Some(judged.verdict),
             Ok(Err(error)) => data.notes.push(format!("verdict.json: {error}")),
-            // That there is none is no news: the report says so first.
+            // A missing verdict needs no note: the report already says so at the top.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => data.notes.push(format!("verdict.json: {error}")),
         }
@@ -266,7 +266,7 @@ impl Run {
         Ok(data)
     }
 
-    /// The lines of a file that need not be there.
+    /// Parses an optional JSON Lines file. Errors other than a missing file are added to `notes`.
     pub(super) fn load_lines<T: DeserializeOwned>(path: &Path, notes: &mut Vec<String>) -> Vec<T> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let bytes = fs::read(path).unwrap_or_else(|error| {
@@ -315,7 +315,7 @@ impl Run {
     }
 }
 
-/// Names in a directory, in order; none where it cannot be read.
+/// The sorted names in a directory; empty if it cannot be read.
 fn entries(dir: &Path) -> Vec<String> {
     let Ok(read) = fs::read_dir(dir) else { return Vec::new() };
     let mut names: Vec<String> =

@@ -1,5 +1,4 @@
-//! JSON schemas of the files that squall writes, by the names of the files. Lines of `.jsonl` files are documents of
-//! their own.
+//! The JSON schemas of the files that squall writes, by file name. The schema of a `.jsonl` file applies to each line.
 
 /// Name of a file, and its schema.
 pub const SCHEMAS: [(&str, &str); 9] = [

@@ -21,9 +21,9 @@ pub struct SuiteRecord {
     pub suite: String,
     /// Version of squall.
     pub version: String,
-    /// When it ended.
+    /// When the suite ended.
     pub ended: Timestamp,
-    /// Decides every random choice, in hexadecimal.
+    /// The seed of every random choice, in hexadecimal.
     pub seed: String,
     /// Its tests, in their order.
     pub tests: Vec<TestRecord>,
@@ -35,14 +35,14 @@ pub struct SuiteRecord {
 pub struct TestRecord {
     /// Name in the suite.
     pub name: String,
-    /// Anomalies one of which must be found; without any, every run must be valid.
+    /// The anomalies of which at least one must be found. If empty, every run must be valid.
     pub finds: Vec<String>,
-    /// Whether it came to the expected verdict.
+    /// Whether the test reached the expected verdict.
     pub right: bool,
-    /// Why it was not run.
+    /// Why the test was skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skipped: Option<String>,
-    /// Whether the machine could not do it.
+    /// Whether this machine was unable to run the test.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unable: bool,
     /// Number of runs.
@@ -51,28 +51,28 @@ pub struct TestRecord {
     pub as_expected: usize,
     /// The verdict of each run in a few words.
     pub verdicts: Vec<String>,
-    /// Verdicts that were not expected, each once.
+    /// The distinct unexpected verdicts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unexpected: Vec<String>,
-    /// Kinds of the anomalies that were found, each once.
+    /// The distinct kinds of anomaly that were found.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<String>,
-    /// Run time of the clients in the last run: until the first violation, where that is seen at once.
+    /// How long the clients ran in the last run: until the first violation, if one was detected while they ran.
     pub seconds: f64,
     /// The shortest and the longest time to find the anomaly.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub found_after_s: Option<(f64, f64)>,
-    /// Latency that 99 % of the operations did not exceed, in the run that counts.
+    /// The 99th percentile latency in the representative run, `run`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p99_ns: Option<u64>,
-    /// The longest time from a healing until every node answered, in the run that counts.
+    /// The longest time from a healing until every node answered, in the representative run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_ns: Option<u64>,
-    /// Duration of all runs, with starting, healing and judging.
+    /// The total duration of all runs, including start-up, healing and checking.
     pub took_s: f64,
-    /// Id of the run that counts: one that was not as expected, else the last.
+    /// The id of the representative run: one with an unexpected verdict, or else the last.
     pub run: String,
-    /// The command that repeats it.
+    /// The command that repeats that run.
     pub again: String,
     /// Further columns of the suite's table.
     #[serde(flatten)]
@@ -92,7 +92,7 @@ impl TestRecord {
         }
     }
 
-    /// Whether it failed: neither right nor skipped.
+    /// Whether the test failed: it was not skipped, and did not reach the expected verdict.
     pub fn is_wrong(&self) -> bool {
         !self.right && self.skipped.is_none()
     }
@@ -107,7 +107,7 @@ impl TestRecord {
 }
 
 impl Store {
-    /// Keeps the result of a suite: `suites/<YYYYMMDD-HHMMSS>-<suite>.json`.
+    /// Stores the result of a suite: `suites/<YYYYMMDD-HHMMSS>-<suite>.json`.
     ///
     /// # Errors
     /// The store cannot be written.
@@ -124,7 +124,7 @@ impl Store {
         self.dir().join(DIR).join(name)
     }
 
-    /// The results of suites, oldest first. Files that are none are left out.
+    /// The stored results of suites, oldest first. Files that do not parse as a result are skipped.
     ///
     /// # Errors
     /// The folder cannot be read.

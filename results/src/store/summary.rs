@@ -21,9 +21,9 @@ pub enum RunStatus {
     Unknown,
     /// There is no readable verdict: the run was cut short.
     Incomplete,
-    /// It never began: the machine, the target or the client could not do what was asked.
+    /// The run never began: the machine, the target or the client could not do what was requested.
     Refused,
-    /// It goes on.
+    /// The run is in progress.
     Running,
 }
 
@@ -50,29 +50,29 @@ impl From<Valid> for RunStatus {
     }
 }
 
-/// A line of a list of runs.
+/// One entry in a list of runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ListedRun {
     /// The run's id, which is the name of its directory.
     pub id: String,
-    /// How it ended.
+    /// How the run ended.
     pub status: RunStatus,
-    /// What was found, in a line, or why the run was refused. Empty while incomplete.
+    /// A one-line summary of the verdict, or why the run was refused. Empty while incomplete.
     pub summary: String,
-    /// When it began: `2026-11-21T08:30:12.000Z`. Empty where `run.toml` cannot be read.
+    /// The start time: `2026-11-21T08:30:12.000Z`. Empty if `run.toml` cannot be read.
     pub started: String,
-    /// What was tested.
+    /// The name of the target.
     pub target: String,
-    /// What the clients did.
+    /// The name of the workload.
     pub workload: String,
-    /// The faults that were asked for.
+    /// The names of the requested nemeses.
     pub nemeses: Vec<String>,
-    /// The seed, as it is typed.
+    /// The seed, in hexadecimal.
     pub seed: String,
     /// Counts; absent while incomplete and in verdicts that carry none.
     pub totals: Option<Totals>,
-    /// The kinds of the anomalies, each once, worst first.
+    /// The distinct kinds of anomaly, worst first.
     pub anomalies: Vec<String>,
     /// See [`Figures::p99_ns`](crate::Figures::p99_ns).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -83,10 +83,10 @@ pub struct ListedRun {
     /// The command without its seed: runs with the same one are the same test.
     #[serde(default)]
     pub test: String,
-    /// Labels that people gave it.
+    /// The labels that users gave the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
-    /// What people noted.
+    /// The note that users attached to the run.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub note: String,
     /// See [`ListedRun::is_cut_off`].
@@ -95,7 +95,7 @@ pub struct ListedRun {
 }
 
 impl ListedRun {
-    /// Reads the line of a run. Never fails: a missing or torn file is shown as such.
+    /// Reads the list entry of a run. Never fails: a missing or damaged file shows in the status and as empty fields.
     pub fn read(run: &Run) -> ListedRun {
         let mut summary = ListedRun::new(run.id(), run.config().ok(), run.judged());
         summary.refresh(run);
@@ -107,7 +107,7 @@ impl ListedRun {
         self.cut_off
     }
 
-    /// Reads again what changes without a change of the run's own files.
+    /// Re-reads the fields that the index cannot cache: whether the run is in progress, and its remarks.
     pub(crate) fn refresh(&mut self, run: &Run) {
         if matches!(self.status, RunStatus::Incomplete | RunStatus::Running) {
             self.status = if run.is_running() { RunStatus::Running } else { RunStatus::Incomplete };

@@ -20,7 +20,7 @@ const MAX_MS: u64 = 253_402_300_799_999;
 const SECONDS: usize = "2026-11-21T08:30:12".len();
 
 impl Timestamp {
-    /// The present, by the system's clock.
+    /// The current time, from the system clock.
     pub fn now() -> Timestamp {
         Timestamp::of(SystemTime::now())
     }
@@ -30,17 +30,17 @@ impl Timestamp {
         Timestamp::from_unix_ms(u64::try_from(since.as_millis()).unwrap_or(MAX_MS))
     }
 
-    /// The moment that many milliseconds after 1970 began; at most the end of the year 9999.
+    /// Converts milliseconds since the Unix epoch, clamped to the end of the year 9999.
     pub fn from_unix_ms(unix_ms: u64) -> Timestamp {
         Timestamp { unix_ms: unix_ms.min(MAX_MS) }
     }
 
-    /// `YYYYMMDD-HHMMSS`, which sorts as time does.
+    /// `YYYYMMDD-HHMMSS`, which sorts chronologically.
     pub fn compact(self) -> String {
         self.to_string()[..SECONDS].replace(['-', ':'], "").replace('T', "-")
     }
 
-    /// `YYYY-MM-DD HH:MM:SS UTC`, for people.
+    /// `YYYY-MM-DD HH:MM:SS UTC`, for display.
     pub fn human(self) -> String {
         self.to_string()[..SECONDS].replace('T', " ") + " UTC"
     }

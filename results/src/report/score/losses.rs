@@ -1,11 +1,12 @@
-//! What a system gave up of its data: reads that returned old values, and acknowledged writes that are gone in the end.
-//! Both are measured and not judged: an eventually consistent store may do either.
+//! Counts stale reads, and acknowledged writes that are missing at the end of the run. These are measurements, not
+//! violations: an eventually consistent store may do either.
 //!
-//! **Old reads**, of registers: how long before a read began its value had been overwritten, at least. A value is
-//! overwritten when a write was acknowledged that began after its own acknowledgement.
+//! **Stale reads** of registers are measured by age: a lower bound on how long before the read began its value had been
+//! overwritten. A value is overwritten once a later write is acknowledged, where "later" means that the write began
+//! after the value's own write was acknowledged.
 //!
-//! **Lost writes** are told from reads after the last recovery: the last write of a key, if it came after all others,
-//! and each element that was added to a set.
+//! **Lost writes** are detected by the reads after the last recovery. They are checked for the last write of each key,
+//! if it began after all other acknowledged writes had ended, and for each element that was added to a set.
 
 use std::collections::{HashMap, HashSet};
 
@@ -16,28 +17,28 @@ use squall_history::{History, Kind, OpRef, Raw, Type, adds, split_input, split_o
 use super::super::blame::recovered;
 use crate::stats::operations::client_operations;
 
-/// What became of an operation.
+/// The measurement for one operation.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Fate {
-    /// A read whose value had been overwritten for so long when it began, at least.
+    /// A read. Its value had been overwritten at least `age_ns` before it began; 0 if the read is not stale.
     Read { age_ns: u64 },
-    /// An acknowledged write, and whether it is gone.
+    /// An acknowledged write, and whether it was lost.
     Write { lost: bool },
 }
 
-/// Old reads and lost writes in numbers.
+/// Counts of stale reads and lost writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Losses {
     /// Acknowledged reads of registers.
     pub reads: u64,
-    /// Those whose value had been overwritten when they began.
+    /// The reads whose value had already been overwritten when they began.
     pub stale: u64,
-    /// For how long it had been, at most.
+    /// The greatest age of a stale read: the time from the overwrite to the start of the read.
     pub oldest_ns: u64,
-    /// Acknowledged writes of which the reads after the last recovery tell whether they were kept: the last of each
+    /// The acknowledged writes whose survival the reads after the last recovery can verify: the last write of each
     /// register, and the elements of a set.
     pub writes: u64,
-    /// Those that are gone.
+    /// The number of those writes that were lost.
     pub lost: u64,
 }
 
@@ -67,7 +68,7 @@ impl Losses {
     }
 }
 
-/// What became of operations, by the index of their invocation.
+/// The measurement for each operation, keyed by the index of its invocation.
 pub(super) type Fates = HashMap<usize, Fate>;
 
 pub(super) fn of(history: &History) -> Fates {
@@ -81,13 +82,13 @@ pub(super) fn of(history: &History) -> Fates {
     }
 }
 
-/// Never, or nobody knows when.
+/// The end of an operation that never completed or whose outcome is unknown.
 const OPEN: usize = usize::MAX;
 
-/// The writes and reads of one register. Events are counted from 1, so that the initial value was there at 0.
+/// The writes and reads of one register. Events are numbered from 1, so that the initial value is written at 0.
 #[derive(Default)]
 struct Register<'h> {
-    /// By value, its writes in order: when each began, and the last of their ends so far.
+    /// For each value, its writes in order of invocation: the start of each, and the latest end up to that write.
     versions: HashMap<Raw<'h>, Vec<(usize, usize)>>,
     /// Acknowledged writes in order, each with its end.
     acknowledged: Vec<(usize, usize)>,
@@ -162,7 +163,7 @@ impl<'h> Register<'h> {
             let writes = self.versions.get(&value).map_or(&[][..], Vec::as_slice);
             let in_place = match writes.partition_point(|write| write.0 < end) {
                 0 if value.to_value() == *initial => 0,
-                // Nobody wrote it: worse than old.
+                // The value was never written. That is worse than stale, and has no age.
                 0 => continue,
                 before => writes[before - 1].1,
             };
@@ -174,7 +175,8 @@ impl<'h> Register<'h> {
         }
     }
 
-    /// Whether the last write is gone, if it came after all others and was read after the last recovery.
+    /// The last write and whether it was lost. `None` unless it came after all other acknowledged writes and the
+    /// register was read after the last recovery.
     fn last_write(&self, recovered: usize) -> Option<(usize, bool)> {
         let (last, written) = self.last?;
         let others = self.acknowledged.iter().filter(|write| write.0 != last);
@@ -187,7 +189,7 @@ impl<'h> Register<'h> {
     }
 }
 
-/// The acknowledged elements of a set that nothing is removed from.
+/// Checks each acknowledged element of a grow-only set against the final read.
 fn elements(history: &History) -> Fates {
     let recovered = recovered(history);
     let reads =

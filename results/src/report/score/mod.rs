@@ -1,9 +1,8 @@
-//! What a system gave up, in normal operation and under each kind of fault: answers, latency, fresh reads, acknowledged
-//! writes.
+//! The scorecard: availability, latency, stale reads and lost writes, in normal operation and under each kind of fault.
 //!
-//! CAP speaks of what stays available during a partition, PACELC of the latency that is paid without one (Abadi,
-//! "Consistency Tradeoffs in Modern Distributed Database System Design", IEEE Computer 2012). Both are read off a run
-//! here.
+//! CAP is about availability during a partition; PACELC adds the latency cost when there is no partition (Abadi,
+//! "Consistency Tradeoffs in Modern Distributed Database System Design", IEEE Computer 2012). This module measures both
+//! from a run.
 
 mod losses;
 mod outages;
@@ -25,16 +24,16 @@ pub(crate) use sides::Side;
 use spans::Spans;
 use squall_history::quantile;
 
-/// What clients met in one state of the cluster.
+/// The measurements for one state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Score {
     /// `normal`, or a kind of fault.
     pub(crate) state: String,
-    /// During a partition, the side of the nodes that clients asked; `None` for both.
+    /// During a partition, the side that the clients' nodes were on; `None` for both sides.
     pub(crate) side: Option<Side>,
     pub(crate) ops: u64,
-    /// Operations that the system answered: with ok, or that a compare-and-set found another value. An answer
-    /// that had to wait for the healing does not count.
+    /// The number of operations that the system answered, with ok or with a compare-and-set mismatch. An answer that
+    /// arrived only after the fault was healed does not count.
     pub(crate) answered: u64,
     /// The clients' time in this state, and the part of it in which they were served.
     pub(crate) client_ns: u64,
@@ -47,9 +46,9 @@ pub(crate) struct Score {
     pub(crate) p99_ns: Option<u64>,
     /// How long the state lasted.
     pub(crate) lasted_ns: u64,
-    /// Reads that began, and writes that were made, in this state.
+    /// The stale reads and lost writes among the operations in this state.
     pub(crate) losses: Losses,
-    /// The kind's healings: see [`Recovery`].
+    /// The recovery after each healing of this kind of fault: see [`Recovery`].
     pub(crate) recoveries: Vec<Recovery>,
 }
 
@@ -64,15 +63,15 @@ impl Score {
     }
 }
 
-/// What a run says about CAP and PACELC.
+/// The CAP and PACELC measurements of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Scorecard {
-    /// Normal operation first, then the faults by name, a partition's sides after it. Empty where no client did
-    /// anything.
+    /// Normal operation first, then the faults by name, with the sides of a partition right after `partition`. Empty if
+    /// the history has no client operations.
     pub(crate) scores: Vec<Score>,
-    /// Those of the whole run.
+    /// The stale reads and lost writes of the whole run.
     pub(crate) losses: Losses,
-    /// The longest few, longest first.
+    /// The few longest outages, longest first.
     pub(crate) outages: Vec<Outage>,
 }
 
@@ -93,8 +92,8 @@ impl Scorecard {
     }
 }
 
-/// Each fault that was healed, with the recovery from it. A recovery that another fault disturbed says nothing about
-/// this one, and is left out.
+/// Each healed fault with the recovery from it. A recovery that overlaps another fault is omitted, since its duration
+/// cannot be attributed to one fault.
 pub(crate) fn recoveries<'a>(data: &RunData, ops: &Ops, bands: &'a [Fault]) -> Vec<(&'a Fault, Recovery)> {
     let answers = Answers::of(&data.config, &data.history, ops);
     let healed = bands.iter().filter(|band| band.healed && !band.failed);
@@ -102,7 +101,7 @@ pub(crate) fn recoveries<'a>(data: &RunData, ops: &Ops, bands: &'a [Fault]) -> V
         healed.map(|band| (band, Recovery { healed_ns: band.end_ns, took_ns: answers.recovery(band) }));
     let is_undisturbed = |(_, recovery): &(&Fault, Recovery)| {
         let end_ns = recovery.took_ns.map_or(u64::MAX, |took_ns| recovery.healed_ns + took_ns);
-        // Regions are the normal state of their run.
+        // The `regions` fault is the normal state of its run, not a disturbance.
         let mut others =
             bands.iter().filter(|other| other.fault != "regions" && other.end_ns > recovery.healed_ns);
         !others.any(|other| other.overlaps(recovery.healed_ns, end_ns))
@@ -110,12 +109,12 @@ pub(crate) fn recoveries<'a>(data: &RunData, ops: &Ops, bands: &'a [Fault]) -> V
     recoveries.filter(is_undisturbed).collect()
 }
 
-/// A state of the cluster, while operations are counted.
+/// Accumulates the measurements for one state of the cluster.
 struct State {
     score: Score,
     latencies: Vec<u64>,
     stretches: Vec<Stretch>,
-    /// When it was in force: for everybody, or for those who asked a node.
+    /// When the state was active: one entry for all clients or, for a side of a partition, one per node.
     spans: Vec<Spans>,
 }
 
@@ -125,7 +124,7 @@ impl State {
         State { score, latencies: Vec::new(), stretches: Vec::new(), spans }
     }
 
-    /// The times of this state for the clients of a node.
+    /// The periods in which this state applied to the clients of a node.
     fn spans_of(&self, node: Option<usize>) -> Option<&Spans> {
         if self.score.side.is_none() { self.spans.first() } else { node.map(|node| &self.spans[node]) }
     }
@@ -204,7 +203,7 @@ fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Fates) -> 
     [normal].into_iter().chain(faults).map(State::score).collect()
 }
 
-/// The p99 latency of ok operations that met no fault.
+/// The p99 latency of the ok operations that overlap no fault.
 fn usual_latency(ops: &Ops, faulty: &Spans) -> u64 {
     let normal = |row: &&OpRow| row.outcome == Outcome::Ok && !faulty.overlap(row.start_ns, row.end_ns);
     let mut latencies: Vec<u64> = ops.clients().filter(normal).map(|row| row.end_ns - row.start_ns).collect();

@@ -4,7 +4,7 @@ use squall_history::Fault;
 
 use super::super::ops::{Ops, Outcome};
 
-/// A stretch of the run in which no client operation succeeded.
+/// An interval in which no client operation succeeded.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Outage {
     pub(crate) start_ns: u64,
@@ -17,7 +17,7 @@ pub(crate) struct Outage {
 
 const OUTAGES: usize = 3;
 
-/// The longest few, longest first.
+/// The few longest outages, longest first.
 pub(super) fn longest(ops: &Ops, bands: &[Fault]) -> Vec<Outage> {
     let mut answered: Vec<u64> =
         ops.clients().filter(|row| row.outcome == Outcome::Ok).map(|row| row.end_ns).collect();

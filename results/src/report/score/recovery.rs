@@ -5,15 +5,16 @@ use squall_history::{Fault, History};
 use super::super::ops::{Ops, Outcome};
 use crate::RunConfig;
 
-/// After a healing: how long until every node that the fault had touched answered ok again.
+/// The time from a healing until every node that the fault had affected answered ok again.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Recovery {
     pub(crate) healed_ns: u64,
-    /// `None` where the run ended first.
+    /// `None` if the run ended first.
     pub(crate) took_ns: Option<u64>,
 }
 
-/// For each node (and for all together, last) the ok operations by start, each with the earliest end from there on.
+/// For each node, its ok operations sorted by start, as (start, earliest end of this or any later operation). An extra
+/// last entry covers all nodes together.
 pub(super) struct Answers<'a> {
     nodes: &'a [String],
     by_node: Vec<Vec<(u64, u64)>>,

@@ -1,7 +1,8 @@
 //! Availability as the share of the clients' time in which they were served.
 //!
-//! The share of operations that were answered flatters a system: a client that is blocked asks once, while one that is
-//! served asks a thousand times. So each operation stands for its client's time until the next one begins.
+//! The fraction of answered operations overstates availability: a blocked client sends one request, while a client that
+//! is being served sends a thousand. So each operation is weighted by its client's time until the next operation
+//! begins.
 
 use std::collections::HashMap;
 
@@ -10,26 +11,26 @@ use squall_history::Process;
 use super::super::ops::Ops;
 use crate::RunData;
 
-/// An operation stands for at most this much time after its end. A client that is idle for longer asks for nothing.
+/// An operation's weight includes at most this much idle time after its end. A client that idles longer is inactive.
 const IDLE_MAX_NS: u64 = 1_000_000_000;
 
 /// An answer is late if it takes longer than this, and longer than [`LATE_FACTOR`] times the median latency.
 const LATE_MIN_NS: u64 = 250_000_000;
 const LATE_FACTOR: u64 = 4;
 
-/// The time for which one operation stands.
+/// The client time that is attributed to one operation.
 pub(super) struct Stretch {
     pub(super) latency_ns: u64,
-    /// The parts of the wait for the answer and of the idle time after it that lie in one state of the cluster.
+    /// The time spent waiting for the answer, and the idle time after it, as far as they fall in one cluster state.
     pub(super) waiting_ns: u64,
     pub(super) idle_ns: u64,
     pub(super) is_answered: bool,
 }
 
-/// For each operation of a client, in order, the end of the time for which it stands.
+/// For each client operation, in order, the end of the time that is attributed to it.
 pub(super) fn ends(data: &RunData, ops: &Ops) -> Vec<u64> {
     let mut ends: Vec<u64> = Vec::new();
-    // By thread, the place and the end of its last operation.
+    // For each thread, the position in `ends` and the end time of its last operation.
     let mut last: HashMap<u32, (usize, u64)> = HashMap::new();
     for row in ops.clients() {
         let Process::Client(process) = data.history.get(row.first as usize).process() else { continue };
@@ -42,7 +43,7 @@ pub(super) fn ends(data: &RunData, ops: &Ops) -> Vec<u64> {
     ends
 }
 
-/// The time in which clients were served, and all their time. The wait for a late answer is not served.
+/// Returns (time served, total client time). Waiting for a late answer does not count as being served.
 pub(super) fn share(stretches: &[Stretch], median_ns: Option<u64>) -> (u64, u64) {
     let late_ns = median_ns.unwrap_or(0).saturating_mul(LATE_FACTOR).max(LATE_MIN_NS);
     stretches.iter().fold((0, 0), |(served, all): (u64, u64), stretch| {

@@ -1,5 +1,5 @@
-//! The two sides of a partition, as clients meet them: a node is on the majority side while it reaches more than half
-//! of the nodes, itself included.
+//! The two sides of a partition, as clients see them. A node is on the majority side while it can reach more than half
+//! of the nodes, including itself.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -15,7 +15,7 @@ pub(crate) enum Side {
     Minority,
 }
 
-/// For each side, when each node was there. Empty unless both sides occurred.
+/// For each side, the periods that each node spent on it. Empty unless both sides occurred.
 pub(super) fn of(data: &RunData, bands: &[Fault]) -> Vec<(Side, Vec<Spans>)> {
     let nodes = &data.config.nodes;
     let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent);
@@ -31,7 +31,7 @@ pub(super) fn of(data: &RunData, bands: &[Fault]) -> Vec<(Side, Vec<Spans>)> {
     both.into_iter().map(|side| (side, (0..nodes.len()).map(|node| on(side, node)).collect())).collect()
 }
 
-/// The side of each node; `grudge` has the nodes that each no longer hears.
+/// The side of each node. `grudge` maps each node to the nodes whose packets it drops.
 fn cut(nodes: &[String], grudge: &serde_json::Value) -> Option<Vec<Side>> {
     let deaf = BTreeMap::<String, HashSet<String>>::deserialize(grudge).ok()?;
     let hears = |a: &String, b: &String| !deaf.get(a).is_some_and(|silent| silent.contains(b));

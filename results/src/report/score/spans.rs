@@ -4,12 +4,12 @@ use std::collections::HashMap;
 
 use squall_history::Fault;
 
-/// Disjoint stretches of time in order.
+/// Sorted, disjoint time intervals.
 #[derive(Debug, Default)]
 pub(super) struct Spans(Vec<(u64, u64)>);
 
 impl Spans {
-    /// The union of some of the bands, which are in order of their start. Faults that failed are none.
+    /// The union of the intervals of the `wanted` faults, ignoring failed ones. `bands` must be sorted by start.
     pub(super) fn of(bands: &[Fault], wanted: impl Fn(&Fault) -> bool) -> Spans {
         let mut spans: Vec<(u64, u64)> = Vec::new();
         for band in bands.iter().filter(|band| !band.failed && wanted(band)) {
@@ -35,7 +35,7 @@ impl Spans {
         outlasted.map(|(from, to)| to.saturating_sub(from.max(start_ns))).max().unwrap_or(0)
     }
 
-    /// How much of this interval lies in the spans.
+    /// How much of the given interval the spans cover.
     pub(super) fn covered_ns(&self, start_ns: u64, end_ns: u64) -> u64 {
         let at = self.0.partition_point(|span| span.1 < start_ns);
         let met = self.0[at..].iter().take_while(|span| span.0 < end_ns);

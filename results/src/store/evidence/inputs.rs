@@ -1,4 +1,4 @@
-//! The copies of a run's input files, with which it can be repeated in another place.
+//! Copies of a run's input files, so that the run can be repeated elsewhere.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +12,7 @@ use crate::store::run::Run;
 /// The key in [`RunConfig::extra`] of the table that maps flags to the copies of their files.
 pub(crate) const INPUTS: &str = "inputs";
 
-/// The most bytes that are copied beside the target file.
+/// The maximum total size of the copied input files.
 const BYTES_MAX: u64 = 8 << 20;
 
 /// The name of each input, its flag in a recorded command line, and what precedes the path in the flag's value.
@@ -53,7 +53,8 @@ impl Run {
         Ok(())
     }
 
-    /// Returns whether the file exists and fits.
+    /// Copies one input file and subtracts its size from `room`. Skips it and returns `false` if it is missing, too
+    /// large or already copied.
     fn copy_input(&self, folder: &Path, name: &Path, room: &mut u64) -> Result<bool> {
         let (from, to) = (folder.join(name), self.dir().join(INPUTS).join(name));
         let size = fs::metadata(&from).ok().filter(fs::Metadata::is_file).map(|metadata| metadata.len());
@@ -63,8 +64,8 @@ impl Run {
         fs::copy(&from, &to).with_context(|| format!("cannot copy {}", from.display())).map(|_| true)
     }
 
-    /// The configuration for repeating the run here: the run's copies stand in for input files that are missing.
-    /// Files that exist are preferred, because the user may have fixed a bug in them.
+    /// The configuration for repeating the run on this machine, with the run's copies replacing missing input files.
+    /// The originals are preferred if they exist, because the user may have fixed a bug in them.
     #[doc(hidden)]
     pub fn repeatable_config(&self) -> Result<RunConfig> {
         Ok(self.config()?.with_copies(self.dir(), |original| !original.exists()))
@@ -92,7 +93,7 @@ impl RunConfig {
     }
 }
 
-/// The words of a target file that may be paths below its folder. Keys and certificates stay where they are.
+/// The words in a target file that may be paths under its folder. Names that suggest keys or secrets are excluded.
 fn named_files(text: &str) -> BTreeSet<&Path> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words = lines.flat_map(|line| line.split(|c: char| c.is_whitespace() || "\"',=[]:;".contains(c)));

@@ -1,4 +1,4 @@
-//! The kinds of log lines, and those that valid runs had: `log-kinds.jsonl` beside the runs.
+//! Classifies log lines into kinds, and records the kinds seen in valid runs in the store's `log-kinds.jsonl`.
 //!
 //! The file outlasts the runs, because a hunt deletes those that are valid.
 
@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
-/// No kinds are added for a target that has this many: its lines hold text that varies.
+/// Stop adding kinds for a target once it has this many: its log lines evidently contain variable text.
 const KINDS_MAX: usize = 20_000;
 
-/// The words of a line that decide its kind. Later ones are mostly data.
+/// The number of leading words that determine a line's kind. Later words are mostly data.
 const WORDS_MAX: usize = 24;
 
 /// A line of `log-kinds.jsonl`.
@@ -42,7 +42,7 @@ impl Run {
         let kinds = self.kinds_except(config, &known);
         if !kinds.is_empty() && known.len() < KINDS_MAX {
             let line = serde_json::to_string(&Seen { target: config.target.clone(), kinds })? + "\n";
-            // One write, because runs side by side append to the same file.
+            // Use a single write, because concurrent runs append to the same file.
             File::options().create(true).append(true).open(self.kinds_path())?.write_all(line.as_bytes())?;
         }
         Ok(())

@@ -10,25 +10,25 @@ use super::stamped::{Stamped, nearest};
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
-/// The most lines that a report reads, and the fewest of each log.
+/// The maximum number of lines that a report reads in total, and the minimum share of each log.
 pub(crate) const REPORT_LINES: usize = 120_000;
 const LINES_PER_LOG: usize = 1_000;
 
-/// The most bytes of a line that a report reads.
+/// The maximum number of bytes that a report reads of each line.
 const REPORT_LINE_MAX: usize = 1_000;
 
-/// A line's level is looked for in this many of its first bytes.
+/// The number of leading bytes of a line that are searched for its log level.
 const LEVEL_WITHIN: usize = 120;
 
 /// A line of a node's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogLine {
-    /// Nanoseconds since the run's second 0. Lines of the start-up are negative.
+    /// Nanoseconds since time zero of the run; negative for lines written during start-up.
     pub(crate) time_ns: i64,
     /// The index of its node.
     pub(crate) node: usize,
     pub(crate) level: Level,
-    /// With the name of its process in front, if the node has several logs.
+    /// The line, prefixed with the name of its process if the node has several logs.
     pub(crate) text: String,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Logs {
     pub(crate) omitted: usize,
 }
 
-/// The logs of the target in the folder of a node, by name. The agent and the clients have theirs beside them.
+/// The target's log files in a node's folder, sorted by name. Excludes the logs of the agent and the clients.
 pub fn target_logs(node: &Path) -> Vec<PathBuf> {
     let is_of_target = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -61,7 +61,7 @@ pub fn target_logs(node: &Path) -> Vec<PathBuf> {
 }
 
 impl Run {
-    /// The lines for a report. Of a long log, those are read that were written nearest to these moments.
+    /// Reads the log lines for a report. From a long log, it takes the lines written nearest to `moments`.
     pub(crate) fn logs_for_report(&self, config: &RunConfig, moments: &[i64]) -> Logs {
         let mut room = REPORT_LINES;
         self.read_logs(config, REPORT_LINE_MAX, |_, lines, logs_left| {
@@ -80,8 +80,8 @@ impl Run {
         })
     }
 
-    /// Reads those lines of each log that `choose` selects, each cut to `line_max` bytes. `choose` gets the logs from
-    /// the smallest to the largest: the node, the lines, and the number of logs that are left, this one included.
+    /// Reads the lines of each log that `choose` selects, each truncated to `line_max` bytes. `choose` is called once
+    /// per log, smallest first, with the node, the lines, and the number of remaining logs including this one.
     fn read_logs(
         &self,
         config: &RunConfig,
@@ -134,14 +134,14 @@ fn without_colours(line: &str) -> String {
     text
 }
 
-/// The level that the first of the usual words for one names.
+/// Guesses a line's level from a known marker, or from the first word that names a level.
 fn level(line: &str) -> Level {
     const WORDS: [(Level, &[&str]); 3] = [
         (Level::Normal, &["info", "inf", "debug", "dbg", "trace", "notice", "note", "log"]),
         (Level::Warning, &["warn", "warning", "wrn"]),
         (Level::Error, &["error", "err", "fatal", "ftl", "critical", "panic", "panicked", "traceback"]),
     ];
-    // etcd 3.4 writes a letter and a bar. Redis writes a sign after the time.
+    // etcd 3.4 marks the level with a letter and a bar; Redis with a symbol after the timestamp.
     const SIGNS: [(Level, &str); 7] = [
         (Level::Normal, " I | "),
         (Level::Normal, " N | "),
@@ -155,7 +155,7 @@ fn level(line: &str) -> Level {
     let named = |word: &str| {
         let names = |words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word));
         let level = WORDS.iter().find(|(_, words)| names(words)).map(|(level, _)| *level);
-        // The name of an exception, but not that of a class in a stack trace.
+        // An exception's name counts as an error, unless it is in an indented stack frame.
         let is_exception = ["Exception", "Error"].iter().any(|end| word.ends_with(end));
         level.or((is_exception && !line.starts_with(char::is_whitespace)).then_some(Level::Error))
     };

@@ -6,19 +6,19 @@ use super::stamped::{Stamped, nearest};
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
-/// The most messages that are read of one node, besides the receipts of the others' messages.
+/// The maximum number of messages to read per node, not counting the receive events for other nodes' messages.
 const MESSAGES_MAX: usize = 4_000;
 
-/// A message at its sender or at its receiver.
+/// The send or receive event of a message.
 #[derive(Clone, Debug)]
 pub(crate) struct MessageEvent {
     pub(crate) time_ns: i64,
     /// The index of the node that recorded it.
     pub(crate) node: usize,
     pub(crate) action: Action,
-    /// The sender's number of the message. Those of clients and services have none.
+    /// The number that the sender gave the message. Messages from clients and services have none.
     pub(crate) number: Option<u64>,
-    /// The names in the message, which count nodes from `n0`.
+    /// The node ids in the message. Maelstrom numbers nodes from `n0`.
     pub(crate) src: String,
     pub(crate) dest: String,
     /// The JSON of the message, which may be cut off.
@@ -33,17 +33,17 @@ pub(crate) enum Action {
     Received,
 }
 
-/// Some messages of some nodes.
+/// A selection of the recorded messages.
 #[derive(Debug, Default)]
 pub(crate) struct Messages {
-    /// Node by node, and of each node in their order.
+    /// The events grouped by node, each node's in recorded order.
     pub(crate) events: Vec<MessageEvent>,
-    /// The nodes whose record is whole: a message without a receipt there did not arrive.
+    /// The nodes whose record is complete: a message to one of them without a receive event did not arrive.
     pub(crate) whole: BTreeSet<usize>,
 }
 
 impl Run {
-    /// The messages of these nodes that are nearest to the moments, each with its receipt however late that was.
+    /// The messages of these nodes that are nearest to `moments`, each with its receive event, however late that was.
     pub(crate) fn messages_near(
         &self,
         config: &RunConfig,
@@ -77,7 +77,7 @@ impl Run {
     }
 }
 
-/// The number in the receipt of another node's message.
+/// The message number, if the line records the arrival of another node's message.
 fn receipt_number(line: &[u8]) -> Option<&[u8]> {
     line.strip_prefix(b"received\t")?.split(|&byte| byte == b'\t').next().filter(|number| !number.is_empty())
 }

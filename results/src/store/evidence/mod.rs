@@ -1,4 +1,4 @@
-//! The evidence that a run keeps beside its history: stamped logs, messages, packet counts, and `evidence.json`.
+//! The evidence that a run stores besides its history: timestamped logs, messages, packet counts, and `evidence.json`.
 //!
 //! All of it is optional. Runs of earlier versions have none.
 
@@ -70,7 +70,7 @@ pub struct KeptData {
     pub left_out: Vec<String>,
 }
 
-/// The sums of all calls of `squall rerun` on a run.
+/// The totals over all invocations of `squall rerun` on a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reruns {
     /// The runs that came to a verdict.
@@ -104,7 +104,7 @@ impl Run {
         journals.flat_map(|journal| Run::load_lines(&journal.path(), &mut Vec::new())).collect()
     }
 
-    /// Reads `evidence.json`. A file that is missing or damaged holds no evidence.
+    /// Reads `evidence.json`. Returns empty evidence if the file is missing or damaged.
     #[doc(hidden)]
     pub fn evidence(&self) -> Evidence {
         self.optional_json("evidence.json").unwrap_or_default()

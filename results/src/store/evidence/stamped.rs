@@ -1,16 +1,16 @@
-//! Gives the lines of a file the times that are recorded in `<file>.times`.
+//! Assigns timestamps to the lines of a file, using the file lengths recorded over time in `<file>.times`.
 
 use std::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 
-/// A file that is cut down to more than this size has kept a head of about this size, and its tail.
+/// When a log is trimmed and stays larger than this, it has kept a head of about this size, followed by its tail.
 const HEAD: u64 = 8 << 20;
 
 /// A file with the times at which it grew.
 pub(super) struct Stamped {
     bytes: Vec<u8>,
-    /// Each length of the file, ascending, with its time in nanoseconds since the run's second 0.
+    /// Pairs of (file length, nanoseconds since time zero of the run), by ascending length.
     stamps: Vec<(u64, i64)>,
 }
 
@@ -36,7 +36,7 @@ impl Stamped {
     }
 }
 
-/// The positions, ascending, of the `most` times nearest to one of the moments. Without moments, the last ones.
+/// The sorted positions of the `most` times nearest to any of `moments`. If `moments` is empty, the last `most`.
 pub(super) fn nearest(times: impl Iterator<Item = i64>, moments: &[i64], most: usize) -> Vec<usize> {
     let distance = |time_ns: i64| moments.iter().map(|moment| moment.abs_diff(time_ns)).min();
     let mut ranked: Vec<_> =
@@ -52,7 +52,7 @@ pub(super) fn nearest(times: impl Iterator<Item = i64>, moments: &[i64], most: u
 
 fn parse(times: &str, zero_unix_ns: i64) -> Vec<(u64, i64)> {
     let mut stamps: Vec<(u64, i64)> = Vec::new();
-    // The last line may be torn.
+    // The last line may be incomplete.
     for line in times.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
         let Some((time, length)) = line.split_once(' ') else { continue };
         let (Ok(unix_ns), Ok(length)) = (time.parse::<i64>(), length.parse::<u64>()) else { continue };

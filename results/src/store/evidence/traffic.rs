@@ -14,11 +14,11 @@ const FILE: &str = "traffic.json";
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Traffic {
-    /// The wall time of the first interval; once it is read, the time since the run's second 0.
+    /// The start of the first interval: wall-clock time in the file, and relative to the run's time zero once loaded.
     #[serde(rename = "start_unix_ns")]
     start_ns: i64,
     interval_ns: i64,
-    /// Whether squall's switch forwarded. The kernel does not say which packets it drops.
+    /// Whether squall's switch forwarded the packets. If the kernel did, drops are unknown.
     pub(crate) sees_drops: bool,
     /// Packets that were not counted.
     pub(crate) missed: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Link {
 }
 
 impl Traffic {
-    /// The sums of the intervals that overlap a time, by the indices of sender and receiver.
+    /// Sums the intervals that overlap a time range, per pair of sender and receiver index.
     pub(crate) fn between(&self, [from_ns, to_ns]: [i64; 2]) -> BTreeMap<[usize; 2], Link> {
         let mut links: BTreeMap<[usize; 2], Link> = BTreeMap::new();
         for &[interval, from, to, packets, bytes, dropped] in &self.links {
