@@ -1,4 +1,4 @@
-//! How the verdicts and measurements of the same tests develop: from night to night of a suite, or from run to run.
+//! Tracks the verdicts and measurements of the same tests over time: across nightly suites, or across single runs.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
@@ -11,15 +11,15 @@ use crate::report::span;
 use crate::store::index::Index;
 use crate::{ListedRun, Run, RunStatus, Store, SuiteRecord, TestRecord};
 
-/// Number of earlier values that a latency is compared with at least.
+/// The minimum number of earlier values needed to report a latency as slower.
 const EARLIER_MIN: usize = 5;
 
-/// A value stands out when it is this many times the highest of the earlier ones, and so much longer.
+/// A value is an outlier if it exceeds the highest earlier one by this factor, and also by the absolute margins below.
 const OUTLIER: f64 = 1.5;
 const P99_LONGER_NS: u64 = 10_000_000;
 const RECOVERY_LONGER_NS: u64 = 1_000_000_000;
 
-/// Runs of the same test that make a trend.
+/// The minimum number of runs of the same test for a trend.
 const RUNS_MIN: usize = 2;
 
 /// The same tests over time.
@@ -36,7 +36,7 @@ pub struct Trend {
 /// One test over time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TestTrend {
-    /// Its name in the suite, or its command.
+    /// The test's name in the suite, or its command line.
     pub name: String,
     /// Results, oldest first.
     pub points: Vec<Point>,
@@ -55,7 +55,7 @@ pub struct Point {
     pub verdict: String,
     /// Kinds of the anomalies.
     pub anomalies: Vec<String>,
-    /// Latency that 99 % of the operations did not exceed.
+    /// The 99th percentile latency.
     pub p99_ns: Option<u64>,
     /// The longest time to recover after a healing.
     pub recovery_ns: Option<u64>,
@@ -70,7 +70,7 @@ pub struct Change {
     pub test: String,
     /// What changed.
     pub kind: ChangeKind,
-    /// A sentence for people.
+    /// A human-readable description.
     pub sentence: String,
 }
 
@@ -104,7 +104,7 @@ impl Store {
         }
         let mut index = Index::load(self.dir());
         let list: Vec<ListedRun> = self.runs()?.iter().map(|run| index.summary(run)).collect();
-        // Tests of suites are shown there.
+        // Tests that belong to a suite appear only in that suite's trend.
         let in_suites: HashSet<&str> = suites
             .values()
             .flatten()
@@ -119,7 +119,7 @@ impl Store {
         let others: Vec<&ListedRun> =
             list.iter().filter(|run| !of_suites.contains(run.test.as_str())).collect();
         let mut trends: Vec<Trend> = suites.values().map(|records| Trend::of_suite(records)).collect();
-        // Runs that have been deleted are no links.
+        // Do not link to runs that have been deleted.
         let kept: HashSet<&str> = list.iter().map(|run| run.id.as_str()).collect();
         for point in trends.iter_mut().flat_map(|trend| &mut trend.tests).flat_map(|test| &mut test.points) {
             if !kept.contains(point.run.as_str()) {
@@ -144,7 +144,7 @@ impl Trend {
                 add(&mut tests, &test.name, Point::of_test(record, test));
             }
         }
-        // Tests that the suite no longer has say nothing about the present.
+        // Drop the tests that have been removed from the suite.
         if let Some(last) = records.last() {
             tests.retain(|trend| last.tests.iter().any(|test| test.name == trend.name));
         }
@@ -224,7 +224,7 @@ impl Point {
         }
     }
 
-    /// Whether the verdict is the best one.
+    /// Whether the test passed.
     fn is_good(&self) -> bool {
         ["right", "valid"].contains(&self.status.as_str())
     }

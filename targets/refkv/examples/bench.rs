@@ -38,7 +38,7 @@ fn main() {
     fail_over(&mut cluster);
 }
 
-/// Closed-loop clients, spread over the nodes. Gives the latency of each answered request.
+/// Runs closed-loop clients, spread over the nodes. Returns the latency of each answered request.
 fn load(cluster: &Cluster, clients: usize, method: &'static str, time: Duration) -> Vec<Duration> {
     let threads: Vec<_> = (0..clients)
         .map(|n| {

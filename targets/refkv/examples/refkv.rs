@@ -1,4 +1,4 @@
-//! One node of the reference key-value store, on its own.
+//! A standalone binary that runs one node of the reference key-value store.
 
 use clap::Parser;
 

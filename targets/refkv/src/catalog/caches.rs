@@ -2,7 +2,7 @@
 
 use super::{Bug, BugKind};
 
-/// What those of caches have in common.
+/// The first cache bug, which also supplies the default fields of the others.
 const CACHE: Bug = Bug {
     kind: BugKind::WrittenBeforeDropped,
     name: "written-before-dropped",
@@ -18,7 +18,7 @@ const CACHE: Bug = Bug {
     section: "Gray and Cheriton 1989, §2: a write waits for every holder of a lease",
 };
 
-/// What those of sagas have in common.
+/// The first saga bug, which also supplies the default fields of the others.
 const SAGA: Bug = Bug {
     kind: BugKind::CompensationSkipped,
     name: "compensation-skipped",
@@ -33,7 +33,7 @@ const SAGA: Bug = Bug {
     section: "Garcia-Molina and Salem 1987: the steps before the failed one are compensated",
 };
 
-/// What those of carts have in common.
+/// The first cart bug, which also supplies the default fields of the others.
 const CART: Bug = Bug {
     kind: BugKind::HintsForgotten,
     name: "sloppy-forgets-hints",

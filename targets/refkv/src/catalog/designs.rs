@@ -1,8 +1,8 @@
-//! The designs, each with its promises.
+//! The designs, each with the guarantees that it claims.
 
 use super::{Design, LEASE};
 
-/// The promises of transactions over shards, whatever number of phases they take.
+/// The guarantees of cross-shard transactions, with either two-phase or three-phase commit.
 const SHARDS: &[(&str, &str)] = &[
     ("txn", "strict-serializable"),
     ("txn-register", "strict-serializable"),
@@ -12,7 +12,7 @@ const SHARDS: &[(&str, &str)] = &[
     ("bank", "linearizable"),
 ];
 
-/// The promise of a design that applies all operations in one order.
+/// The guarantees of a design that applies all operations in one total order.
 const ONE_ORDER: &[(&str, &str)] = &[
     ("register", "linearizable"),
     ("register-delete", "linearizable"),
@@ -35,7 +35,7 @@ const ONE_ORDER: &[(&str, &str)] = &[
     ("leader", "election"),
 ];
 
-/// The promise of a design that applies the operations on each key or object in one order.
+/// The guarantees of a design that orders the operations on each key or object separately.
 const ONE_OBJECT: &[(&str, &str)] = &[
     ("register", "linearizable"),
     ("register-delete", "linearizable"),

@@ -2,7 +2,7 @@
 
 use super::{Bug, BugKind};
 
-/// What most of them have in common.
+/// The first quorum bug, which also supplies the default fields of the others.
 const QUORUM: Bug = Bug {
     kind: BugKind::ReadWithoutWriteBack,
     name: "read-without-write-back",
@@ -107,7 +107,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
 ];
 
-/// What the bugs of Paxos have in common.
+/// A Paxos bug that also supplies the default fields of the others.
 const PAXOS: Bug = Bug {
     kind: BugKind::LateRoundAccepted,
     name: "late-round-accepted",

@@ -1,4 +1,4 @@
-//! The source of each design, and a picture where one helps: `squall explain` prints them.
+//! The literature reference for each design, and a diagram where one helps. `squall explain` prints them.
 
 use super::Design;
 
@@ -35,7 +35,7 @@ const TOKENS: &str = "\
 client 1   lock: 33 ... paused ................ write(33) refused
 client 2           lock expired, lock: 34, write(34) ok";
 
-/// Each row holds for the designs whose names begin so; the first that fits counts.
+/// Rows of (prefix of the design's name, reference, diagram). The first matching row applies.
 const LESSONS: &[(&str, &str, Option<&str>)] = &[
     ("raft", "Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, 2014", Some(LOG)),
     ("primary-sync", "Liskov and Cowling, Viewstamped Replication Revisited, 2012", None),
@@ -56,12 +56,12 @@ const LESSONS: &[(&str, &str, Option<&str>)] = &[
 ];
 
 impl Design {
-    /// The paper or the practice that it comes from.
+    /// The paper or industry practice that the design comes from.
     pub fn source(&self) -> &'static str {
         self.lesson().map_or("", |lesson| lesson.1)
     }
 
-    /// Its idea as a few lines of text.
+    /// An ASCII diagram of the design's main idea, if there is one.
     pub fn picture(&self) -> Option<&'static str> {
         self.lesson()?.2
     }

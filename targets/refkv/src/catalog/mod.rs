@@ -1,8 +1,8 @@
 //! The designs and the bugs, as data.
 //!
-//! Everything that speaks of a bug by name reads it here: the command line, the lists, the explanations, the nightly
-//! suite. In the protocol a bug is one `if self.bugs().has(BugKind::…)` beside the correct line, so that a reader sees
-//! both.
+//! This is the single source of bug names and descriptions for the command line, the lists, the explanations and the
+//! nightly suite. In the protocol code, each bug is one `if self.bugs().has(BugKind::…)` next to the correct line, so
+//! that a reader sees both.
 
 mod caches;
 mod designs;
@@ -24,12 +24,12 @@ pub use designs::DESIGNS;
 pub struct Design {
     /// The name given to `--design`.
     pub name: &'static str,
-    /// What it is, in one sentence.
+    /// A one-sentence description.
     pub summary: &'static str,
     /// The guarantee a client may rely on, operation by operation.
     pub claims: &'static str,
-    /// The op sets that it serves, each with the model that it promises there (a name of `squall list models`, or a
-    /// checker where no model says it).
+    /// The op sets that the design supports, each with the consistency model that it guarantees for that set: a name
+    /// from `squall list models`, or a checker's name if no model applies.
     pub promises: &'static [(&'static str, &'static str)],
 }
 
@@ -74,7 +74,7 @@ const fn all_bugs() -> [Bug; count()] {
 /// The design whose leaders have leases.
 pub const LEASE: &str = "raft-lease";
 
-/// Which mistake. One variant a row of [`BUGS`].
+/// Identifies a planted bug. There is one variant per row of [`BUGS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 #[non_exhaustive]
@@ -87,7 +87,7 @@ pub enum BugKind {
     AckBeforeCommit,
     /// Entries are acknowledged before they are on disk.
     AckBeforeFsync,
-    /// Entries of old terms are committed by counting.
+    /// Entries of old terms are committed by counting replicas.
     CommitOldTerm,
     /// A follower compares indices and not terms.
     LostTermCheck,
@@ -97,57 +97,57 @@ pub enum BugKind {
     TwoChangesAtOnce,
     /// Retries are applied again.
     DoubleApply,
-    /// A lease lasts as long as the promise that it stands on.
+    /// The leader's lease lasts as long as the followers' promise not to vote, with no margin for clock drift.
     LeaseWithoutBound,
-    /// A read whose index never came is served from local state.
+    /// A read whose read index never arrives is served from local state.
     OldReadIndex,
-    /// A write that was sent to a lost leader is reported as not done.
+    /// A write that was forwarded to a leader that is then lost is reported as definitely failed.
     FalseRefusal,
-    /// A follower commits entries that the leader has not compared.
+    /// A follower commits entries that are not yet known to match the leader's log.
     CommitPastMatch,
     /// A restarted node applies its whole log.
     RestartAppliesAll,
     /// Votes go to the longer log, whatever its last term.
     VoteByLength,
-    /// The leader compares before it replicates.
+    /// The leader evaluates a compare-and-set before replicating it.
     CasJudgedEarly,
     /// A snapshot holds half of a transaction.
     SnapshotTearsTxn,
     /// A snapshot lacks the table of sessions.
     SnapshotWithoutSessions,
-    /// A snapshot is laid over the present state.
+    /// An installed snapshot is merged into the current state instead of replacing it.
     SnapshotMerged,
-    /// A snapshot lacks the members.
+    /// A snapshot lacks the cluster membership.
     SnapshotWithoutMembers,
     /// A lost snapshot is not sent again.
     SnapshotSentOnce,
-    /// A new leader changes the members at once.
+    /// A new leader changes the membership before it has committed an entry of its own term.
     ChangeBeforeOwnTerm,
     /// A truncated membership change stays in force.
     TruncatedChangeStays,
     /// A torn record stays in the write-ahead log.
     TornTailKept,
-    /// A leader that hands over keeps its lease.
+    /// A leader keeps its lease during a leadership transfer.
     LeaseSurvivesTransfer,
     /// A lease begins when it is granted, not when it was asked for.
     LeaseFromReply,
-    /// A restarted node votes against a lease that it granted.
+    /// A restarted node forgets the lease that it granted, and votes at once.
     PromiseForgotten,
     /// A read answers with a version that only some replicas have.
     ReadWithoutWriteBack,
     /// One replica is enough for a read and for a write.
     QuorumsDoNotMeet,
-    /// A deleted key leaves nothing behind.
+    /// A delete leaves no tombstone.
     DeleteWithoutTombstone,
-    /// Each replica dates what it stores by its own clock.
+    /// Each replica timestamps a write with its own clock on arrival.
     StampedOnArrival,
-    /// A primary answers reads without asking whether it still is one.
+    /// A primary answers reads without confirming that it is still the primary.
     PrimaryReadsAlone,
-    /// A new primary begins with its own log.
+    /// A new primary starts its view from its own log instead of the newest log of a majority.
     ViewFromOneLog,
-    /// An old primary does not give way to a new one.
+    /// An old primary does not step down for a new one.
     SplitBrainStays,
-    /// A round of Paxos goes on from any state that was accepted.
+    /// A Paxos round continues from any accepted state instead of the one with the highest ballot.
     AnyAcceptedState,
     /// An acceptor accepts a round though it promised not to.
     LateRoundAccepted,
@@ -159,35 +159,35 @@ pub enum BugKind {
     LastByWallClock,
     /// Writes are applied before their causes.
     CausesIgnored,
-    /// A Lamport clock takes no notice of others.
+    /// A Lamport clock does not advance on receiving other nodes' timestamps.
     LamportStandsStill,
-    /// All nodes count in one cell.
+    /// All nodes share one counter cell instead of having one each.
     CounterShared,
-    /// A removed element leaves nothing behind.
+    /// Removing an element leaves no tombstone.
     RemovalForgotten,
-    /// What was lost on the way is not sent again.
+    /// A lost gossip message is not resent.
     GossipSentOnce,
     /// A coordinator keeps its decisions in memory.
     DecisionForgotten,
-    /// A shard that has prepared gives a transaction up.
+    /// A prepared shard aborts a transaction unilaterally.
     ShardDecidesAlone,
-    /// A reading transaction frees each shard at once.
+    /// A read-only transaction releases each shard's locks as soon as that shard has answered.
     LocksFreedEarly,
-    /// What a saga did is not undone.
+    /// The completed steps of a failed saga are not compensated.
     CompensationSkipped,
-    /// A step of a saga that is asked for twice is done twice.
+    /// A saga step that is requested twice is executed twice.
     StepsRepeated,
-    /// A saga is not on disk before it is done.
+    /// A saga is not written to disk until it has finished.
     OutboxInMemory,
-    /// A cache hears of a write when it is done.
+    /// A write completes before the cached copies are invalidated.
     WrittenBeforeDropped,
-    /// A restarted home does not mind what it had lent.
+    /// A key's owner forgets the leases on cached copies when it restarts.
     LoansForgotten,
     /// A cache uses a copy for ever.
     CopyNeverExpires,
     /// A node that missed a write never gets it.
     HintsForgotten,
-    /// A change of a cart starts from one of its siblings.
+    /// A change to a cart starts from one sibling version instead of merging all of them.
     OneSiblingKept,
     /// A store takes writes with old fencing tokens.
     LockWithoutFencing,
@@ -195,86 +195,87 @@ pub enum BugKind {
     DeliveredIsGone,
     /// A node votes for several candidates of a term.
     VotesTwice,
-    /// Work that is handed in again while it is under way is begun again.
+    /// A job that is resubmitted while it is in progress is started again.
     KnownWhenDone,
-    /// Each reader of an expired copy computes the value.
+    /// Every reader of an expired copy recomputes the value: a cache stampede.
     EachComputes,
-    /// A request that was given up keeps its place.
+    /// An abandoned request keeps its slot in the bulkhead.
     PlacesKept,
-    /// A shard decides by what it has heard itself.
+    /// A shard whose coordinator is silent decides a transaction from its own state, without a majority.
     ShardGuesses,
-    /// A node that was taken for dead is never taken back.
+    /// A node that was declared dead is never readmitted.
     DeadForEver,
     /// A replica that answers twice counts as two.
     AnswersCounted,
-    /// A node takes no notice of causal tokens.
+    /// A node ignores causal tokens.
     TokenIgnored,
-    /// Readers and writers disagree on where the border between two ranges belongs.
+    /// Readers and writers disagree on which of two ranges owns the boundary key.
     BorderOfBoth,
-    /// A writing transaction frees the shards at which it only reads.
+    /// A read-write transaction releases its locks early on the shards that it only reads.
     ReadsUnprotected,
-    /// A message leaves before the change that it tells of is committed.
+    /// A message is published before the change that it announces is committed.
     PublishedBeforeCommit,
     /// A queue drops its dead letters.
     DeadLetterDropped,
-    /// The new name of a checkpoint is not made durable.
+    /// The directory is not synced after a checkpoint is renamed.
     DirectoryNotSynced,
-    /// A shard prepares a transaction whose locks it had given up in between.
+    /// A shard prepares a transaction whose locks it had released and then taken again.
     LockTakenTwice,
-    /// A proposer of Paxos never waits longer for a round than for the first.
+    /// A Paxos proposer never increases its round timeout.
     RoundsNeverBackOff,
 }
 
-/// A mistake that can be switched on, with where and how it shows.
+/// A planted bug that can be switched on, with how to trigger it and how it shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Bug {
-    /// The switch.
+    /// The variant that the protocol code tests for.
     pub kind: BugKind,
     /// The name given to `--bug`.
     pub name: &'static str,
-    /// The design it belongs to: a name of [`DESIGNS`].
+    /// The design that the bug belongs to: a name from [`DESIGNS`].
     pub design: &'static str,
     /// What the broken server does, in one sentence.
     pub breaks: &'static str,
-    /// What a client sees: the kinds of anomaly that it can show as, the likeliest first. None where a node or the
-    /// whole cluster does not come back, and nothing that it answers is wrong.
+    /// The kinds of anomaly that the bug can cause, the likeliest first. `not-recovered` covers a node or cluster that
+    /// never comes back, although none of its answers is wrong.
     pub anomalies: &'static [&'static str],
-    /// The workload that finds it.
+    /// The workload that finds the bug.
     pub workload: &'static str,
-    /// The nemeses that bring it out, and where they must hit, separated by commas: `partition:primaries,kill:all`.
+    /// The nemeses that trigger the bug, with their targets, separated by commas: `partition:primaries,kill:all`.
     pub nemesis: &'static str,
-    /// Which nodes those nemeses must hit, and how, for the bug to bite soon.
+    /// Which nodes those nemeses must hit, and how, to trigger the bug quickly.
     pub recipe: &'static str,
-    /// Arguments to add to the server's command line to make it show sooner.
+    /// Extra server arguments that make the bug show sooner.
     pub args: &'static [&'static str],
-    /// How many members the cluster needs for it, at least.
+    /// The minimum cluster size for the bug to show.
     pub nodes: usize,
-    /// The rule that it violates (for Raft, a section of the paper in its extended version of 2014 or of Ongaro's
-    /// thesis), and a system that had the bug.
+    /// The rule that the bug violates (for Raft, a section of the extended 2014 paper or of Ongaro's thesis), and a
+    /// real system that had the bug.
     pub section: &'static str,
 }
 
 impl Bug {
-    /// Whether it shows only while a fault lasts. A run heals its faults before it demands answers, so it then passes.
+    /// Whether the bug shows only while a fault is active. Such a run passes, because faults are healed before the
+    /// cluster is required to answer.
     #[doc(hidden)]
     pub fn ends_with_its_fault(&self) -> bool {
         self.kind == BugKind::RoundsNeverBackOff
     }
 
-    /// The schedule of faults that brings it out soon, as the text of a file; `None` where its nemeses do.
+    /// The text of a fault schedule that triggers the bug quickly; `None` if its nemeses are enough.
     pub fn schedule(&self) -> Option<&'static str> {
         recipes::of(self.kind).map(|recipe| recipe.schedule)
     }
 
-    /// What `squall test` is given besides: bugs show sooner where much is under way, and some under a certain load
-    /// only.
+    /// Extra arguments for `squall test`. Bugs show sooner with many operations in flight, and some only under a
+    /// specific load.
     pub fn test_args(&self) -> &'static [&'static str] {
         recipes::of(self.kind).map_or(recipes::BUSY, |recipe| recipe.test_args)
     }
 }
 
-/// The bugs that are on in one node. Empty by default: the correct design.
+/// The set of bugs that are enabled in one node. The default is empty: the correct design.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Bugs(u128);
 

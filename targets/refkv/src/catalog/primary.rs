@@ -2,7 +2,7 @@
 
 use super::{Bug, BugKind};
 
-/// What most of them have in common.
+/// The first of these bugs, which also supplies the default fields of the others.
 const PRIMARY: Bug = Bug {
     kind: BugKind::PrimaryReadsAlone,
     name: "primary-reads-alone",

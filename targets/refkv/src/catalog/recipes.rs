@@ -1,15 +1,16 @@
-//! What brings out the bugs that random faults seldom do: faults in an order, or within milliseconds of an event.
+//! Fault schedules for the bugs that random faults rarely trigger, because they need faults in a certain order or
+//! within milliseconds of an event.
 
 use super::BugKind;
 
-/// How to bring a bug out.
+/// The fault schedule and the `squall test` arguments that trigger a bug.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Recipe {
     pub(super) schedule: &'static str,
     pub(super) test_args: &'static [&'static str],
 }
 
-/// Much is under way when a fault strikes, and faults strike often.
+/// A high rate and frequent faults, so that many operations are in flight when a fault is injected.
 pub(super) const BUSY: &[&str] = &["--rate", "2000", "--interval", "1s"];
 
 pub(super) fn of(kind: BugKind) -> Option<Recipe> {

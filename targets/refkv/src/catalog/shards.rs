@@ -2,7 +2,7 @@
 
 use super::{Bug, BugKind};
 
-/// What they have in common.
+/// The first of these bugs, which also supplies the default fields of the others.
 const TWO_PHASE: Bug = Bug {
     kind: BugKind::DecisionForgotten,
     name: "decision-forgotten",

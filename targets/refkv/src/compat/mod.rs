@@ -1,5 +1,5 @@
-//! The library of the first release, which had Raft alone. Its enums and structs are exhaustive, so they cannot grow:
-//! they stand here unchanged, and their functions forward to today's.
+//! The library API of the first release, which had only Raft. Its enums and structs are exhaustive, so they cannot be
+//! extended. They are kept here unchanged, and their functions forward to the current implementation.
 #![expect(deprecated)]
 
 #[doc(hidden)]
@@ -17,12 +17,12 @@ mod tests;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Converts between a released type and today's, which have the same JSON. Fails on a variant that came later.
+/// Converts between a released type and its current counterpart via their common JSON. Fails on a newer variant.
 fn try_cast<T: DeserializeOwned>(from: &impl Serialize) -> serde_json::Result<T> {
     serde_json::from_value(serde_json::to_value(from)?)
 }
 
-/// The same for a value that was made from released values alone.
+/// Like [`try_cast`], for a value that was built only from released values and therefore always converts.
 fn cast<T: DeserializeOwned>(from: &impl Serialize) -> T {
     try_cast(from).expect("today's types include the released ones")
 }

@@ -1,4 +1,4 @@
-//! The runtime with Raft's own types.
+//! The runtime API of the first release, which exposed Raft's own types.
 
 #[doc(hidden)]
 #[deprecated(note = "use `runtime::args`")]

@@ -1,4 +1,4 @@
-//! The store, the sessions and the machine, without objects.
+//! The store, sessions and state machine of the first release, which had no objects such as counters or queues.
 
 #[doc(hidden)]
 #[deprecated(note = "use `state::store`")]
@@ -38,7 +38,7 @@ pub mod store {
         Expired,
     }
 
-    // JSON does not tell an absent key from one that holds null.
+    // `Value` is converted by hand, because JSON does not distinguish an absent key from one that holds null.
     impl Reply {
         pub(crate) fn of(reply: today::Reply) -> Reply {
             match reply {

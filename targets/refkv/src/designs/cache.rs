@@ -1,31 +1,27 @@
 //! A cache in front of a store.
 //!
-//! **What it is.** A [ring](crate::parts::ring) gives each key to one node, its *home*, which has it on disk. Every
-//! other node is a cache: it answers reads from the copy that it took from the home before, if that is not too old. The
-//! three designs differ in what becomes of the copies when the value changes:
+//! **Overview.** A [ring](crate::parts::ring) assigns each key to one owner node, its *home*, which stores it on disk.
+//! Every other node is a cache: it answers reads from a copy that it fetched from the home, until that copy expires.
+//! The three designs differ in how they treat copies when the value changes:
 //!
-//! - `cache` (write-through)
-//!   - a write: goes to the home, which lends copies for a time, and first has all borrowers drop theirs or waits until
-//!     they must
-//!   - promises: reads, writes and compare-and-set of a key are linearizable
-//! - `cache-aside`
-//!   - a write: goes to the home; copies stay until they are too old
-//!   - promises: all agree in the end; a read may be as old as a copy may be
-//! - `cache-behind` (write-behind)
-//!   - a write: changes the copy, and goes to the home a little later
-//!   - promises: the same, and a write that was acknowledged is lost if the node dies first
+//! - `cache` (write-through): The home leases copies for a limited time. Before a write, it invalidates all copies or
+//!   waits for their leases to expire. Reads, writes and compare-and-sets of a key are linearizable.
+//! - `cache-aside`: A write goes to the home, and copies stay until they expire. All nodes eventually agree; a read may
+//!   be stale by up to the lifetime of a copy.
+//! - `cache-behind` (write-behind): A write changes the local copy, and is sent to the home a little later. The
+//!   guarantees are the same, except that an acknowledged write is lost if the node dies first.
 //!
-//! A home that is dead takes its keys with it until it is back: caches only shorten the way.
+//! The keys of a dead home are unavailable until it is back: caches reduce latency, but are not replicas.
 //!
-//! **Where it comes from.** Gray and Cheriton, *Leases: An Efficient Fault-Tolerant Mechanism for Distributed File
-//! Cache Consistency*, SOSP 1989 (`cache`); most web sites (`cache-aside`).
+//! **References.** Gray and Cheriton, *Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
+//! Consistency*, SOSP 1989 (`cache`); most web sites (`cache-aside`).
 //!
 //! Requests go to a home through a [bulkhead and a circuit breaker](crate::parts::guard). The value of the op set
-//! `cached` takes time to compute, and its home [computes it once](crate::parts::costly) for all who wait.
+//! `cached` is expensive to compute, and its home [computes it once](crate::parts::costly) for all waiting readers.
 //!
-//! A loan ends by two clocks. The borrower counts from the moment at which it asked, the home from that at which it
-//! gave, which is later: so the copy is gone before the home stops waiting. After a restart a home does not know whom
-//! it lent to, and waits one loan.
+//! The lease on a copy (a *loan* in the code) is timed on two clocks. The borrower counts from when it sent the
+//! request, and the home from when it granted the lease, which is later. So the copy expires before the home stops
+//! waiting. After a restart a home does not know who holds leases, and waits for one full lease period.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -43,10 +39,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// How long a copy may be used.
 const LOAN_MS: u64 = 500;
-/// How long a write may wait before it goes to the home, where it does so later.
+/// In write-behind mode, how long a write is delayed before it is sent to the home.
 const BEHIND_MS: u64 = 200;
 
-/// What becomes of copies.
+/// The caching strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     Through,
@@ -56,30 +52,30 @@ pub(crate) enum Mode {
 
 const MODES: [Mode; 3] = [Mode::Through, Mode::Aside, Mode::Behind];
 
-/// What nodes say to each other. Answers carry the number of the request.
+/// The messages between nodes. A response carries the id of its request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// To the home: what does the key hold?
+    /// Asks the home for the value of a key.
     Fetch(u64, String),
-    /// It holds this.
+    /// The response to `Fetch`: the value.
     Fetched(u64, Value),
-    /// To the home: run this.
+    /// Forwards a command to the key's home.
     Run(u64, Command),
-    /// The result.
+    /// The response to `Run`: the command's result.
     Ran(u64, Reply),
-    /// To borrowers: drop your copy of this key.
+    /// Tells a borrower to invalidate its copy of a key.
     Drop(String),
-    /// Dropped.
+    /// Acknowledges `Drop`.
     Dropped(String),
-    /// To the home of the value that takes time: how often was it computed?
+    /// Asks the home for the expensive value, which is the number of times that it has been computed.
     Compute(u64),
-    /// So often.
+    /// The response to `Compute`: that number.
     Computed(u64, u64),
-    /// Who is there?
+    /// A message of the SWIM membership protocol.
     Members(swim::Message),
 }
 
-/// Work for a client.
+/// A pending client request.
 #[derive(Debug)]
 enum Work {
     Read { key: String, asked_ms: u64 },
@@ -96,10 +92,10 @@ impl Work {
     }
 }
 
-/// Decides which home has the value that takes time.
+/// The key that determines the home of the expensive value.
 const COMPUTED: &str = "computed";
 
-/// A key at its home: what it holds, and the results of the last writes, so that one that comes twice is run once.
+/// A key at its home: its value, and the results of the latest writes, for deduplicating retries.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Stored {
     value: Value,
@@ -109,11 +105,11 @@ struct Stored {
 /// How many results a home remembers for a key.
 const DONE_MAX: usize = 64;
 
-/// Copies of a key that its home has lent, and until when.
+/// The leases that the home has granted on a key, each with its expiry time.
 #[derive(Debug, Default)]
 struct Loans {
     borrowers: BTreeMap<NodeId, u64>,
-    /// Writes that wait until no copy is left; while there are any, nothing is lent.
+    /// Writes that wait until no copy is left. No new lease is granted while any are waiting.
     waiting: VecDeque<(NodeId, u64, Command)>,
 }
 
@@ -123,13 +119,13 @@ pub(crate) struct Cache<const MODE: usize> {
     ring: Ring,
     store: BTreeMap<String, Stored>,
     loans: BTreeMap<String, Loans>,
-    /// Until then, copies may be about that were lent before the last restart. Not known before the first input.
+    /// When the leases granted before the last restart have surely expired. `None` until the first tick.
     lent_until_ms: Option<u64>,
-    /// Copies, and until when they may be used.
+    /// The cached copies, each with its expiry time.
     copies: BTreeMap<String, (Value, u64)>,
-    /// When a copy was last dropped: one that was asked for before that must not be kept.
+    /// When each key was last invalidated. A copy that was requested before that time must not be cached.
     dropped: BTreeMap<String, u64>,
-    /// Writes that their homes do not have: their numbers, and when they go there.
+    /// Write-behind writes that the home has not acknowledged yet, each with its id and the time of its next send.
     behind: BTreeMap<String, (u64, Command, u64)>,
     requests: Requests<Work>,
     members: Members,
@@ -140,7 +136,7 @@ pub(crate) struct Cache<const MODE: usize> {
 impl<const MODE: usize> Cache<MODE> {
     const MODE: Mode = MODES[MODE];
 
-    /// Takes a request in, if the way to its home is free.
+    /// Admits a request, unless the bulkhead or circuit breaker for the key's home rejects it.
     fn open(&mut self, core: &mut Core, ticket: u64, work: Work) {
         match self.guards.enter(core, &self.members, &self.ring.home(work.key())) {
             Err(error) => core.refuse(ticket, error),
@@ -168,11 +164,11 @@ impl<const MODE: usize> Cache<MODE> {
         core.send(&self.ring.home(work.key()), &message);
     }
 
-    /// Home: tells what a key holds, and lends it.
+    /// On the home: returns a key's value and grants a lease on it.
     fn lend(&mut self, core: &mut Core, from: NodeId, id: u64, key: &str) {
         let loans = self.loans.entry(key.to_owned()).or_default();
         if Self::MODE == Mode::Through && !loans.waiting.is_empty() {
-            // A copy of the old value would outlive the write. The reader asks again.
+            // A copy of the old value would outlive the write. The reader will retry.
             return;
         }
         if from != core.me() {
@@ -182,7 +178,7 @@ impl<const MODE: usize> Cache<MODE> {
         core.send(&from, &Message::Fetched(id, value));
     }
 
-    /// Home: a write has come.
+    /// On the home: handles a forwarded write.
     fn take(&mut self, core: &mut Core, from: NodeId, id: u64, command: Command) {
         let Some(key) = key_of(&command) else { return };
         let done = self.store.get(&key).into_iter().flat_map(|stored| &stored.done);
@@ -201,12 +197,12 @@ impl<const MODE: usize> Cache<MODE> {
         self.settle(core, &key);
     }
 
-    /// Home: runs the writes that wait for a key, once no copy is left.
+    /// On the home: runs the writes that are waiting for a key, once no copy is left.
     fn settle(&mut self, core: &mut Core, key: &str) {
         let Some(loans) = self.loans.get_mut(key) else { return };
         loans.borrowers.retain(|_, until| core.now.ms < *until);
         let lent = !loans.borrowers.is_empty() || self.lent_until_ms.is_none_or(|until| core.now.ms < until);
-        // Broken under the bug: until the borrowers hear of it, they answer with the old value.
+        // Broken under the bug: borrowers keep answering with the old value until the invalidation arrives.
         if Self::MODE == Mode::Through && lent && !core.has(BugKind::WrittenBeforeDropped) {
             return;
         }
@@ -224,7 +220,7 @@ impl<const MODE: usize> Cache<MODE> {
         }
     }
 
-    /// What this node knows of a key without asking its home.
+    /// The locally known value of a key: a pending write-behind write, or an unexpired copy.
     fn copy(&self, core: &Core, key: &str) -> Option<Value> {
         if let Some((_, command, _)) = self.behind.get(key) {
             let Command::Put { value, .. } = command else { return Some(Value::Null) };
@@ -274,10 +270,10 @@ impl<const MODE: usize> Rules for Cache<MODE> {
 
     fn tick(&mut self, core: &mut Core) {
         let now = core.now.ms;
-        // Broken under the bug: those who borrowed before the restart still use their copies.
+        // Broken under the bug: nodes that got a lease before the restart are still using their copies.
         let loan = if core.has(BugKind::LoansForgotten) { 0 } else { LOAN_MS };
         self.lent_until_ms.get_or_insert(now + loan);
-        // Broken under the bug: what was given up keeps its place.
+        // Broken under the bug: a timed-out request keeps its slot in the bulkhead.
         for work in self.requests.late(core).filter(|_| !core.has(BugKind::PlacesKept)) {
             self.guards.leave(&self.ring.home(work.key()));
         }

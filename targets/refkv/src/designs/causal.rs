@@ -1,23 +1,23 @@
-//! Causal consistency: nobody sees an effect without its cause.
+//! Causal consistency: no client sees an effect without its cause.
 //!
-//! **What it is.** Every node has all data, answers from its own copy, and sends its writes to the others. A write
-//! carries what its node had seen when it was made: a [vector](crate::parts::clocks::Vector) that counts the writes of
-//! each node. Another node keeps a write back until it has seen all that. So whoever reads an answer can read the
-//! question. Of two writes that did not know of each other all nodes choose the one with the larger [Lamport
-//! stamp](crate::parts::clocks::Stamp), which is never smaller than that of a cause.
+//! **Overview.** Every node has all data, answers from its own copy, and sends its writes to the others. A write
+//! carries its dependencies: a [version vector](crate::parts::clocks::Vector) that counts the writes of each node that
+//! its origin had seen. Another node buffers the write until it has applied all of those. So a client that can read a
+//! reply can also read the message that it replies to. Of two concurrent writes, all nodes choose the one with the
+//! larger [Lamport stamp](crate::parts::clocks::Stamp), which is never smaller than the stamp of a cause.
 //!
-//! Each answer comes with a *causal token*, the vector of what its node has seen. A client that moves to another node
-//! brings it along, and that node answers when it has seen as much.
+//! Each response includes a *causal token*: the version vector of the node. A client that moves to another node
+//! presents the token, and that node answers once it has caught up with it.
 //!
-//! In a cluster of more than nine nodes, a node serves the others in turn instead of all at once. A round takes 0.2 s
-//! with 25 nodes and 3.3 s with 100.
+//! In a cluster of more than nine nodes, a node syncs with its peers one after another instead of all at once. A round
+//! takes 0.2 s with 25 nodes and 3.3 s with 100.
 //!
-//! **What it promises.** Causal convergence, for a client that stays at its node or brings its token: what is causally
-//! related is seen in that order, and all nodes agree in the end. It is the strongest promise that a node can keep
-//! while it hears of nobody.
+//! **Guarantees.** Causal convergence, for a client that stays at its node or presents its token: causally related
+//! writes are seen in causal order, and all nodes eventually agree. This is the strongest guarantee that a node can
+//! give while it is partitioned from all others.
 //!
-//! **Where it comes from.** Ahamad et al., *Causal Memory*, 1995; Ladin et al., *Lazy Replication*, TOCS 1992; Lloyd et
-//! al., *COPS*, SOSP 2011.
+//! **References.** Ahamad et al., *Causal Memory*, 1995; Ladin et al., *Lazy Replication*, TOCS 1992; Lloyd et al.,
+//! *COPS*, SOSP 2011.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -29,29 +29,29 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Writes in one message.
+/// The maximum number of writes in one message.
 const BATCH: usize = 500;
-/// The number of exchanges between two nodes that a large cluster makes per millisecond, at most.
+/// The maximum number of node-to-node exchanges per millisecond in the whole of a large cluster.
 const EXCHANGES_PER_MS: u64 = 3;
 
-/// A write on its way.
+/// A write, as it is replicated.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Write {
-    /// It is the so-manieth of its node, which is the one in the stamp.
+    /// The write's sequence number at its origin, which is the node in `stamp`.
     number: u64,
-    /// What that node had seen.
+    /// The write's dependencies: the origin's version vector at the time.
     after: Vector,
     stamp: Stamp,
     key: String,
     value: Option<Value>,
 }
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Writes of the sender, in their order.
     Writes(Vec<Write>),
-    /// The sender has seen so many writes of each node.
+    /// The sender's version vector: how many writes it has seen from each node.
     Seen(Vector),
 }
 
@@ -69,13 +69,13 @@ pub(crate) struct Causal {
     seen: Vector,
     /// The Lamport clock.
     time: u64,
-    /// Writes of this node that another one may lack, by number.
+    /// This node's writes that some peer may still lack, by sequence number.
     own: BTreeMap<u64, Write>,
-    /// Writes that came before their causes.
+    /// Buffered writes that arrived before their dependencies.
     early: Vec<Write>,
-    /// Requests of clients that have seen more elsewhere, each with its end.
+    /// Client requests whose causal token is ahead of this node, each with its deadline.
     waiting: Vec<(u64, Vector, u64, Asked)>,
-    /// For each other node, what it has of this one, and what was sent to it.
+    /// For each peer, the number of this node's writes that it has acknowledged, and the number sent to it.
     peers: BTreeMap<NodeId, (u64, u64)>,
     due_ms: u64,
     /// In a large cluster: the other nodes, each with the time of its next turn.
@@ -85,17 +85,17 @@ pub(crate) struct Causal {
 }
 
 impl Causal {
-    /// Whether all that a write depends on was seen.
+    /// Whether all dependencies of a write have been applied.
     fn is_due(&self, core: &Core, write: &Write) -> bool {
         let in_turn = self.seen.of(&write.stamp.node) + 1 == write.number;
-        // Broken under the bug: the causes of a write may come later.
+        // Broken under the bug: a write may be applied before its dependencies.
         in_turn && (core.has(BugKind::CausesIgnored) || self.seen.covers(&write.after))
     }
 
     fn apply(&mut self, core: &mut Core, write: &Write) {
         self.seen.bump(&write.stamp.node);
         if !core.has(BugKind::LamportStandsStill) {
-            // Broken under the bug: the next write here seems older than what it follows.
+            // The bug skips this, so this node's next write seems older than the writes that it depends on.
             self.time = self.time.max(write.stamp.time);
         }
         if self.store.get(&write.key).is_none_or(|(stamp, _)| *stamp < write.stamp) {
@@ -105,14 +105,14 @@ impl Causal {
         }
     }
 
-    /// Takes in the writes that have come, as far as their causes are there.
+    /// Buffers incoming writes, and applies every buffered write whose dependencies are satisfied.
     fn take(&mut self, core: &mut Core, writes: Vec<Write>) {
         self.early.extend(writes);
         let mut has_applied = false;
         loop {
             let seen = &self.seen;
             self.early.retain(|write| write.number > seen.of(&write.stamp.node));
-            // A cause that was seen need not be looked up again.
+            // Drop satisfied dependencies, so that they are not checked again.
             for Write { after, .. } in &mut self.early {
                 while after.0.first_key_value().is_some_and(|(node, count)| seen.of(node) >= *count) {
                     after.0.pop_first();
@@ -129,7 +129,7 @@ impl Causal {
         }
     }
 
-    /// Sends a node the writes of this one that it has not been sent.
+    /// Sends a peer the next batch of this node's writes that have not been sent to it yet.
     fn send_writes(&mut self, core: &mut Core, node: &str) {
         let Some((_, sent)) = self.peers.get_mut(node) else { return };
         let writes: Vec<Write> =
@@ -140,7 +140,7 @@ impl Causal {
         }
     }
 
-    /// In a large cluster: tells the nodes whose turn it is how many of their writes are here, and sends them ours.
+    /// In a large cluster: for each peer whose turn has come, acknowledges its writes and sends it ours.
     fn take_turns(&mut self, core: &mut Core) {
         while self.turns.front().is_some_and(|(due_ms, _)| core.now.ms >= *due_ms) {
             let Some((due_ms, node)) = self.turns.pop_front() else { return };
@@ -152,13 +152,13 @@ impl Causal {
                 *sent = *has;
             }
             self.send_writes(core, &node);
-            // The turns that a paused node has missed are left out.
+            // Skip the turns that this node missed while it was paused.
             let round_ms = round_ms(core);
             self.turns.push_back((due_ms + (core.now.ms - due_ms) / round_ms * round_ms + round_ms, node));
         }
     }
 
-    /// Serves a request, once all that its client has seen is here.
+    /// Serves a request, or queues it until this node has caught up with the client's causal token.
     fn serve(&mut self, core: &mut Core, ticket: u64, asked: Asked) {
         let after = core.after.take().and_then(|token| serde_json::from_value(token).ok());
         match after.filter(|after| !self.seen.covers(after)) {
@@ -193,7 +193,7 @@ impl Causal {
     }
 }
 
-/// The time in which a node of a large cluster serves all others once.
+/// The time in which a node of a large cluster syncs once with every peer.
 fn round_ms(core: &Core) -> u64 {
     (core.nodes.len().pow(2) as u64 / EXCHANGES_PER_MS).max(core.setup.heartbeat_ms)
 }
@@ -206,7 +206,8 @@ impl Rules for Causal {
         let own: BTreeMap<u64, Write> =
             kept.all::<Write>("own/").into_values().map(|write| (write.number, write)).collect();
         let seen: Vector = kept.get("seen").unwrap_or_default();
-        // The nodes of a large cluster do not say unasked what they have. All have the writes that are no longer kept.
+        // In a large cluster, peers do not report their progress unprompted. Start from the writes that are no longer
+        // stored, which all peers must have.
         let everywhere = own.keys().next().map_or(seen.of(core.me()), |first| first - 1);
         let has = if core.is_large() { everywhere } else { 0 };
         let others = core.nodes.iter().filter(|node| *node != core.me());
@@ -237,7 +238,7 @@ impl Rules for Causal {
         if !core.is_large() {
             core.send_to_others(&Message::Seen(self.seen.clone()));
         }
-        // What every node has need not be sent again.
+        // Discard the writes that every peer has acknowledged.
         let everywhere = self.peers.values().map(|(has, _)| *has).min().unwrap_or(u64::MAX);
         let later = self.own.split_off(&everywhere.saturating_add(1));
         for number in std::mem::replace(&mut self.own, later).into_keys() {
@@ -255,7 +256,7 @@ impl Rules for Causal {
                 let now_has = seen.of(core.me());
                 let Some((has, sent)) = self.peers.get_mut(&from) else { return };
                 if now_has == *has {
-                    // Nothing came of what was sent since the last time: it may be lost.
+                    // The peer has made no progress since its last report, so the writes may be lost: resend them.
                     *sent = now_has;
                 }
                 *has = now_has;

@@ -1,25 +1,23 @@
 //! Conflict-free replicated data types: every node changes its own copy, and copies that have seen the same changes are
 //! equal.
 //!
-//! **What it is.** A node answers from its own state and tells the others later ([`gossip`](crate::parts::gossip)). The
-//! data are made of cells with a *join*: it takes the same two cells to the same result whatever their order, and a
-//! cell that comes twice changes nothing. That is all it takes to agree.
+//! **Overview.** A node answers from its own state and replicates changes asynchronously
+//! ([`gossip`](crate::parts::gossip)). The data consist of cells with a *join* (merge) operation, which gives the same
+//! result in any order and is idempotent. That is enough for all copies to converge.
 //!
-//! - counter (PN-counter)
-//!   - cell: for each node, the sums that it added and subtracted
-//!   - join: the larger of each
-//! - set (OR-set)
-//!   - cell: for each element, the tags of its additions, and those that a removal saw
-//!   - join: both unions; the element is there if a tag is left
-//! - register (LWW-register)
-//!   - cell: a value with its [stamp](crate::parts::clocks::Stamp)
-//!   - join: the value with the later stamp
+//! - counter (PN-counter):
+//!   Each node has a cell with the sums that it added and subtracted. The join takes the maximum of each.
+//! - set (OR-set):
+//!   Each element has a cell with the tags of its additions, and the tags that removals have seen. The join takes both
+//!   unions; the element is present if some tag has not been removed.
+//! - register (LWW-register):
+//!   The cell is a value with its [stamp](crate::parts::clocks::Stamp). The join takes the later stamp.
 //!
-//! **What it promises.** Strong eventual consistency: nodes that know of the same changes say the same, and every
-//! acknowledged change reaches every node. A removal takes away the additions that it saw, so an addition at the same
-//! time wins. Reads may be old.
+//! **Guarantees.** Strong eventual consistency: nodes that have seen the same changes return the same values, and every
+//! acknowledged change reaches every node. A removal cancels only the additions that it saw, so a concurrent addition
+//! wins. Reads may be stale.
 //!
-//! **Where it comes from.** Shapiro, Preguiça, Baquero and Zawirski, *Conflict-free Replicated Data Types*, SSS 2011.
+//! **References.** Shapiro, Preguiça, Baquero and Zawirski, *Conflict-free Replicated Data Types*, SSS 2011.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -33,10 +31,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A part of the data that is joined by itself.
+/// The unit of data that is merged independently.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Cell {
-    /// What one node added to a counter, and what it subtracted.
+    /// The sums that one node has added to and subtracted from a counter.
     Count { up: u64, down: u64 },
     /// An element of a set: the tags of its additions, and those that were removed.
     Element { value: Value, added: BTreeSet<Stamp>, removed: BTreeSet<Stamp> },
@@ -45,7 +43,7 @@ pub(crate) enum Cell {
 }
 
 impl Cell {
-    /// Takes in all that another copy of the cell knows.
+    /// Merges another copy of the cell into this one.
     fn join(&mut self, other: &Cell) {
         match (self, other) {
             (Cell::Count { up, down }, Cell::Count { up: more, down: less }) => {
@@ -65,12 +63,12 @@ impl Cell {
     }
 }
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Cells that changed, and the number of the message.
     Cells(u64, BTreeMap<String, Cell>),
-    /// The message of that number was taken in.
+    /// Acknowledges the message with that number.
     Received(u64),
 }
 
@@ -82,7 +80,7 @@ pub(crate) struct Crdt {
     gossip: Gossip,
     /// The Lamport clock.
     time: u64,
-    /// Makes stamps of one time differ.
+    /// A counter that makes stamps with the same time unique.
     number: u64,
 }
 
@@ -92,7 +90,7 @@ impl Crdt {
         Stamp { time: self.time, node: core.me().to_owned(), number: self.number }
     }
 
-    /// Joins a cell into the one of that name.
+    /// Merges `cell` into the local cell called `name`, then persists and gossips any change.
     fn join(&mut self, core: &mut Core, name: &str, cell: Cell, from: &str) {
         if let Cell::Register { stamp, .. } = &cell {
             self.time = self.time.max(stamp.time);
@@ -114,8 +112,7 @@ impl Crdt {
     }
 
     fn add_to_counter(&mut self, core: &mut Core, op_set: &str, by: i64) {
-        // Broken under the bug: of two nodes that count in one cell, the join takes the larger sum, and the smaller is
-        // lost.
+        // Broken under the bug: if two nodes share one cell, the join keeps the larger sum and loses the smaller.
         let owner = if core.has(BugKind::CounterShared) { "all" } else { core.me() };
         let name = format!("counter/{op_set}/{owner}");
         let (up, down) = match self.cells.get(&name) {
@@ -139,14 +136,14 @@ impl Crdt {
         }
         let me = core.me().to_owned();
         if !adds && core.has(BugKind::RemovalForgotten) {
-            // Broken: the element is gone here, and nothing is left to tell the others.
+            // Broken: the element is removed locally, but there is no tombstone to replicate.
             self.cells.remove(&name);
             return core.keep(&name, &Value::Null);
         }
         self.join(core, &name, Cell::Element { value: value.clone(), added, removed }, &me);
     }
 
-    /// The cells whose names begin like this.
+    /// The cells whose names start with `prefix`.
     fn all(&self, prefix: String) -> impl Iterator<Item = &Cell> {
         self.cells
             .range(prefix.clone()..)
@@ -154,7 +151,7 @@ impl Crdt {
             .map(|(_, cell)| cell)
     }
 
-    /// The elements of a set; none if it never had one.
+    /// The elements of a set; `None` if it never had any.
     fn elements(&self, key: &str) -> Option<Value> {
         let mut cells = self.all(format!("set/{key}/")).peekable();
         cells.peek()?;

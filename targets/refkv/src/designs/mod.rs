@@ -1,4 +1,4 @@
-//! The designs by name: how each starts from what its disk holds.
+//! Looks up a design by name, and starts a node of it from the state on disk.
 
 pub mod cache;
 pub mod causal;
@@ -29,7 +29,7 @@ use crate::parts::{Kept, Node, Rules};
 use crate::protocol::{Protocol, Record, Setup};
 use anyhow::Result;
 
-/// Starts a node of a design that is written as rules.
+/// Starts a node of a design that implements the `Rules` trait.
 pub type Start = fn(Setup, Kept) -> Box<dyn Protocol>;
 
 fn node<R: Rules + 'static>(setup: Setup, kept: Kept) -> Box<dyn Protocol> {
@@ -39,24 +39,24 @@ fn node<R: Rules + 'static>(setup: Setup, kept: Kept) -> Box<dyn Protocol> {
 /// The disk of a node, read back record by record.
 #[derive(Debug)]
 pub enum Disk {
-    /// That of Raft.
+    /// The disk of a Raft node.
     Raft {
         /// Whether leaders have leases.
         leases: bool,
         /// The log, the vote and the snapshot.
         durable: Durable,
     },
-    /// That of a design which is written as rules.
+    /// The disk of a design that implements the `Rules` trait.
     Rules {
         /// Starts a node of the design.
         start: Start,
-        /// Its named values.
+        /// The named values that the node has persisted.
         kept: Kept,
     },
 }
 
 impl Disk {
-    /// The empty disk of a design. Those that are not here have Raft's log, such as `queue` and `lock`.
+    /// The empty disk of a design. Designs that are not listed here, such as `queue` and `lock`, use Raft's log.
     pub fn new(design: &str) -> Disk {
         let start: Start = match design {
             "paxos" => node::<Paxos>,
@@ -79,11 +79,11 @@ impl Disk {
         Disk::Rules { start, kept: Kept::default() }
     }
 
-    /// Takes in the next record.
+    /// Replays the next record.
     ///
     /// # Errors
     ///
-    /// When it cannot be one of this design, or does not follow those before it.
+    /// Fails if the record does not belong to this design, or does not follow from the previous records.
     pub fn replay(&mut self, json: &[u8]) -> Result<()> {
         match self {
             Disk::Raft { durable, .. } => driven::replay(durable, json),
@@ -91,7 +91,7 @@ impl Disk {
         }
     }
 
-    /// One record that stands for all so far, where the design does not write it itself.
+    /// A single record that replaces all records so far. `None` for Raft, which writes its own checkpoints.
     pub fn compact(&self) -> Option<Record> {
         match self {
             Disk::Raft { .. } => None,
@@ -99,7 +99,7 @@ impl Disk {
         }
     }
 
-    /// Starts a node that remembers all this.
+    /// Starts a node from the replayed state.
     pub fn start(self, setup: Setup) -> Box<dyn Protocol> {
         let (leases, durable) = match self {
             Disk::Raft { leases, durable } => (leases, durable),

@@ -1,17 +1,17 @@
-//! Several leaders: every node takes writes of every key, and the last write wins.
+//! Multi-leader replication: every node accepts writes to every key, and the last write wins.
 //!
-//! **What it is.** A node writes to its own copy and tells the others later ([`gossip`](crate::parts::gossip)), as
-//! databases with a leader in each data centre do. Two writes that did not know of each other conflict, and every node
-//! must choose the same one: the one with the later time. Wall clocks would choose wrongly where one is behind: a
-//! client that overwrites what it just read would lose. So time is a [hybrid clock](crate::parts::clocks::Hybrid):
-//! never behind anything that the node has seen, and otherwise close to the wall clock, so that *last* means what users
-//! expect.
+//! **Overview.** A node writes to its own copy and replicates asynchronously ([`gossip`](crate::parts::gossip)), like a
+//! database with a leader in each data centre. Concurrent writes conflict, and every node must choose the same winner:
+//! the write with the later timestamp. Wall clocks would choose wrongly if one is behind: a client that overwrites a
+//! value that it just read would lose. So timestamps come from a [hybrid logical clock](crate::parts::clocks::Hybrid),
+//! which is never behind anything that the node has seen, and is otherwise close to the wall clock, so that *last*
+//! means what users expect.
 //!
-//! **What it promises.** All nodes agree in the end. A client that stays at its node reads its own writes and nothing
-//! older than before. Of two writes at the same time one is lost, though both were acknowledged.
+//! **Guarantees.** All nodes eventually agree. A client that stays at its node gets read-your-writes and monotonic
+//! reads. Of two concurrent writes one is lost, though both were acknowledged.
 //!
-//! **Where it comes from.** Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014; last write wins: Thomas and
-//! Johnson, *The Maintenance of Duplicate Databases*, RFC 677, 1975.
+//! **References.** Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014; last write wins: Thomas and Johnson, *The
+//! Maintenance of Duplicate Databases*, RFC 677, 1975.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -24,20 +24,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// A value, when it was written, and where. The later one wins; at the same time, the one of the node with the larger
-/// name. `None` says that the key was deleted: a delete is a write, or an older value would come back.
+/// A value with the time and node of its write. The later write wins, and ties go to the node with the larger name.
+/// `None` is a tombstone: a delete must be stored like a write, or an older value would come back.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Written {
     at: (Hybrid, NodeId),
     value: Option<Value>,
 }
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Writes by key, and the number of the message.
     Writes(u64, BTreeMap<String, Written>),
-    /// The message of that number was taken in.
+    /// Acknowledges the message with that number.
     Received(u64),
 }
 
@@ -53,7 +53,7 @@ impl MultiLeader {
     fn take(&mut self, core: &mut Core, key: &str, written: Written, from: &str) {
         self.clock.see(written.at.0);
         let known = self.store.get(key);
-        // Broken under the bug: the last write to come is not the last write, and comes at another time to each node.
+        // Broken under the bug: the last write to arrive wins, and the order of arrival differs between nodes.
         if known.is_some_and(|known| {
             if core.has(BugKind::LastToComeWins) { known == &written } else { known.at >= written.at }
         }) {
@@ -62,7 +62,7 @@ impl MultiLeader {
         core.keep(key, &written);
         self.store.insert(key.to_owned(), written);
         if from == core.me() || !core.has(BugKind::LastToComeWins) {
-            // Under the bug, nodes that passed on what they hear would exchange their values for ever.
+            // Under the bug, nodes must not relay received writes, or they would swap values for ever.
             self.gossip.changed(key, from);
         }
     }
@@ -96,7 +96,7 @@ impl Rules for MultiLeader {
             _ => return core.refuse(ticket, error::NOT_SERVED),
         };
         let time = match core.has(BugKind::LastByWallClock) {
-            // Broken: a node whose clock is behind cannot overwrite what it has.
+            // Broken: a node whose clock is behind cannot overwrite the value that it holds.
             true => Hybrid { wall_ms: core.now.wall_ms, count: 0 },
             false => self.clock.next(core.now.wall_ms),
         };

@@ -1,21 +1,20 @@
-//! Paxos without a log: one register of consensus for each key.
+//! Paxos without a log: one consensus register per key.
 //!
-//! **What it is.** Any node serves any operation on a key in one *round* of two phases. It asks a majority to promise
-//! that they take nothing from older rounds, learns the newest state of the key from their answers, changes it, and has
-//! a majority accept the result. There is no leader, no log and no failover: a node that does not answer costs nothing.
-//! Rounds of several nodes on one key get in each other's way, so a node serves all operations that wait for a key in
-//! one round, and waits a random while after a clash, twice as long after each round that failed. In a cluster of more
-//! than nine nodes, five of them are the acceptors of each key.
+//! **Overview.** Any node serves any operation on a key in one *round* of two phases. The node asks a majority to
+//! promise to reject older rounds, learns the newest state of the key from their answers, changes that state, and has a
+//! majority accept the result. There is no leader, no log and no failover, so an unresponsive node causes no delay.
+//! Concurrent rounds on one key conflict. So a node batches all operations waiting for a key into one round, and after
+//! a conflict it backs off for a random time that doubles with each failed round. In a cluster of more than nine nodes,
+//! each key has five acceptors.
 //!
-//! **What it promises.** Every operation on one key or object is linearizable. There are no transactions over several
-//! keys.
+//! **Guarantees.** Every operation on one key or object is linearizable. There are no multi-key transactions.
 //!
-//! **Where it comes from.** Lamport, *The Part-Time Parliament*, TOCS 1998; Rystsov, *CASPaxos: Replicated State
-//! Machines without logs*, 2018.
+//! **References.** Lamport, *The Part-Time Parliament*, TOCS 1998; Rystsov, *CASPaxos: Replicated State Machines
+//! without logs*, 2018.
 //!
-//! A round that lost its second phase may still have taken effect: the next one finds its state at some acceptor and
-//! brings it to a majority. So the state holds a [table of sessions](crate::state::session), and an operation that is
-//! tried again takes effect once.
+//! A round whose second phase failed may still take effect: the next round may find its state at some acceptor and
+//! replicate it to a majority. So the state includes a [session table](crate::state::session), which makes a retried
+//! operation take effect only once.
 
 use crate::catalog::{BugKind, Bugs};
 use crate::error;
@@ -28,37 +27,37 @@ use rand::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many numbers back the replies of a client's own session are remembered.
+/// The number of recent sequence numbers whose replies are remembered, in a session that the client supplied.
 const CLIENT_WINDOW: u64 = 16;
 
-/// How often the waits of a node double. Without this backoff no round ends on a machine that is slower than the first
-/// time-out, and each new round adds to its load.
+/// The maximum number of times that a node doubles its timeouts. Without this backoff, no round finishes on a machine
+/// that is slower than the first timeout, and each new round adds to the load.
 const DOUBLINGS_MAX: u32 = 4;
 
 /// The number of a round: unique, and totally ordered.
 type Ballot = (u64, NodeId);
 
-/// An acceptor's memory of one key.
+/// An acceptor's state for one key.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Acceptor {
-    /// It takes nothing from rounds below this one.
+    /// The acceptor rejects rounds below this ballot.
     promised: Ballot,
-    /// The last state that it accepted, and the round that brought it.
+    /// The last accepted state, with its ballot.
     accepted: Option<(Ballot, Machine)>,
 }
 
-/// What nodes say to each other about a key and a round.
+/// The messages between nodes, each about one key and one ballot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// First phase: take nothing from older rounds any more, and tell what you have.
+    /// Phase 1 request: asks the acceptor to reject older rounds and to return its accepted state.
     Prepare(String, Ballot),
-    /// It is promised.
+    /// Phase 1 response: the promise, with the last accepted state.
     Promise(String, Ballot, Option<(Ballot, Machine)>),
-    /// Second phase: accept this state.
+    /// Phase 2 request: asks the acceptor to accept this state.
     Accept(String, Ballot, Machine),
-    /// Accepted.
+    /// Phase 2 response: the state was accepted.
     Accepted(String, Ballot),
-    /// Neither: there is a newer round, with this number.
+    /// Rejects either request, because the acceptor has promised a newer round, whose number is included.
     Late(String, Ballot, u64),
 }
 
@@ -68,7 +67,7 @@ enum Work {
     Read(Query),
 }
 
-/// A round of this node.
+/// A round that this node proposes.
 #[derive(Debug)]
 struct Round {
     ballot: Ballot,
@@ -77,9 +76,9 @@ struct Round {
     newest: Option<(Ballot, Machine)>,
     /// In the second phase: the answers to give once a majority has accepted.
     replies: Option<Vec<(u64, Reply)>>,
-    /// When it is given up for a new one.
+    /// When the round times out and a new one begins.
     until_ms: u64,
-    /// How many rounds on this key have failed in a row before it.
+    /// The number of consecutive failed rounds on this key before this one.
     failures: u32,
 }
 
@@ -88,10 +87,10 @@ struct Round {
 pub(crate) struct Paxos {
     acceptors: BTreeMap<String, Acceptor>,
     requests: Requests<Work>,
-    /// Requests by the key that they wait for.
+    /// The ids of the pending requests, by key.
     waiting: BTreeMap<String, BTreeSet<u64>>,
     rounds: BTreeMap<String, Round>,
-    /// The highest number of a round that was seen, on any key. No earlier life of this node came as far.
+    /// The highest round number seen on any key. It starts above any number that this node used before its restart.
     last: u64,
 }
 
@@ -105,7 +104,7 @@ impl Paxos {
         }
     }
 
-    /// Begins a round for all that waits for a key.
+    /// Begins a round for all requests that are waiting for a key.
     fn begin(&mut self, core: &mut Core, key: String, failures: u32) {
         let failures = if core.has(BugKind::RoundsNeverBackOff) { 0 } else { failures };
         self.last += 1;
@@ -124,7 +123,7 @@ impl Paxos {
     fn promised(&mut self, core: &mut Core, from: NodeId, key: String, accepted: Option<(Ballot, Machine)>) {
         let Some(round) = self.rounds.get_mut(&key).filter(|round| round.replies.is_none()) else { return };
         let newer = match (&accepted, &round.newest) {
-            // Broken under the bug: any state will do, and not the one of the highest round.
+            // Broken under the bug: the first state reported is kept, instead of the one with the highest ballot.
             (Some(_), Some(_)) if core.has(BugKind::AnyAcceptedState) => false,
             (Some((ballot, _)), Some((known, _))) => ballot > known,
             (accepted, _) => accepted.is_some(),
@@ -140,7 +139,7 @@ impl Paxos {
         let mut machine = round.newest.take().map(|(_, machine)| machine).unwrap_or_default();
         let (number, ballot) = (round.ballot.0, round.ballot.clone());
         let bugs = match core.has(BugKind::RoundAppliedAgain) {
-            // Broken: what a lost round did is done once more.
+            // Broken: an operation that a failed round already applied is applied again.
             true => Bugs::only(BugKind::DoubleApply),
             false => Bugs::default(),
         };
@@ -179,7 +178,7 @@ impl Paxos {
         }
     }
 
-    /// The acceptor: what it promised and accepted must be on disk before it says so.
+    /// Handles both phases as an acceptor. Its promise and accepted state must be on disk before it replies.
     fn accept(&mut self, core: &mut Core, from: &str, key: String, ballot: Ballot, state: Option<Machine>) {
         let acceptor = self.acceptors.entry(key.clone()).or_default();
         let prepares = state.is_none();
@@ -200,7 +199,7 @@ impl Paxos {
         core.send(from, &message);
     }
 
-    /// Whether the round of a message is still the present one.
+    /// Whether `ballot` belongs to this node's current round on `key`.
     fn is_present(&self, key: &str, ballot: &Ballot) -> bool {
         self.rounds.get(key).is_some_and(|round| round.ballot == *ballot)
     }
@@ -248,7 +247,7 @@ impl Rules for Paxos {
             Message::Late(key, ballot, promised) => {
                 self.last = self.last.max(promised);
                 if let Some(round) = self.rounds.get_mut(&key).filter(|round| round.ballot == ballot) {
-                    // Two nodes that try again at once would clash for ever.
+                    // Back off for a random time: two nodes that retry immediately would conflict for ever.
                     let pause =
                         core.rng.random_range(1..=1 + (core.setup.heartbeat_ms << round.failures) / 4);
                     round.until_ms = round.until_ms.min(core.now.ms + pause);

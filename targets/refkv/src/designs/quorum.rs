@@ -1,28 +1,25 @@
 //! Quorums without a leader: any node serves any key by asking the key's replicas.
 //!
-//! **What it is.** Each key lives on N nodes (`--replicas`) of a [ring](crate::parts::ring). A write must reach W of
-//! them and a read hears R, both a majority. So each read meets each earlier write in at least one replica, and the
-//! newest version wins.
+//! **Overview.** Each key is stored on N nodes (`--replicas`) of a [ring](crate::parts::ring). A write must reach W of
+//! them and a read must query R, both a majority. So each read overlaps each earlier write in at least one replica, and
+//! the newest version wins.
 //!
-//! **What it promises.** Two designs differ in who says which version is the newest:
+//! **Guarantees.** The two designs differ in how they assign versions:
 //!
-//! - `quorum`
-//!   - versions: a write first asks R replicas for the newest version and takes the next number; a read first brings
-//!     what it found to W replicas
-//!   - promises: reads and writes of a key are linearizable
-//! - `quorum-lww`
-//!   - versions: a write takes the wall clock of the node that serves it; a read repairs old replicas later
-//!   - promises: replicas agree in the end; a write can lose to an earlier one of a node whose clock is ahead
+//! - `quorum`: A write first asks R replicas for the newest version, and uses the next number. A read writes the
+//!   version that it found back to W replicas before it answers. Reads and writes of a key are linearizable.
+//! - `quorum-lww`: A write is stamped with the wall clock of the node that serves it. A read repairs stale replicas
+//!   asynchronously. Replicas eventually agree; a write can lose to an earlier one from a node whose clock is ahead.
 //!
-//! Questions are *hedged*: at first as many replicas are asked as must answer, by turns, and all others when that takes
-//! long. So one slow replica delays few requests, and three do not work for what two can say.
+//! Version queries are *hedged*: they first go to just a quorum of replicas, chosen in rotation, and to all the others
+//! if that takes too long. So one slow replica delays few requests, and no more replicas do the work than necessary.
 //!
-//! Neither can compare and set: two clients that both find the old value would both succeed. That takes consensus
-//! (as in the design `paxos`).
+//! Neither design supports compare-and-set: two clients that both read the old value would both succeed. That requires
+//! consensus (as in the design `paxos`).
 //!
-//! **Where it comes from.** Gifford, *Weighted Voting for Replicated Data*, SOSP 1979; Attiya, Bar-Noy and Dolev,
-//! *Sharing Memory Robustly in Message-Passing Systems*, JACM 1995 (`quorum`); DeCandia et al., *Dynamo*, SOSP 2007,
-//! and Cassandra (`quorum-lww`); hedged requests: Dean and Barroso, *The Tail at Scale*, CACM 2013.
+//! **References.** Gifford, *Weighted Voting for Replicated Data*, SOSP 1979; Attiya, Bar-Noy and Dolev, *Sharing
+//! Memory Robustly in Message-Passing Systems*, JACM 1995 (`quorum`); DeCandia et al., *Dynamo*, SOSP 2007, and
+//! Cassandra (`quorum-lww`); hedged requests: Dean and Barroso, *The Tail at Scale*, CACM 2013.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -35,30 +32,30 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How long the first replicas have before the others are asked, too.
+/// How long to wait for the first replicas before querying the others too.
 const HEDGE_MS: u64 = 20;
 
-/// A value with its age. The largest stamp is the newest version; `None` says that the key was deleted.
+/// A versioned value. The largest stamp is the newest version; a value of `None` is a tombstone.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Version {
     stamp: Stamp,
     value: Option<Value>,
 }
 
-/// What nodes say to each other. Answers carry the number of the request.
+/// The messages between nodes. A response carries the id of its request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// Which version do you have?
+    /// Asks a replica for its version of a key.
     Ask(u64, String),
-    /// This one.
+    /// The response to `Ask`.
     Have(u64, Version),
-    /// Take this version, unless yours is newer.
+    /// Asks a replica to store this version, unless it has a newer one.
     Store(u64, String, Version),
-    /// Taken.
+    /// Acknowledges `Store`.
     Stored(u64),
 }
 
-/// The work on a request.
+/// The state of a pending request.
 #[derive(Debug)]
 struct Work {
     key: String,
@@ -66,12 +63,12 @@ struct Work {
     write: Option<Option<Value>>,
     /// The replicas that answered in this phase.
     heard: BTreeSet<NodeId>,
-    /// The newest version heard of, and whether all had the same.
+    /// The newest version received so far, and whether all replies had the same version.
     newest: Version,
     agreed: bool,
-    /// The second phase: brings the newest version to the replicas.
+    /// Whether the request is in its second phase, which stores the newest version on the replicas.
     stores: bool,
-    /// Whether all replicas are asked, and not just enough.
+    /// Whether the query goes to all replicas instead of just a quorum.
     hedged: bool,
 }
 
@@ -81,7 +78,7 @@ pub(crate) struct Quorum<const LWW: bool> {
     ring: Ring,
     store: BTreeMap<String, Version>,
     requests: Requests<Work>,
-    /// Requests whose other replicas are to be asked, and when.
+    /// When to hedge each request, as (due time, request id).
     hedges: VecDeque<(u64, u64)>,
 }
 
@@ -97,7 +94,7 @@ impl<const LWW: bool> Quorum<LWW> {
             hedged: false,
         };
         if let (true, Some(value)) = (LWW, &work.write) {
-            // The number comes when the request has one.
+            // `number` is filled in below, once the request has an id.
             let stamp = Stamp { time: core.now.wall_ms, node: core.me().to_owned(), number: 0 };
             (work.newest, work.stores) = (Version { stamp, value: value.clone() }, true);
         }
@@ -127,7 +124,7 @@ impl<const LWW: bool> Quorum<LWW> {
         }
     }
 
-    /// Asks all replicas of a request that takes long.
+    /// Sends a slow request to all replicas.
     fn hedge(&mut self, core: &mut Core, id: u64) {
         if let Some(work) = self.requests.get(id) {
             work.hedged = true;
@@ -138,13 +135,13 @@ impl<const LWW: bool> Quorum<LWW> {
     /// How many replicas must answer: a majority, for reads and writes alike, so that R + W > N.
     fn quorum(&self, core: &Core) -> usize {
         if core.has(BugKind::QuorumsDoNotMeet) {
-            // Broken: R = W = 1 is fast, and a read need not meet the last write.
+            // Broken: R = W = 1 is fast, but a read's quorum need not overlap the last write's.
             return 1;
         }
         core.setup.replicas.min(core.nodes.len()) / 2 + 1
     }
 
-    /// First phase: a replica says what it has.
+    /// First phase: handles the version that a replica reports.
     fn heard(&mut self, core: &mut Core, id: u64, from: NodeId, version: Version) {
         let quorum = self.quorum(core);
         let Some(work) = self.requests.get(id).filter(|work| !work.stores) else { return };
@@ -152,8 +149,8 @@ impl<const LWW: bool> Quorum<LWW> {
         if version.stamp > work.newest.stamp {
             work.newest = version;
         }
-        // Broken under the bug: answers are counted, and not the replicas that gave them, so that one which is asked
-        // twice counts as two.
+        // Broken under the bug: replies are counted instead of distinct replicas, so a replica that replies twice
+        // counts as two.
         let again =
             if core.has(BugKind::AnswersCounted) { work.heard.len().to_string() } else { String::new() };
         work.heard.insert(from + &again);
@@ -165,10 +162,10 @@ impl<const LWW: bool> Quorum<LWW> {
             let stamp = Stamp { time, node: core.me().to_owned(), number: id };
             work.newest = Version { stamp, value: value.clone() };
         } else if work.agreed || core.has(BugKind::ReadWithoutWriteBack) {
-            // Broken under the bug: the version may be on one replica alone, and the next read may not meet it.
+            // Broken under the bug: the version may be on only one replica, and the next read may miss it.
             return self.finish(core, id);
         } else if LWW {
-            // Read repair: nobody waits for it. Under the bug it would be dated anew, and change nothing.
+            // Asynchronous read repair. It is skipped under the bug, where replicas would restamp it on arrival.
             let repair = Message::Store(id, work.key.clone(), work.newest.clone());
             let replicas = self.ring.first(&work.key, core.setup.replicas).into_iter();
             let repairs = !core.has(BugKind::StampedOnArrival);
@@ -195,10 +192,10 @@ impl<const LWW: bool> Quorum<LWW> {
         core.answer(ticket, reply);
     }
 
-    /// A replica takes a version.
+    /// On a replica: stores a version, unless it already has a newer one.
     fn store(&mut self, core: &mut Core, key: String, mut version: Version) {
         if core.has(BugKind::StampedOnArrival) {
-            // Broken: each replica puts its own time on what comes, so replicas order two writes in different ways.
+            // Broken: each replica restamps the write with its own clock, so replicas order two writes differently.
             version.stamp.time = core.now.wall_ms;
             version.stamp.node = core.me().to_owned();
         }
@@ -206,7 +203,7 @@ impl<const LWW: bool> Quorum<LWW> {
             return;
         }
         if version.value.is_none() && core.has(BugKind::DeleteWithoutTombstone) {
-            // Broken: nothing is left that is newer than the value of a replica that missed the delete.
+            // Broken: without a tombstone, the value on a replica that missed the delete is the newest version.
             version = Version::default();
         }
         core.keep(&format!("key/{key}"), &version);

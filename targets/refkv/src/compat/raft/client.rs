@@ -29,7 +29,7 @@ pub enum Answer {
 }
 
 impl Op {
-    /// `None` for an operation that came later.
+    /// Returns `None` for an operation that was added after the first release.
     pub(crate) fn of(op: today::Op) -> Option<Op> {
         match op {
             today::Op::Propose(proposal) => try_cast(&proposal).ok().map(Op::Propose),

@@ -1,4 +1,4 @@
-//! Raft over the released commands.
+//! The Raft API of the first release, limited to that release's commands.
 
 pub mod client;
 pub mod log;

@@ -1,4 +1,4 @@
-//! The node.
+//! The Raft node of the first release: a wrapper around the current one.
 
 use super::client::{Answer, Request};
 use super::log::Log;
@@ -66,11 +66,11 @@ impl Status {
 #[derive(Debug)]
 pub struct Node {
     node: today::Node,
-    /// Converted when it is first asked for after a change.
+    /// The log converted to the released types, computed lazily after each change.
     log: OnceLock<Log>,
 }
 
-// `inline` leaves the code of the conversions to the programs that call them.
+// With `inline`, the conversion code is generated only in the programs that call these functions.
 impl Node {
     #[inline]
     pub fn new(config: Config, durable: Durable, now_ms: u64) -> Node {

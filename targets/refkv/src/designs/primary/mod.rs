@@ -1,26 +1,24 @@
 //! One primary and its backups.
 //!
-//! **What it is.** The primary orders all operations, and sends them to its backups. The nodes take turns: the primary
-//! of *view* v is node v mod n. When the primary has been silent for [surprisingly](crate::parts::detector) long, the
-//! others go to the next view.
+//! **Overview.** The primary orders all operations, and sends them to its backups. The role rotates: the primary of
+//! *view* v is node v mod n. When a [failure detector](crate::parts::detector) finds that the primary has been silent
+//! for too long, the other nodes move to the next view.
 //!
-//! **What it promises.** The two designs are the same machine with another quorum:
+//! **Guarantees.** The two designs run the same protocol with different quorum sizes:
 //!
-//! - `primary-sync`
-//!   - an operation is done, and a view begins, when: a majority has it, or agrees to it
-//!   - promises: linearizable; serves nothing without a majority
-//! - `primary-async`
-//!   - an operation is done, and a view begins, when: the primary alone has it, or wants it
-//!   - promises: every node goes on alone, so two primaries may serve at a time; when they meet, the one of the later
-//!     view wins, and what the other acknowledged is lost
+//! - `primary-sync`: An operation commits once a majority has it, and a view begins once a majority agrees to it. The
+//!   design is linearizable, and unavailable without a majority.
+//! - `primary-async`: The primary alone commits an operation or begins a view. Every node can continue on its own, so
+//!   two primaries may serve at once. When they reconnect, the later view wins, and the writes that the other primary
+//!   acknowledged are lost.
 //!
-//! **Where it comes from.** Liskov and Cowling, *Viewstamped Replication Revisited*, 2012 (`primary-sync`), with disks.
-//! Most databases with asynchronous replicas and automatic failover do as `primary-async` does.
+//! **References.** Liskov and Cowling, *Viewstamped Replication Revisited*, 2012 (`primary-sync`), here with state on
+//! disk. Most databases with asynchronous replicas and automatic failover behave like `primary-async`.
 //!
 //! | file | what it holds |
 //! |---|---|
 //! | [`normal`] | operations: from clients to the primary, to the backups, and back |
-//! | [`view_change`] | the way to the next view |
+//! | [`view_change`] | the view change protocol |
 
 mod normal;
 mod view_change;
@@ -35,14 +33,14 @@ use normal::{Lead, Work};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// An operation in its place of the order.
+/// An operation in the replicated log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     id: RequestId,
     command: Command,
 }
 
-/// The data of a node: the state after the committed operations, and those that may yet be committed.
+/// The data of a node: the state machine after the committed operations, and the uncommitted operations.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct State {
     committed: u64,
@@ -57,7 +55,7 @@ impl State {
     }
 }
 
-/// An operation on its way to the primary.
+/// An operation that is forwarded to the primary.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Asked {
     /// A write.
@@ -66,26 +64,26 @@ pub(crate) enum Asked {
     Read(Query),
 }
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// To the primary: an operation that a client gave to this node, with its number there.
+    /// Forwards a client's operation to the primary, with the sender's request id.
     Ask(u64, Asked),
-    /// The answer.
+    /// The primary's response to `Ask`.
     Told(u64, Reply),
-    /// From the primary of a view: operations after a given one, how many are committed, and the round of this message.
-    /// Without operations, a sign of life.
+    /// From the primary of a view: the operations that follow number `after`, the commit number, and the round of this
+    /// message. Without operations, it is a heartbeat.
     Prepare { view: u64, after: u64, entries: Vec<Entry>, committed: u64, round: u64 },
-    /// A backup has all operations up to this one, and heard this round.
+    /// From a backup: it has all operations up to `last`, and has received this round.
     Prepared { view: u64, last: u64, round: u64 },
-    /// A backup lacks something: please send all.
+    /// From a backup that has missed the start of the view: requests the full state.
     Missing { view: u64 },
-    /// Let us go to this view.
+    /// Announces a change to this view.
     Suspect { view: u64 },
-    /// To the primary of a view: I am in no earlier one any more. This is what I have, from the last view that I took
-    /// part in.
+    /// To the primary of a new view: the sender has left all earlier views. Carries the sender's state, and the last
+    /// view that it took part in.
     Join { view: u64, from: u64, state: State },
-    /// From the primary of a view: it begins with this.
+    /// From the primary of a view: the state with which the view begins.
     Start { view: u64, state: State },
 }
 
@@ -93,13 +91,12 @@ pub(crate) enum Message {
 #[derive(Debug)]
 pub(crate) struct Primary<const ASYNC: bool> {
     view: u64,
-    /// The last view in which this node took part; if it is an earlier one, the node waits for the present one to
-    /// begin.
+    /// The last view in which this node took part. If it is less than `view`, the node is waiting for `view` to begin.
     joined: u64,
     state: State,
-    /// Watches the primary.
+    /// The failure detector for the primary.
     detector: Detector,
-    /// What nodes have brought to the view that this node is to lead.
+    /// The `Join` messages received for the view that this node is about to lead.
     votes: BTreeMap<NodeId, (u64, State)>,
     lead: Lead,
     requests: Requests<Work>,
@@ -118,7 +115,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         self.joined == self.view
     }
 
-    /// How many nodes, this one too, must agree.
+    /// The quorum size, including this node.
     fn quorum(&self, core: &Core) -> usize {
         if ASYNC { 1 } else { core.majority() }
     }
@@ -127,12 +124,12 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         core.keep("view", &(self.view, self.joined));
     }
 
-    /// Keeps everything, in place of all records.
+    /// Persists the whole state as a checkpoint that replaces all earlier records.
     fn keep_all(&self, core: &mut Core) {
         core.keep_only(&serde_json::json!({"view": (self.view, self.joined), "state": self.state}));
     }
 
-    /// The place of an operation that is kept by itself.
+    /// Persists one uncommitted operation under its number.
     fn keep_entry(core: &mut Core, number: u64, entry: &Entry) {
         core.keep(&format!("open/{number:020}"), entry);
     }
@@ -145,7 +142,7 @@ impl<const ASYNC: bool> Rules for Primary<ASYNC> {
         let (view, joined) = kept.get("view").unwrap_or_default();
         let mut state: State = kept.get("state").unwrap_or_default();
         for (number, entry) in kept.all::<Entry>("open/") {
-            // An operation that was kept replaces what stood in its place, and all that followed.
+            // A persisted operation replaces the one with the same number, and truncates all later ones.
             let at = number.parse::<u64>().unwrap_or(0).saturating_sub(state.committed + 1) as usize;
             state.open.truncate(at);
             state.open.push(entry);

@@ -8,26 +8,26 @@ use crate::state::session::{RequestId, Seen};
 use crate::state::store::{Command, Query, Reply};
 use std::collections::BTreeMap;
 
-/// How many numbers back the replies of a client's own session are remembered.
+/// The number of recent sequence numbers whose replies are remembered, in a session that the client supplied.
 const CLIENT_WINDOW: u64 = 16;
-/// Operations in one message.
+/// The maximum number of operations in one message.
 const BATCH: usize = 256;
 
-/// An operation that a client gave to this node.
+/// An operation that a client sent to this node.
 #[derive(Debug)]
 pub(super) struct Work(pub(super) Asked);
 
-/// What a primary knows of its backups.
+/// The state that only a primary needs: the progress of its backups, and the pending requests.
 #[derive(Debug)]
 pub(super) struct Lead {
     backups: BTreeMap<NodeId, Backup>,
     /// The number of the last round of messages. A round that a majority answered proves that no later view had begun
     /// before it.
     round: u64,
-    /// A round is to be sent.
+    /// Whether a new round should be sent.
     due: bool,
     due_ms: u64,
-    /// Writes by their session and number: who asked, and under which number.
+    /// The pending writes by session and sequence number, each with the requesting node and its request id.
     writers: BTreeMap<(String, u64), (NodeId, u64)>,
     /// Reads that wait for a round, and for the operations before them.
     readers: Vec<Reader>,
@@ -35,12 +35,12 @@ pub(super) struct Lead {
 
 #[derive(Debug, Default)]
 struct Backup {
-    /// The last operation that it has.
+    /// The last operation that the backup has.
     last: u64,
-    /// The last operation that was sent, and the round that brought it.
+    /// The last operation that was sent, and the round in which it was sent.
     sent: u64,
     sent_in: u64,
-    /// The last round that it answered.
+    /// The last round that the backup answered.
     round: u64,
     heard_ms: u64,
 }
@@ -55,13 +55,13 @@ struct Reader {
 }
 
 impl Lead {
-    /// Rounds go on from this one, so that no answer to an earlier life or view counts.
+    /// Round numbers continue from `round`, so that replies from before a restart or view change do not count.
     pub(super) fn new(round: u64) -> Lead {
         let (backups, writers, readers) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         Lead { backups, round, due: true, due_ms: 0, writers, readers }
     }
 
-    /// For the next view.
+    /// Resets the state for the next view.
     pub(super) fn renew(&mut self) {
         *self = Lead::new(self.round);
     }
@@ -92,7 +92,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         self.pass_on(core, id);
     }
 
-    /// Gives a client's operation to the primary, perhaps once more.
+    /// Forwards, or re-forwards, a client's operation to the primary.
     pub(super) fn pass_on(&mut self, core: &mut Core, id: u64) {
         let leader = self.leader(core);
         if let Some(Work(asked)) = self.requests.get(id) {
@@ -106,18 +106,18 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         }
     }
 
-    /// Primary: an operation has come.
+    /// On the primary: handles a forwarded operation.
     pub(super) fn asked(&mut self, core: &mut Core, from: NodeId, id: u64, asked: Asked) {
         if !self.leads(core) {
             return;
         }
         match asked {
             Asked::Read(query) if core.has(BugKind::PrimaryReadsAlone) => {
-                // Broken: another primary may have been at work for a while.
+                // Broken: another node may have been primary for a while.
                 core.send(&from, &Message::Told(id, self.state.machine.query(&query)));
             }
             Asked::Read(query) => {
-                // The next round, for the present one may have been answered before a later view began.
+                // Wait for the next round: the current one may have been answered before a later view began.
                 let (round, after) = (self.lead.round + 1, self.state.last());
                 self.lead.readers.push(Reader { round, after, from, id, query });
                 self.lead.due = true;
@@ -136,7 +136,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         }
     }
 
-    /// Primary: one message to each backup for all that came.
+    /// On the primary: sends each backup one message with a batch of the new operations.
     pub(super) fn replicate(&mut self, core: &mut Core) {
         if std::mem::take(&mut self.lead.due) {
             self.lead.round += 1;
@@ -146,7 +146,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
             for node in others {
                 let backup = self.lead.backups.entry(node.clone()).or_default();
                 if backup.sent < first {
-                    // What it lacks is in the state alone.
+                    // The operations that the backup lacks are no longer in the log, so send the whole state.
                     (backup.sent, backup.sent_in) = (last, self.lead.round);
                     core.send(&node, &Message::Start { view: self.view, state: self.state.clone() });
                 }
@@ -163,7 +163,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         self.commit(core);
     }
 
-    /// Backup: takes operations in.
+    /// On a backup: appends the primary's operations, and applies the committed ones.
     pub(super) fn prepare(
         &mut self,
         core: &mut Core,
@@ -175,7 +175,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
     ) {
         let view = self.view;
         if after > self.state.last() {
-            // A message was lost. The primary will go back to what this node has.
+            // A message was lost. The primary will resend from this node's last operation.
             return core.send(&from, &Message::Prepared { view, last: self.state.last(), round });
         }
         let known = (self.state.last() - after) as usize;
@@ -200,7 +200,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         self.commit(core);
     }
 
-    /// Primary: what enough nodes have is committed, and reads are answered that waited for that.
+    /// On the primary: commits the operations that a quorum has, and answers the reads that were waiting for them.
     fn commit(&mut self, core: &mut Core) {
         let agreed = |mine: u64, theirs: fn(&Backup) -> u64| {
             let mut all: Vec<u64> = self.lead.backups.values().map(theirs).chain([mine]).collect();
@@ -235,7 +235,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         }
     }
 
-    /// Whether enough backups answered lately.
+    /// Whether enough backups for a quorum have answered recently.
     pub(super) fn is_heard(&self, core: &Core) -> bool {
         let since = core.now.ms.saturating_sub(2 * core.setup.election_timeout_ms);
         let heard = self.lead.backups.values().filter(|backup| backup.heard_ms >= since && backup.round > 0);

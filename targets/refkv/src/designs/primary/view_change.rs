@@ -1,5 +1,5 @@
-//! The way to the next view. Its primary begins with the newest state of a majority: each operation that was committed
-//! is in one of these, for a majority had it, and a node that has joined a view takes nothing from earlier ones.
+//! The view change. The new primary starts from the newest state among a majority. That state contains every committed
+//! operation, because a majority had each one, and a node that has joined a view accepts nothing from earlier views.
 
 use super::{Message, Primary, State};
 use crate::catalog::BugKind;
@@ -11,13 +11,12 @@ use crate::protocol::NodeId;
 const TURN_MS: u64 = 20;
 
 impl<const ASYNC: bool> Primary<ASYNC> {
-    /// A backup whose primary has been silent for too long goes to the next view; so does a node whose new view does
-    /// not begin.
+    /// Moves to the next view if the primary has been silent for too long, or if a new view fails to begin.
     pub(super) fn watch(&mut self, core: &mut Core) {
-        // With signs of life at their usual pace, this is the silence of one election time-out.
+        // With heartbeats at their usual interval, this phi threshold corresponds to one election timeout of silence.
         let limit = core.setup.election_timeout_ms as f64 / core.setup.heartbeat_ms as f64
             * std::f64::consts::LOG10_E;
-        // Where every backup may take over alone, those of a large cluster wait their turn: the first is enough.
+        // If every backup may take over alone, a large cluster staggers their timeouts: one takeover is enough.
         let count = core.nodes.len();
         let ahead = (core.place() + count - (self.view + 1) as usize % count) % count;
         let wait_ms = if ASYNC && core.is_large() { ahead as u64 * TURN_MS } else { 0 };
@@ -27,7 +26,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         core.say(format!("hears nothing from the primary of view {}", self.view));
         let mut next = self.view + 1;
         if ASYNC {
-            // Nobody else is needed for a view of one's own.
+            // No votes are needed, so skip to the next view that this node leads.
             while core.nodes[next as usize % core.nodes.len()] != core.me() {
                 next += 1;
             }
@@ -35,21 +34,21 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         self.go_to(core, next);
     }
 
-    /// Leaves the present view for a later one, and takes the others along.
+    /// Leaves the current view for a later one, and notifies the other nodes.
     pub(super) fn go_to(&mut self, core: &mut Core, view: u64) {
         self.view = view;
         self.votes.clear();
         self.detector = Detector::new(core.setup.heartbeat_ms, core.now.ms);
         self.keep_view(core);
         let leader = self.leader(core);
-        // In a large cluster only the new primary tells everybody; it hears of the view from the first who joins.
+        // In a large cluster only the new primary broadcasts the change. It learns of the view from the first `Join`.
         if !core.is_large() || leader == core.me() {
             core.send_to_others(&Message::Suspect { view });
         }
         core.send(&leader, &Message::Join { view, from: self.joined, state: self.state.clone() });
     }
 
-    /// The primary of a new view collects states until it has enough.
+    /// On the primary of a new view: collects the nodes' states, and begins the view once it has a quorum.
     pub(super) fn join(&mut self, core: &mut Core, from: NodeId, view: u64, vote: (u64, State)) {
         if self.is_behind(core, view) {
             self.go_to(core, view);
@@ -58,7 +57,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
             return;
         }
         if self.takes_part() {
-            // It has begun without that node.
+            // The view has already begun without that node.
             return core.send(&from, &Message::Start { view, state: self.state.clone() });
         }
         self.votes.insert(from, vote);
@@ -77,7 +76,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         core.send_to_others(&Message::Start { view, state: self.state.clone() });
     }
 
-    /// A view begins, or this node catches up with it.
+    /// Begins a view with this state, or catches up with a view that has already begun.
     pub(super) fn begin(&mut self, core: &mut Core, view: u64, state: State) {
         let is_news =
             view > self.view || view == self.view && (!self.takes_part() || self.state.last() < state.last());
@@ -99,10 +98,10 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         view > self.view
     }
 
-    /// Whether a message of the primary of `view` is for this node now.
+    /// Whether this node should process a message from the primary of `view` now.
     pub(super) fn follows(&mut self, core: &mut Core, from: &str, view: u64) -> bool {
         if view < self.view {
-            // That primary does not know yet.
+            // The sender does not know yet that it has been deposed.
             core.send(from, &Message::Suspect { view: self.view });
             return false;
         }

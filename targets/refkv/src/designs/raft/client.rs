@@ -1,7 +1,7 @@
-//! Requests of clients. Any node takes any request: it forwards a write to the leader and answers when it has applied
-//! the entry itself; it answers a read when it has applied as much as the leader had committed.
+//! Client requests. Any node accepts any request. It forwards a write to the leader, and answers once it has applied
+//! the entry itself. It answers a read once it has applied everything that the leader had committed.
 //!
-//! A write whose fate is unclear is sent again, to the same leader or the next: sessions make that safe.
+//! A write with an unknown outcome is resent, to the same leader or the next. Sessions deduplicate the retries.
 
 pub use super::gateway::{Answer, Op, Request};
 use super::gateway::{Key, PendingRead, PendingWrite};
@@ -35,10 +35,10 @@ impl Node {
         }
     }
 
-    /// Gives a pending write to the leader, if there is one.
+    /// Sends a pending write to the leader, if there is one.
     fn dispatch(&mut self, key: &Key) {
         if self.hands_over() {
-            // The next leader gets it.
+            // A leadership transfer is in progress. The write will go to the next leader.
             return;
         }
         let (Some(leader), Some(write)) = (self.leader.clone(), self.gateway.writes.get_mut(key)) else {
@@ -58,7 +58,7 @@ impl Node {
         }
     }
 
-    /// Broken: answers from the leader's own log, which no other node need ever have seen.
+    /// Broken: answers from the leader's own log, which may never reach any other node.
     fn answer_early(&mut self, key: &Key) {
         let mut machine = self.machine.clone();
         let mut answer = None;
@@ -74,7 +74,7 @@ impl Node {
     }
 
     fn take_proposal(&mut self, id: RequestId, proposal: Proposal) -> Result<(), Refusal> {
-        // One that is about to stop leading takes nothing new: the other one could not catch up (thesis, §3.10).
+        // During a transfer the leader accepts no new proposals, or its successor could not catch up (thesis, §3.10).
         if !matches!(self.role, Role::Leader(_)) || self.hands_over() {
             return Err(Refusal::NotLeader);
         }
@@ -90,7 +90,7 @@ impl Node {
         Ok(())
     }
 
-    /// Leader: another node hands a client's proposal on.
+    /// Leader: handles a client's proposal that another node has forwarded.
     pub(super) fn on_forward(&mut self, from: NodeId, id: RequestId, proposal: Proposal) {
         let (session, seq) = (id.session.clone(), id.seq);
         if let Err(refusal) = self.take_proposal(id, proposal) {
@@ -98,11 +98,11 @@ impl Node {
         }
     }
 
-    /// A copy of a proposal was not taken.
+    /// Handles the refusal of one attempt to submit a proposal.
     pub(super) fn on_refused(&mut self, from: &str, key: Key, refusal: Refusal) {
         let Some(write) = self.gateway.writes.get_mut(&key) else { return };
         if refusal == Refusal::NotLeader {
-            // Another leader may take it. Its client will not be told that nothing was done: another copy may be about.
+            // Retry at the next leader. Do not report failure to the client: another attempt may still be in flight.
             write.sent = None;
             self.forget_leader(from);
         } else if write.copies == 1 {
@@ -110,7 +110,7 @@ impl Node {
         }
     }
 
-    /// A node that was taken for the leader says that it is not.
+    /// Forgets the leader if it is `id`, which has just said that it is not the leader.
     pub(super) fn forget_leader(&mut self, id: &str) {
         if self.leader.as_deref() == Some(id) && !self.is_me(id) {
             self.leader = None;
@@ -129,7 +129,8 @@ impl Node {
         }
     }
 
-    /// After a snapshot was installed: entries that are in it are never applied here, but their replies are in it too.
+    /// Answers pending writes from the session table of a newly installed snapshot, whose entries are never applied
+    /// here.
     pub(super) fn answer_from_sessions(&mut self) {
         let keys: Vec<(Key, u64)> =
             self.gateway.writes.iter().map(|(key, write)| (key.clone(), write.low)).collect();
@@ -153,7 +154,7 @@ impl Node {
         }
     }
 
-    /// A new leader is given at once what the old one may not have finished.
+    /// When the leader changes, immediately resends the writes that the old leader may not have finished.
     pub(super) fn follow_the_leader(&mut self) {
         if self.leader != self.gateway.leader {
             self.gateway.leader = self.leader.clone();
@@ -161,22 +162,22 @@ impl Node {
         }
     }
 
-    /// Sends again what may be lost, and gives up what has waited too long.
+    /// Resends requests that may have been lost, and times out those that have waited too long.
     pub(super) fn tend_requests(&mut self) {
         self.retry_writes();
         self.expire_writes();
         self.tend_reads();
     }
 
-    /// A write is sent again when the leader has changed, or when nothing was heard of it for two heartbeats, then
-    /// four, then eight.
+    /// Resends a write if the leader has changed, or after two heartbeat intervals without a result, then four, then
+    /// eight.
     fn retry_writes(&mut self) {
         let Some(leader) = &self.leader else { return };
         let patience_ms = |write: &PendingWrite| self.config.heartbeat_ms << write.copies.min(16);
         let stale = |write: &PendingWrite| match &write.sent {
             None => true,
             Some((to, _)) if to != leader => true,
-            // In this node's own log it cannot be lost, and a change need not be asked for twice.
+            // A write in this node's own log cannot get lost in transit, and a membership change is not resent.
             Some((to, at_ms)) => {
                 !self.is_me(to)
                     && matches!(write.proposal, Proposal::Write(_))
@@ -193,7 +194,7 @@ impl Node {
     fn expire_writes(&mut self) {
         let mut expired = Vec::new();
         for (key, write) in &self.gateway.writes {
-            // Broken under the bug: that there is no leader now does not mean that the last one did nothing.
+            // Broken under the bug: having no leader now does not mean that the last leader did not take the write.
             let refuses = self.leader.is_none() && self.bugs().has(BugKind::FalseRefusal);
             let asked = write.copies > 0 && !refuses;
             if let Some(answer) = self.config.give_up(self.now, write.since_ms, asked) {
@@ -208,11 +209,11 @@ impl Node {
     fn tend_reads(&mut self) {
         let (now, config) = (self.now, &self.config);
         let gateway = &mut self.gateway;
-        // A batch without an answer is asked about again: the question or the leader may be lost.
+        // Retry a batch that got no reply: the request or the leader may be lost.
         gateway.asked_reads.retain(|_, batch| {
             let lost = now >= batch.sent_ms + config.election_timeout_ms;
             if lost && config.bugs.has(BugKind::OldReadIndex) {
-                // Broken: the last index that the leader gave stands for the one that it did not give.
+                // Broken: the last known commit index is used in place of the read index that never arrived.
                 gateway.ready_reads.extend(batch.reads.drain(..).map(|read| (self.commit, read)));
             } else if lost {
                 gateway.waiting_reads.append(&mut batch.reads);
@@ -237,8 +238,8 @@ impl Node {
 }
 
 impl Config {
-    /// The answer to a request that has waited too long. One that no leader was asked about waits for an election
-    /// time-out only, and its client knows that nothing was done.
+    /// The answer to a request that has timed out, or `None` if it has not. A request that was never sent to a leader
+    /// times out after one election timeout, and fails definitely.
     fn give_up(&self, now: u64, since_ms: u64, asked: bool) -> Option<Answer> {
         if asked {
             (now >= since_ms + self.request_timeout_ms).then_some(Answer::Timeout)

@@ -1,4 +1,4 @@
-//! Raft as the runtime sees it: messages and records as JSON, and requests and answers in the words of all designs.
+//! Adapts Raft to the runtime: messages and records become JSON, and requests and answers use the common types.
 
 use super::client::{self, Request};
 use super::message::{Durable, Proposal, Refusal};
@@ -13,14 +13,14 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Driven {
     node: Node,
-    /// Messages that could not be read.
+    /// Log events for the messages that could not be parsed.
     garbled: Vec<Milestone>,
-    /// The members in the status that was updated last.
+    /// The membership at the last status update.
     shown: Arc<Members>,
 }
 
 impl Driven {
-    /// A node that starts with what its disk holds.
+    /// Starts a node from its persistent state.
     pub fn new(config: Config, durable: Durable) -> Driven {
         Driven { node: Node::new(config, durable, 0), garbled: Vec::new(), shown: Arc::default() }
     }
@@ -30,7 +30,7 @@ impl Driven {
 ///
 /// # Errors
 ///
-/// When it is no record of Raft, or does not follow those before it.
+/// Fails if the JSON is not a Raft record, or if it leaves a gap in the log.
 pub fn replay(durable: &mut Durable, json: &[u8]) -> Result<()> {
     let record = serde_json::from_slice(json)?;
     if let super::Record::Entry(entry) = &record {

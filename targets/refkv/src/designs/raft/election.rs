@@ -24,13 +24,13 @@ impl Node {
         self.canvass(&Body::PreVote { next_term, last });
     }
 
-    /// Campaigns without asking first whether that could be won; `transfer` if the leader asked for it.
+    /// Starts a real election, without a pre-vote. `transfer` is true if the leader requested it.
     pub(super) fn start_election(&mut self, transfer: bool) {
         self.reset_election_timer();
         self.stats.elections += 1;
         self.set_vote(Vote { term: self.vote.term + 1, voted_for: Some(self.config.id.clone()) });
         self.role = Role::Candidate { granted: BTreeSet::new() };
-        // The last leader is none of the new term.
+        // The old leader is not the leader of the new term.
         self.leader = None;
         let last = self.log.last();
         self.canvass(&Body::RequestVote { last, transfer });
@@ -44,14 +44,14 @@ impl Node {
         self.count_vote(self.config.id.clone(), true);
     }
 
-    /// A node says yes if it hears no leader itself and the sender could win its vote.
+    /// Grants a pre-vote if this node has no live leader and would vote for the sender.
     pub(super) fn on_pre_vote(&mut self, from: NodeId, next_term: u64, last: LogPos) {
         let granted = next_term > self.vote.term
             && !self.hears_a_leader()
             && !self.has_promised()
             && self.may_follow(last);
         if granted && crate::scale::is_large(self.members.current().len()) {
-            // One campaign at a time: those of all nodes together would swamp the network, and none would end.
+            // Allow one campaign at a time: if all nodes campaigned, they would swamp the network and none would win.
             self.reset_election_timer();
         }
         self.send(from, Body::PreVoteReply { next_term, granted });
@@ -117,7 +117,7 @@ impl Node {
         self.propose(Payload::Noop);
     }
 
-    /// Follows, in `term`, the leader if it is known. A new term comes without a vote.
+    /// Becomes a follower in `term`, of `leader` if one is known. A new term clears the vote.
     pub(super) fn become_follower(&mut self, term: u64, leader: Option<NodeId>) {
         if term > self.vote.term {
             self.set_vote(Vote { term, voted_for: None });
@@ -138,8 +138,8 @@ impl Node {
         }
     }
 
-    /// Whether this node has reason to believe that a leader is at work: itself, heard by a majority, or another, heard
-    /// by it, within an election time-out.
+    /// Whether this node knows of a live leader: within the last election timeout, it has either heard from a majority
+    /// as leader, or heard from its leader as follower.
     pub(super) fn hears_a_leader(&self) -> bool {
         let recent = |heard_ms: u64| self.now < heard_ms + self.config.election_timeout_ms;
         match &self.role {

@@ -4,49 +4,49 @@ use super::message::{Members, NodeId, Proposal, Refusal};
 use crate::state::store::{Query, Reply};
 use std::collections::BTreeMap;
 
-/// How many numbers back the replies of a client's own session are remembered.
+/// The number of recent sequence numbers whose replies are remembered, in a session that the client supplied.
 const CLIENT_WINDOW: u64 = 16;
 
-/// What a client asks for.
+/// A client request.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Request {
-    /// The client's session and its number there, if it has one and means to retry.
+    /// The client's session and sequence number, if the client has a session and intends to retry.
     pub key: Option<(String, u64)>,
-    /// What it wants.
+    /// The operation.
     pub op: Op,
 }
 
-/// What a client wants.
+/// An operation that a client can request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Op {
-    /// To change something: goes through the log.
+    /// A write or a membership change, which goes through the log.
     Propose(Proposal),
-    /// To know something.
+    /// A read.
     Read(Query),
-    /// To know who the members are.
+    /// A read of the cluster membership.
     Members,
-    /// To have another node lead. Only the leader can do that.
+    /// A transfer of leadership to this node. Only the leader accepts it.
     Transfer(NodeId),
 }
 
-/// What a client gets.
+/// The response to a client request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
     /// The state machine's reply.
     Reply(Reply),
-    /// The members, after a change or as they were asked for.
+    /// The membership, after a change or as the result of a read.
     Members(Members),
-    /// The leader hands over, if the other one can take over soon.
+    /// The leader has begun the transfer, which succeeds if the successor can take over in time.
     Transferring,
-    /// The leader did not take the proposal. Nothing was done.
+    /// The leader refused the proposal. The request had no effect.
     Refused(Refusal),
-    /// There was no leader to be asked. Nothing was done.
+    /// No leader was known. The request had no effect.
     NoLeader,
-    /// Time is up. A write may have been done, or may be done yet.
+    /// The request timed out. A write may have taken effect, or may still do so.
     Timeout,
 }
 
-/// A write is known by its session and its number there.
+/// Identifies a write by its session and sequence number.
 pub(super) type Key = (String, u64);
 
 #[derive(Debug)]
@@ -55,16 +55,16 @@ pub(super) struct PendingWrite {
     pub(super) low: u64,
     pub(super) proposal: Proposal,
     pub(super) since_ms: u64,
-    /// Where and when it was last sent.
+    /// The node that the write was last sent to, and when.
     pub(super) sent: Option<(NodeId, u64)>,
-    /// How often it was sent.
+    /// How many times the write has been sent.
     pub(super) copies: u32,
 }
 
 #[derive(Debug)]
 pub(super) struct PendingRead {
     pub(super) ticket: u64,
-    /// None asks for the members.
+    /// The query, or `None` for a read of the membership.
     pub(super) query: Option<Query>,
     pub(super) since_ms: u64,
 }
@@ -75,7 +75,7 @@ pub(super) struct ReadBatch {
     pub(super) reads: Vec<PendingRead>,
 }
 
-/// The requests that this node owes an answer to.
+/// The client requests that this node has not answered yet.
 #[derive(Debug)]
 pub(super) struct Gateway {
     session: String,
@@ -85,7 +85,7 @@ pub(super) struct Gateway {
     pub(super) writes: BTreeMap<Key, PendingWrite>,
     pub(super) waiting_reads: Vec<PendingRead>,
     pub(super) asked_reads: BTreeMap<u64, ReadBatch>,
-    /// Reads that may be answered once the state is as new as the index.
+    /// Reads with their read index. Each may be answered once the log is applied up to that index.
     pub(super) ready_reads: Vec<(u64, PendingRead)>,
     next_batch: u64,
 }
@@ -111,7 +111,7 @@ impl Gateway {
         (self.session.clone(), seq)
     }
 
-    /// The lowest number of `key`'s session that still awaits a reply.
+    /// The lowest sequence number in the write's session that may still be waiting for a reply.
     pub(super) fn low(&self, (session, seq): &Key) -> u64 {
         if *session != self.session {
             return seq.saturating_sub(CLIENT_WINDOW);
@@ -123,7 +123,7 @@ impl Gateway {
         self.waiting_reads.push(PendingRead { ticket, query, since_ms });
     }
 
-    /// Moves the reads that wait into a batch, and names it.
+    /// Moves the waiting reads into a new batch and returns its id; `None` if no read is waiting.
     pub(super) fn batch_waiting_reads(&mut self, now: u64) -> Option<u64> {
         if self.waiting_reads.is_empty() {
             return None;

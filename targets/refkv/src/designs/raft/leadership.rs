@@ -3,31 +3,31 @@
 use super::message::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 
-/// What a leader knows and the others do not (paper, Figure 2: volatile state on leaders).
+/// The state that only a leader has (paper, Figure 2: volatile state on leaders).
 #[derive(Debug)]
 pub(super) struct Leadership {
     pub(super) progress: BTreeMap<NodeId, Progress>,
     pub(super) heartbeat_due_ms: u64,
-    /// Every peer is to be sent something at the next output.
+    /// Whether the next output must include a message to every peer.
     pub(super) broadcast: bool,
-    /// Counts rounds of messages: a peer that answers round r was a follower when r began or later.
+    /// Counts rounds of messages. A reply to round r proves that the peer was a follower at some time after r began.
     pub(super) round: u64,
     pub(super) reads: VecDeque<RemoteBatch>,
     pub(super) lease: Lease,
     pub(super) transfer: Option<Transfer>,
 }
 
-/// What a leader knows about one peer.
+/// The replication progress of one peer.
 #[derive(Debug)]
 pub(super) struct Progress {
     /// nextIndex: the next entry to send. It runs ahead of what is acknowledged.
     pub(super) next: u64,
-    /// matchIndex: the peer's log is known to be the leader's up to here.
+    /// matchIndex: the peer's log is known to match the leader's up to this index.
     pub(super) matched: u64,
     pub(super) heard_ms: u64,
     /// The last read round that the peer has answered.
     pub(super) round: u64,
-    /// Until then a snapshot is on its way.
+    /// Until this time, a snapshot is assumed to be in flight and is not resent.
     pub(super) snapshot_until_ms: Option<u64>,
 }
 
@@ -45,18 +45,18 @@ impl Progress {
     }
 }
 
-/// What a leader knows about its lease.
+/// The state of the leader's lease.
 #[derive(Debug, Default)]
 pub(super) struct Lease {
-    /// Rounds that not yet a majority has answered, and when they began.
+    /// The rounds that a majority has not answered yet, each with its start time.
     pub(super) rounds: VecDeque<(u64, u64)>,
-    /// Until then nobody else leads.
+    /// The end of the lease. No other node can become leader before then.
     pub(super) until_ms: u64,
-    /// It was given up for the rest of the term.
+    /// Whether the lease has been given up for the rest of the term.
     pub(super) over: bool,
 }
 
-/// A batch of reads, of this or another node, that waits for the leader to be sure of itself.
+/// A batch of reads, from this or another node, that waits for the leader to confirm its leadership.
 #[derive(Debug)]
 pub(super) struct RemoteBatch {
     pub(super) from: NodeId,
@@ -67,12 +67,12 @@ pub(super) struct RemoteBatch {
     pub(super) round: Option<u64>,
 }
 
-/// A transfer under way.
+/// A leadership transfer in progress.
 #[derive(Debug)]
 pub(super) struct Transfer {
     pub(super) to: NodeId,
-    /// When it is given up.
+    /// When the transfer times out.
     pub(super) until_ms: u64,
-    /// Whether the other one was told to campaign.
+    /// Whether the successor has been sent `TimeoutNow`.
     pub(super) told: bool,
 }

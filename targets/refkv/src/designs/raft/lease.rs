@@ -1,12 +1,12 @@
-//! Leader leases: reads that ask nobody (thesis, §6.4.1; Gray and Cheriton, *Leases*, SOSP 1989).
+//! Leader leases: reads without a round of messages (thesis, §6.4.1; Gray and Cheriton, *Leases*, SOSP 1989).
 //!
-//! A node that hears from a leader votes for nobody else for an election time-out by its own clock. So a leader that a
-//! majority answered knows that it leads for that long *after it had asked them*, and may answer reads from its own
-//! state. Its clock may be slow and theirs fast: if each runs at a rate within 1 ± d of the true one, a promise of T
-//! lasts at least T/(1+d), and a lease that the leader measures as L lasts at most L/(1-d); so L = T × (1-d)/(1+d).
+//! A node that hears from a leader promises not to vote for another node for one election timeout, by its own clock. So
+//! once a majority has replied, the leader knows that it remains leader for that long *from the time it sent the
+//! request*, and may answer reads from its own state. Its clock may be slow and the followers' fast. If each runs at a
+//! rate within 1 ± d of the true one, a promise of T lasts at least T/(1+d), and a lease that the leader measures as L
+//! lasts at most L/(1-d); so L = T × (1-d)/(1+d).
 //!
-//! A leader that hands over (see [`transfer`](super::transfer)) frees its followers from their promise, and so ends its
-//! lease.
+//! A leadership [`transfer`](super::transfer) releases the followers from their promise, and so ends the lease.
 //!
 //! Beyond that bound, or when a clock jumps, a new leader may be elected while the old one still trusts its lease:
 //! reads are then stale.
@@ -17,12 +17,12 @@ use super::node::{Node, Role};
 use crate::catalog::BugKind;
 
 impl Leadership {
-    /// Followers were freed from their promise, and when they make use of it is not known: no more leases in this term.
+    /// Disables leases for the rest of the term: followers were released from their promise, and may vote at any time.
     pub(super) fn give_up_lease(&mut self) {
         self.lease = Lease { over: true, ..Lease::default() };
     }
 
-    /// What is sent now begins a new round: who answers it was a follower after this moment.
+    /// Begins a new round with the messages sent now. A peer that replies was still a follower after `now`.
     pub(super) fn begin_lease_round(&mut self, now: u64) {
         self.round += 1;
         self.lease.rounds.push_back((self.round, now));
@@ -30,11 +30,11 @@ impl Leadership {
 }
 
 impl Node {
-    /// How long after it had asked a majority a leader may trust in it, by its own clock.
+    /// The lease duration by the leader's clock, counted from the start of a round that a majority answered.
     fn lease_ms(&self, leases: Leases) -> u64 {
         let promised = self.config.election_timeout_ms;
         if self.bugs().has(BugKind::LeaseWithoutBound) {
-            // Broken: as if all clocks ran alike.
+            // Broken: assumes that clocks do not drift.
             return promised;
         }
         let d = leases.drift_ppm_max.min(1_000_000);
@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Whether this node leads, by its lease, and nobody else does.
+    /// Whether this node is the leader and holds an unexpired lease.
     pub(super) fn holds_a_lease(&self) -> bool {
         match &self.role {
             Role::Leader(leadership) => self.config.leases.is_some() && self.now < leadership.lease.until_ms,
@@ -73,10 +73,10 @@ impl Node {
         }
     }
 
-    /// Whether a leader may hold a lease because this node answered it. After a restart it may have, and not know.
+    /// Whether a leader may hold a lease that this node granted. After a restart the node must assume so.
     pub(super) fn has_promised(&self) -> bool {
         if self.leader_heard_ms.is_none() && self.bugs().has(BugKind::PromiseForgotten) {
-            // Broken: a promise that was made before a restart still binds.
+            // Broken: ignores a promise that was made before a restart, though it still binds.
             return false;
         }
         let heard = self.leader_heard_ms.unwrap_or(self.started_ms);

@@ -2,7 +2,7 @@
 
 use super::message::{Entry, LogPos};
 
-/// Entries without a gap, after `base`, which the snapshot stands for.
+/// The contiguous entries after `base`, the last position that the snapshot covers.
 #[derive(Debug, Clone, Default)]
 pub struct Log {
     base: LogPos,
@@ -10,17 +10,17 @@ pub struct Log {
 }
 
 impl Log {
-    /// A log that goes on after `base`.
+    /// A log with `entries` following `base`.
     pub fn new(base: LogPos, entries: Vec<Entry>) -> Log {
         Log { base, entries }
     }
 
-    /// The last place that the snapshot stands for.
+    /// The last position that the snapshot covers.
     pub fn base(&self) -> LogPos {
         self.base
     }
 
-    /// The last place.
+    /// The position of the last entry, or the base if there are no entries.
     pub fn last(&self) -> LogPos {
         self.entries.last().map_or(self.base, |entry| entry.pos)
     }
@@ -49,7 +49,7 @@ impl Log {
         }
     }
 
-    /// The place at `index`, if its term is known.
+    /// The position at `index`, if its term is known.
     pub fn pos_at(&self, index: u64) -> Option<LogPos> {
         self.term_at(index).map(|term| LogPos { index, term })
     }
@@ -72,7 +72,7 @@ impl Log {
         self.entries.truncate(keep);
     }
 
-    /// Drops what the snapshot that ends at `base` stands for. Entries after it stay if they follow it.
+    /// Drops the entries covered by the snapshot that ends at `base`. Later entries are kept if the log matches `base`.
     pub fn compact(&mut self, base: LogPos) {
         let follows = self.term_at(base.index) == Some(base.term);
         let drop = if follows { (base.index - self.base.index) as usize } else { self.entries.len() };

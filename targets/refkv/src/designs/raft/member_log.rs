@@ -4,7 +4,7 @@ use super::message::{Entry, Members, NodeId, Payload};
 use crate::state::session::RequestId;
 use std::sync::Arc;
 
-/// The sets of members that the log speaks of, oldest first. The last one is in force.
+/// The configurations (sets of members) in the log, oldest first. The last one is in force.
 #[derive(Debug, Clone)]
 pub(super) struct MemberLog {
     sets: Vec<MemberSet>,
@@ -12,9 +12,9 @@ pub(super) struct MemberLog {
 
 #[derive(Debug, Clone)]
 struct MemberSet {
-    /// The index of the entry that brought it.
+    /// The index of the entry that introduced this configuration.
     since: u64,
-    /// The request that asked for it.
+    /// The request that asked for the change.
     request: Option<RequestId>,
     members: Arc<Members>,
 }
@@ -39,7 +39,7 @@ impl MemberLog {
         &self.last().members
     }
 
-    /// The current members, at an address that changes whenever they do.
+    /// The current members. The `Arc` is replaced on every change, so a pointer comparison detects changes.
     pub(super) fn shared(&self) -> &Arc<Members> {
         &self.last().members
     }
@@ -59,7 +59,7 @@ impl MemberLog {
         later.chain([self.at(index)]).any(|members| members.contains_key(id))
     }
 
-    /// Whether a change stands in the log after `index`.
+    /// Whether the log has a membership change after `index`.
     pub(super) fn changed_after(&self, index: u64) -> bool {
         self.last().since > index
     }

@@ -1,15 +1,15 @@
 //! Membership changes, one server at a time (thesis, §4.1 and §4.2).
 //!
-//! Majorities of two sets that differ by one member overlap, so the new set may be in force as soon as it stands in a
+//! Majorities of two sets that differ by one member overlap, so a node may use the new set as soon as it is in the
 //! node's log. Two conditions keep sets from differing by more: the last change is committed, and the leader has
 //! committed an entry of its own term (the second was found after the thesis: raft-dev, 10 July 2015).
 //!
-//! A new server is not caught up before it counts (thesis, §4.2.1): until it has the log, one more failure than usual
-//! may stop the cluster, but never mislead it.
+//! A new server counts towards the quorum without catching up first (thesis, §4.2.1). Until it has the log, the cluster
+//! tolerates one failure fewer. This affects availability, but not safety.
 //!
-//! A node that has lost its disk has forgotten its votes and the entries that it acknowledged. It must come back under
-//! another name: a node that has missed its removal still counts on what the old one knew, and with enough such nodes
-//! it can lead without entries that are committed.
+//! A node that has lost its disk has forgotten its votes and the entries that it acknowledged. It must rejoin under
+//! another name: a node that missed the removal still relies on the old node's state, and with the votes of enough such
+//! wiped nodes it could become leader while lacking committed entries.
 
 use super::leadership::Progress;
 use super::message::{Change, Payload, Refusal};
@@ -18,12 +18,12 @@ use crate::catalog::BugKind;
 use crate::state::session::RequestId;
 
 impl Node {
-    /// Leader: puts a change of the members into the log.
+    /// Leader: appends a membership change to the log.
     pub(super) fn change_members(&mut self, id: RequestId, change: Change) -> Result<(), Refusal> {
         if self.members.last_request() == Some(&id) {
             return Ok(());
         }
-        // Broken under the bug: a change of an older leader may be committed, or may yet be, and this node not know it.
+        // Broken under the bug: an older leader's change may be committed, now or later, without this node knowing.
         let knows = self.knows_what_is_committed() || self.bugs().has(BugKind::ChangeBeforeOwnTerm);
         let settled = !self.members.changed_after(self.commit) && knows;
         // Broken under the bug: the sets before and after can then have majorities that share no member.

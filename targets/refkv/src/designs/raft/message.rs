@@ -1,4 +1,4 @@
-//! What nodes keep and what they say to each other (paper, Figures 2 and 13).
+//! Raft's persistent state and messages (paper, Figures 2 and 13).
 
 pub use crate::protocol::{Change, Members, NodeId};
 use crate::state::machine::Machine;
@@ -6,7 +6,7 @@ use crate::state::session::RequestId;
 use crate::state::store::Command;
 use serde::{Deserialize, Serialize};
 
-/// A place in the log: the index and the term of the entry there. Index 0 is before the first entry.
+/// A position in the log: the index and the term of the entry there. Index 0 is before the first entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPos {
     /// Counts from 1.
@@ -25,67 +25,67 @@ impl LogPos {
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its place.
+    /// The entry's index and term.
     pub pos: LogPos,
-    /// What it says.
+    /// The entry's contents.
     pub payload: Payload,
 }
 
-/// What an entry says.
+/// The contents of a log entry.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Payload {
-    /// Nothing: the first entry of a leader's term (paper, §8).
+    /// A no-op: the first entry of a leader's term (paper, §8).
     Noop,
     /// A write.
     Write {
-        /// Which request it is.
+        /// The request id.
         id: RequestId,
-        /// What to do.
+        /// The command to apply.
         command: Command,
     },
-    /// A new set of members, in force from the moment it stands in the log (thesis, §4.1).
+    /// A new set of members, in force from the moment it is appended to the log (thesis, §4.1).
     Members {
-        /// Which request it is.
+        /// The request id.
         id: RequestId,
         /// All members, not only the new ones.
         members: Members,
     },
 }
 
-/// The vote record: it must be on disk before any answer that follows from it (paper, Figure 2).
+/// The vote record. It must be on disk before any reply that depends on it is sent (paper, Figure 2).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vote {
     /// currentTerm: the latest term this node has seen.
     pub term: u64,
-    /// votedFor: whom it voted for in that term.
+    /// votedFor: the candidate that this node voted for in that term.
     pub voted_for: Option<NodeId>,
 }
 
-/// The state at one place of the log; it stands for all entries up to there (paper, §7).
+/// The state at one log position. It replaces all entries up to that position (paper, §7).
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The last entry it stands for.
+    /// The last entry that the snapshot covers.
     pub last: LogPos,
-    /// The members there. Empty means those that the node was started with.
+    /// The members at that position. Empty means the initial members from the node's configuration.
     pub members: Members,
-    /// The state there.
+    /// The state machine at that position.
     pub machine: Machine,
 }
 
-/// One step of what a node writes to its disk. Replayed in order, records give back what a node must not forget.
+/// A record in the write-ahead log. Replaying the records in order restores the node's persistent state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Record {
     /// The vote record replaces the one before.
     Vote(Vote),
-    /// The entry replaces what stood at its index and everything after it.
+    /// A log entry. It replaces the entry at its index, if any, and all later ones.
     Entry(Entry),
-    /// Everything so far is replaced by this.
+    /// A checkpoint, which replaces all earlier records.
     Checkpoint(Durable),
 }
 
-/// What a node must not forget: the fold of its [`Record`]s.
+/// The persistent state of a node: the result of replaying its [`Record`]s.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Durable {
     /// The vote record.
@@ -97,7 +97,7 @@ pub struct Durable {
 }
 
 impl Durable {
-    /// Folds one more record in.
+    /// Applies one more record.
     pub fn replay(&mut self, record: Record) {
         match record {
             Record::Vote(vote) => self.vote = vote,
@@ -112,7 +112,7 @@ impl Durable {
     }
 }
 
-/// What a node asks the leader to put into the log.
+/// A request to the leader to append an entry to the log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Proposal {
@@ -122,7 +122,7 @@ pub enum Proposal {
     Change(Change),
 }
 
-/// Why a leader did not put a proposal into its log. Each means that this copy of the proposal has no effect.
+/// Why a proposal was not appended to the log. In every case, this attempt has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
@@ -132,7 +132,8 @@ pub enum Refusal {
     ChangeInProgress,
     /// The change would leave no member.
     LastMember,
-    /// Leadership cannot be handed to that node: it is the leader, or no member, or a transfer is under way.
+    /// Leadership cannot be transferred: the target is already the leader or not a member, or a transfer is in
+    /// progress.
     NoTransfer,
 }
 
@@ -145,26 +146,26 @@ pub struct Message {
     pub to: NodeId,
     /// The sender's current term.
     pub term: u64,
-    /// What it says.
+    /// The contents.
     pub body: Body,
 }
 
-/// What a message says.
+/// The contents of a message.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Body {
-    /// Would you vote for me in `next_term`? Changes nothing at the receiver (thesis, §9.6).
+    /// Asks whether the receiver would vote for the sender in `next_term`. Changes no term or vote (thesis, §9.6).
     PreVote {
         /// The term in which the sender would campaign.
         next_term: u64,
-        /// Where its log ends.
+        /// The last position in the sender's log.
         last: LogPos,
     },
     /// The answer to [`Body::PreVote`].
     PreVoteReply {
-        /// As asked.
+        /// Copied from the request.
         next_term: u64,
-        /// Yes or no.
+        /// Whether the pre-vote is granted.
         granted: bool,
     },
     /// RequestVote (paper, §5.2).
@@ -179,18 +180,18 @@ pub enum Body {
     TimeoutNow,
     /// The answer to [`Body::RequestVote`].
     VoteReply {
-        /// Yes or no.
+        /// Whether the vote is granted.
         granted: bool,
     },
     /// AppendEntries (paper, §5.3); without entries, a heartbeat.
     Append {
-        /// The place before the first entry.
+        /// The position just before the first entry.
         prev: LogPos,
-        /// Entries, without a gap.
+        /// Contiguous entries.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: u64,
-        /// The leader's read round; the answer gives it back (thesis, §6.4).
+        /// The leader's read round, which the reply echoes (thesis, §6.4).
         round: u64,
     },
     /// InstallSnapshot (paper, §7), in one piece.
@@ -202,35 +203,35 @@ pub enum Body {
     },
     /// The answer to [`Body::Append`] and [`Body::InstallSnapshot`].
     AppendReply {
-        /// The index up to which the sender's log is the leader's, or, as an error, where the leader should try next.
+        /// `Ok`: the index up to which the sender's log matches the leader's. `Err`: the index to try next.
         result: Result<u64, u64>,
-        /// As asked.
+        /// Copied from the request.
         round: u64,
     },
-    /// A proposal that a client gave to a node that is not the leader.
+    /// A client's proposal, forwarded to the leader by another node.
     Forward {
-        /// Which request it is.
+        /// The request id.
         id: RequestId,
-        /// What to put into the log.
+        /// The proposal to append to the log.
         proposal: Proposal,
     },
-    /// The leader did not take a [`Body::Forward`].
+    /// The receiver of a [`Body::Forward`] refused it.
     ForwardRefused {
         /// The session of the request.
         session: String,
-        /// Its number there.
+        /// The request's sequence number in that session.
         seq: u64,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
-    /// How far must I have applied the log before I may answer the reads of this batch? (thesis, §6.4)
+    /// Asks for the index up to which the sender must apply the log before it answers a batch of reads (thesis, §6.4).
     ReadIndex {
-        /// The sender's name for the batch.
+        /// The sender's id for the batch.
         batch: u64,
     },
     /// The answer to [`Body::ReadIndex`].
     ReadIndexReply {
-        /// As asked.
+        /// Copied from the request.
         batch: u64,
         /// The index; `None` from a node that is not the leader.
         index: Option<u64>,

@@ -7,45 +7,45 @@ use std::fmt;
 /// Something that a node has done or is about to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Milestone {
-    /// It was elected.
+    /// The node was elected leader.
     Leads {
         /// The term that it leads.
         term: u64,
     },
-    /// It leads no more.
+    /// The node stepped down as leader.
     StepsDown {
         /// Its term now.
         term: u64,
     },
-    /// It replaced the beginning of its log by a snapshot.
+    /// The node replaced the beginning of its log with a snapshot.
     TookSnapshot {
-        /// The last entry that the snapshot stands for.
+        /// The last entry that the snapshot covers.
         last: u64,
     },
-    /// It sends its snapshot to a node whose next entry it no longer has.
+    /// The leader is sending its snapshot to a peer whose next entry it has already compacted away.
     SendsSnapshot {
-        /// The last entry that the snapshot stands for.
+        /// The last entry that the snapshot covers.
         last: u64,
         /// The other node.
         to: NodeId,
     },
-    /// It took over the leader's snapshot.
+    /// The node installed the leader's snapshot.
     InstalledSnapshot {
-        /// The last entry that the snapshot stands for.
+        /// The last entry that the snapshot covers.
         last: u64,
     },
-    /// It removed entries that contradict the leader's.
+    /// The node removed entries that conflict with the leader's.
     RemovedEntries {
         /// The first of them.
         first: u64,
         /// The last of them.
         last: u64,
     },
-    /// Its log names a new member.
+    /// An entry in the node's log added a member.
     AddedMember(NodeId),
-    /// Its log names a member no more.
+    /// An entry in the node's log removed a member.
     RemovedMember(NodeId),
-    /// After a start or a gap in its log, it has every entry that the leader knows to be committed.
+    /// After a start or a gap in its log, the node now has every entry that the leader knows to be committed.
     CaughtUp {
         /// The leader.
         with: NodeId,
@@ -55,7 +55,7 @@ pub enum Milestone {
 }
 
 impl Milestone {
-    /// Its kind, if load alone can bring many of them a second.
+    /// A name for this kind of event, if normal load can produce many of them per second.
     pub fn kind_if_frequent(&self) -> Option<&'static str> {
         match self {
             Milestone::TookSnapshot { .. } => Some("took-snapshot"),

@@ -2,9 +2,9 @@
 //! extended version, 2014: "paper"; Ongaro, "Consensus: Bridging Theory and Practice", 2014: "thesis").
 //!
 //! [`Node`] has no socket, no clock and no randomness but its seed. Feed it [`Input`]s with [`Node::step`], then
-//! take what it wants done with [`Node::output`]. A runtime that keeps the order *records to disk, then messages and
-//! answers* is correct. Between two outputs there may be many inputs: their entries go out in one message a peer, and
-//! to disk with one fsync.
+//! collect its effects with [`Node::output`]. A runtime is correct if it first *writes the records to disk*, and only
+//! then *sends the messages and answers*. Many inputs may come between two outputs: their entries are batched into one
+//! message per peer, and one fsync.
 //!
 //! | file | what it holds |
 //! |---|---|
@@ -13,14 +13,14 @@
 //! | [`election`] | pre-vote, votes, check-quorum |
 //! | [`replication`] | AppendEntries at both ends, the commit rule, applying |
 //! | [`read_index`] | linearizable reads without a log entry |
-//! | [`lease`] | linearizable reads without a message, as long as clocks keep to a bound |
-//! | [`membership`] | changes of the members by one server |
-//! | [`transfer`] | handing leadership over |
+//! | [`lease`] | linearizable reads without a message, as long as clock drift is bounded |
+//! | [`membership`] | single-server membership changes |
+//! | [`transfer`] | leadership transfer |
 //! | [`snapshot`] | taking, sending and installing snapshots |
 //! | [`client`] | requests of clients: forwarding, retries, deadlines, answers |
-//! | [`log`], [`message`] | the log in memory; what is kept and said |
+//! | [`log`], [`message`] | the log in memory; persistent state and messages |
 //! | [`milestone`] | rare events that are worth a line in the node's log |
-//! | [`driven`] | the node as the runtime sees it |
+//! | [`driven`] | the adapter to the runtime |
 
 pub mod client;
 pub mod driven;

@@ -14,78 +14,78 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::collections::BTreeSet;
 
-/// What a node is told at its start.
+/// The configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Its own name.
+    /// The node's name.
     pub id: NodeId,
     /// The first members of the cluster; empty for a node that waits to be added.
     pub members: Members,
-    /// Without a word from a leader for this long, a follower may campaign. The time-out of each round is drawn from
-    /// this to twice this (paper, §5.2).
+    /// A follower may campaign after this long without a message from a leader. Each actual timeout is drawn at random
+    /// between this value and twice this value (paper, §5.2).
     pub election_timeout_ms: u64,
-    /// How often a leader speaks when it has nothing to say.
+    /// The interval between a leader's heartbeats.
     pub heartbeat_ms: u64,
     /// A snapshot is taken when this many entries were applied since the last one.
     pub snapshot_every: u64,
-    /// A client's request that is not done by then is given up.
+    /// The timeout for client requests.
     pub request_timeout_ms: u64,
-    /// Decides the election time-outs.
+    /// The seed for the randomized election timeouts.
     pub seed: u64,
-    /// A number that no earlier start of this node had, and at least 2^20 above those: it names the node's own
-    /// session and keeps answers to an earlier life apart.
+    /// A boot number that is at least 2^20 above that of any earlier start of this node. It identifies the node's own
+    /// session, and distinguishes replies to requests from before a restart.
     pub boot: u64,
-    /// Whether a leader answers reads by its lease, and what that relies on.
+    /// The lease settings, if leaders answer reads from their lease.
     pub leases: Option<Leases>,
-    /// The mistakes that are on.
+    /// The planted bugs that are enabled.
     pub bugs: Bugs,
 }
 
-/// What the leases of a cluster rely on.
+/// The assumption about clocks that leases rely on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leases {
-    /// No clock runs faster or slower than the true time by more than this, in millionths.
+    /// The maximum drift of any clock from true time, in parts per million.
     pub drift_ppm_max: u64,
 }
 
-/// What happens to a node.
+/// An event that a node processes.
 #[derive(Debug)]
 pub enum Input {
-    /// Time has passed. To be given about every 10 ms.
+    /// Time has passed. Send this about every 10 ms.
     Tick,
-    /// A message has come.
+    /// A message from another node.
     Message(Message),
-    /// A client asks for something.
+    /// A client request.
     Request {
-        /// The caller's name for the request; it comes back with the answer.
+        /// The caller's id for the request, which is returned with the answer.
         ticket: u64,
-        /// What is asked.
+        /// The request.
         request: Request,
     },
 }
 
-/// What a node wants done: first the records, then the rest.
+/// The effects that the runtime must carry out: first the records, then the rest.
 #[derive(Debug, Default)]
 pub struct Output {
     /// To be written to disk, in order.
     pub records: Vec<Record>,
     /// Whether the records must be durable before anything else here is done.
     pub sync: bool,
-    /// To be sent. May be lost, doubled, delayed and reordered.
+    /// To be sent. May be lost, duplicated, delayed and reordered.
     pub messages: Vec<Message>,
     /// To be given to clients, by ticket.
     pub answers: Vec<(u64, Answer)>,
-    /// The entries applied to the state, in order. For observers: they are done already.
+    /// The entries that were applied to the state machine, in order. For observers only; no action is needed.
     pub applied: Vec<Entry>,
     /// Rare events, for the node's log.
     pub milestones: Vec<Milestone>,
 }
 
-/// What a node is at the moment.
+/// The current role of a node.
 #[derive(Debug)]
 pub(super) enum Role {
     Follower,
-    /// Asks who would vote for it (thesis, §9.6).
+    /// Running a pre-vote (thesis, §9.6).
     PreCandidate {
         granted: BTreeSet<NodeId>,
     },
@@ -116,11 +116,11 @@ pub struct Node {
     pub(super) config: Config,
     pub(super) rng: SmallRng,
     pub(super) now: u64,
-    // What must survive a crash; each change leaves as a record.
+    // Persistent state. Each change is output as a record.
     pub(super) vote: Vote,
     pub(super) log: Log,
     pub(super) snapshot: Snapshot,
-    // What is rebuilt after a crash.
+    // Volatile state, rebuilt after a crash.
     pub(super) role: Role,
     pub(super) leader: Option<NodeId>,
     pub(super) leader_heard_ms: Option<u64>,
@@ -138,7 +138,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that starts with what its disk holds.
+    /// Starts a node from its persistent state.
     pub fn new(config: Config, durable: Durable, now_ms: u64) -> Node {
         let Durable { vote, snapshot, entries } = durable;
         let first =
@@ -170,14 +170,14 @@ impl Node {
         };
         node.reset_election_timer();
         if node.bugs().has(BugKind::RestartAppliesAll) {
-            // Broken: what stands in the log need not be committed, and another leader may replace it.
+            // Broken: entries in the log may be uncommitted, and another leader may replace them.
             node.commit = node.log.last().index;
             node.apply_committed();
         }
         node
     }
 
-    /// Takes one input in. `now_ms` counts from any fixed moment and does not run backwards.
+    /// Processes one input. `now_ms` is a monotonic time with any fixed origin.
     pub fn step(&mut self, now_ms: u64, input: Input) {
         self.now = self.now.max(now_ms);
         match input {
@@ -187,7 +187,7 @@ impl Node {
         }
     }
 
-    /// What is to be done for all inputs since the last call.
+    /// Returns the effects of all inputs since the last call.
     pub fn output(&mut self) -> Output {
         self.follow_the_leader();
         self.dispatch_reads();
@@ -229,7 +229,7 @@ impl Node {
             // A server that was removed, or cut off, must not disturb a working cluster (thesis, §4.2.3).
             return;
         }
-        // A pre-vote is a question: it moves no term (thesis, §9.6).
+        // A pre-vote is only a poll, and never advances the term (thesis, §9.6).
         if term > self.vote.term && !matches!(body, Body::PreVote { .. }) {
             self.become_follower(term, None);
         }
@@ -286,7 +286,7 @@ impl Node {
         self.election_deadline_ms = self.now + base + extra;
     }
 
-    /// The one way into the log: at its end, to memory and to disk.
+    /// Appends an entry to the log, in memory and on disk. All new entries go through this function.
     pub(super) fn append_to_log(&mut self, entry: Entry) {
         self.out.milestones.extend(Milestone::of_members(&self.members, &entry));
         self.members.observe(&entry);
@@ -304,20 +304,20 @@ impl Node {
     }
 }
 
-/// What can be seen of a node from outside.
+/// The externally visible state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// Its name.
+    /// The node's name.
     pub id: NodeId,
     /// `leader`, `follower`, `candidate` or `pre-candidate`.
     pub role: &'static str,
     /// Its current term.
     pub term: u64,
-    /// Whom it takes for the leader.
+    /// The node that this node believes to be the leader.
     pub leader: Option<NodeId>,
     /// Whether it is a leader that hears a majority, or a follower that hears its leader.
     pub healthy: bool,
-    /// It has every entry that the leader knows to be committed, as far as it was told.
+    /// Whether the node has every entry that the leader has reported as committed.
     pub caught_up: bool,
     /// The last index known to be committed.
     pub commit: u64,
@@ -327,23 +327,23 @@ pub struct Status {
     pub last: LogPos,
     /// The number of entries held in memory.
     pub log_len: usize,
-    /// The last index that its snapshot stands for.
+    /// The last index that the node's snapshot covers.
     pub snapshot_index: u64,
     /// The members in force.
     pub members: Members,
     /// Whether those members are committed.
     pub members_committed: bool,
-    /// Counts.
+    /// Counters since the start of the node.
     pub stats: Stats,
 }
 
 impl Node {
-    /// What can be seen of the node from outside.
+    /// The externally visible state of the node.
     pub fn status(&self) -> Status {
         self.status_with(self.members.current().clone())
     }
 
-    /// The same, from a copy of the current members.
+    /// Like `status`, but reuses the caller's copy of the current members.
     pub(super) fn status_with(&self, members: Members) -> Status {
         Status {
             id: self.config.id.clone(),

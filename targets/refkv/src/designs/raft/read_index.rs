@@ -1,8 +1,9 @@
 //! ReadIndex: linearizable reads without a log entry (paper, §8; thesis, §6.4).
 //!
-//! A read may be answered from a state that is at least as new as the commit index was, *at the true leader*, when the
-//! read came. So the node asks the leader for its commit index; the leader notes it, makes sure with one round of
-//! messages that it is still the leader, and answers; the node waits until it has applied that far.
+//! A read may be answered from any state that is at least as new as the *true leader's* commit index at the time the
+//! read arrived. So the node asks the leader for its commit index. The leader records the index, confirms with one
+//! round of messages that it is still the leader, and replies. The node then waits until it has applied the log up to
+//! that index.
 
 use super::leadership::{Leadership, RemoteBatch};
 use super::message::{Body, NodeId};
@@ -10,7 +11,7 @@ use super::node::{Node, Role};
 use crate::catalog::BugKind;
 
 impl Leadership {
-    /// Reads that came since the last round get a round of their own.
+    /// Starts a new round for the reads that have arrived since the last one.
     pub(super) fn begin_read_round(&mut self) {
         if self.reads.back().is_some_and(|read| read.round.is_none()) {
             self.round += 1;
@@ -23,7 +24,7 @@ impl Leadership {
 }
 
 impl Node {
-    /// Asks the leader about all reads that have come since the last time, as one batch.
+    /// Requests a read index from the leader for all waiting reads, as one batch.
     pub(super) fn dispatch_reads(&mut self) {
         let Some(leader) = self.leader.clone() else { return };
         let Some(batch) = self.gateway.batch_waiting_reads(self.now) else { return };
@@ -46,7 +47,7 @@ impl Node {
         match self.leadership() {
             Some(leadership) => {
                 leadership.reads.push_back(RemoteBatch { from, batch, index, round: None });
-                // A cluster of one is sure of itself without asking.
+                // A cluster of one confirms its leadership without any message.
                 self.confirm_reads();
             }
             None => self.send(from, Body::ReadIndexReply { batch, index: None }),

@@ -10,7 +10,7 @@ const BATCH_ENTRIES_MAX: usize = 256;
 /// At most this many entries are sent to a peer ahead of its acknowledgements.
 const IN_FLIGHT_ENTRIES_MAX: u64 = 2048;
 
-/// An AppendEntries that says only who leads: every log matches before its first entry.
+/// An AppendEntries that only asserts leadership. Its `prev` is position 0, which matches every log.
 fn bare_heartbeat(round: u64) -> Body {
     Body::Append { prev: LogPos::default(), entries: Vec::new(), commit: 0, round }
 }
@@ -35,16 +35,16 @@ impl Node {
     }
 
     fn next_message_for(&mut self, peer: &NodeId, broadcast: bool) -> Option<Body> {
-        // Part of the bug: until a client's write gives it an entry of its own term, the leader's heartbeats say that
-        // it leads and nothing about the log. The entry that is missing here would have told it what is committed.
+        // Part of the bug: until a client's write gives the leader an entry of its own term, its heartbeats carry no
+        // log position. The missing no-op entry would have established the commit index.
         let no_barrier = self.bugs().has(BugKind::CommitOldTerm) && !self.knows_what_is_committed();
-        // Broken under the bug: a snapshot that was lost is never sent again, and without it the peer can take nothing.
+        // Broken under the bug: a lost snapshot is never resent, and without it the peer cannot accept any entries.
         let sent_once = self.bugs().has(BugKind::SnapshotSentOnce);
         let Role::Leader(leadership) = &mut self.role else { return None };
         let round = leadership.round;
         let progress = leadership.progress.get_mut(peer)?;
         let Some(prev) = self.log.pos_at(progress.next - 1) else {
-            // What the peer needs next is in the snapshot only.
+            // The peer's next entry has been compacted into the snapshot.
             if progress.snapshot_until_ms.is_none_or(|until| self.now >= until && !sent_once) {
                 progress.snapshot_until_ms = Some(self.now + self.config.election_timeout_ms);
                 let sent = Milestone::SendsSnapshot { last: self.snapshot.last.index, to: peer.clone() };
@@ -53,7 +53,7 @@ impl Node {
             }
             return broadcast.then(|| bare_heartbeat(round));
         };
-        // Before the first acknowledgement it is not known how much is under way.
+        // Before the first acknowledgement, the number of entries in flight is unknown.
         let in_flight = if progress.matched == 0 { 0 } else { prev.index.saturating_sub(progress.matched) };
         let room = IN_FLIGHT_ENTRIES_MAX.saturating_sub(in_flight);
         let entries = self.log.from(progress.next, BATCH_ENTRIES_MAX.min(room as usize)).to_vec();
@@ -84,8 +84,8 @@ impl Node {
         }
         let result = self.append_after(prev, entries);
         if let Ok(matched) = result {
-            // Rule 5: only what is known to be the leader's is known to be committed. Broken under the bug: entries
-            // after that may be those of an older leader.
+            // Rule 5: commit only entries that are known to match the leader's log. Broken under the bug: the entries
+            // after those may be from an older leader.
             let own = if self.bugs().has(BugKind::CommitPastMatch) { self.log.last().index } else { matched };
             self.commit = self.commit.max(commit.min(own));
             self.apply_committed();
@@ -94,11 +94,11 @@ impl Node {
         self.send(from, Body::AppendReply { result, round });
     }
 
-    /// Follower: notes a gap in its log, and when it is closed: then it has all that the leader knew to be committed.
+    /// Follower: tracks whether its log lags, and reports when it has caught up with the leader's commit index.
     fn note_progress(&mut self, leader: &NodeId, result: Result<u64, u64>, commit: u64) {
         match result {
             Err(_) => self.lags = true,
-            // A bare heartbeat says nothing of the log.
+            // A bare heartbeat carries no information about the log.
             Ok(matched) if self.lags && commit > 0 && matched >= commit => {
                 self.lags = false;
                 self.out.milestones.push(Milestone::CaughtUp { with: leader.clone(), last: commit });
@@ -107,7 +107,7 @@ impl Node {
         }
     }
 
-    /// Takes `from` for the leader of `term`; false if that term is over.
+    /// Accepts `from` as the leader of `term`. Returns `false` if that term is over.
     pub(super) fn follow(&mut self, from: &NodeId, term: u64) -> bool {
         if term < self.vote.term {
             return false;
@@ -118,12 +118,12 @@ impl Node {
         true
     }
 
-    /// Rules 2 to 4. Gives the index up to which the log is now the leader's, or the index to try next.
+    /// Rules 2 to 4. Returns the index up to which the log now matches the leader's, or `Err` with the index to try.
     fn append_after(&mut self, prev: LogPos, entries: Vec<Entry>) -> Result<u64, u64> {
         if prev.index > self.log.last().index {
             return Err(self.log.last().index + 1);
         }
-        // What the snapshot stands for is committed, so it is the same everywhere.
+        // The entries in the snapshot are committed, so they are the same on all nodes.
         let in_snapshot = prev.index < self.log.base().index;
         if !in_snapshot && !self.same_term(prev) {
             return Err(self.log.first_of_term_at(prev.index));
@@ -140,7 +140,7 @@ impl Node {
                 let (first, last) = (entry.pos.index, self.log.last().index);
                 self.out.milestones.push(Milestone::RemovedEntries { first, last });
                 self.log.truncate_from(first);
-                // Broken under the bug: members that no entry speaks of any more stay in force.
+                // Broken under the bug: a membership change stays in force after its entry is truncated.
                 if !self.bugs().has(BugKind::TruncatedChangeStays) {
                     self.members.truncate_from(entry.pos.index);
                 }
@@ -150,8 +150,8 @@ impl Node {
         Ok(matched)
     }
 
-    /// Whether this node's entry at `pos.index`, which it has, is the one meant: the index and the term name an entry
-    /// (Log Matching, paper, §5.3).
+    /// Whether this node's entry at `pos.index`, which must exist, has the term `pos.term`. Index and term together
+    /// identify an entry (Log Matching, paper, §5.3).
     fn same_term(&self, pos: LogPos) -> bool {
         if self.bugs().has(BugKind::LostTermCheck) {
             // Broken: any entry at the same index will do.
@@ -179,7 +179,7 @@ impl Node {
                 }
                 self.advance_commit();
             }
-            // A late answer may point back too far; that costs some entries sent twice and nothing else.
+            // A late reply may point too far back, which only causes some entries to be sent twice.
             Err(next) => progress.next = next.clamp(1, last + 1),
         }
         self.confirm_reads();
@@ -200,7 +200,7 @@ impl Node {
             self.commit = replicated;
             self.apply_committed();
             if let Some(leadership) = self.leadership() {
-                // The others may have clients that wait for this.
+                // Announce the new commit index now: followers may have clients waiting for it.
                 leadership.broadcast = true;
             }
         }
@@ -217,7 +217,7 @@ impl Node {
             let Some(entry) = self.log.get(self.applied + 1).cloned() else { break };
             let snapshot_due = entry.pos.index >= self.snapshot.last.index + self.config.snapshot_every;
             if snapshot_due && self.bugs().has(BugKind::SnapshotDropsEntry) {
-                // Broken: the snapshot says that it holds this entry, and the state does not.
+                // Broken: the snapshot claims to include this entry, but its state does not.
                 self.take_snapshot(entry.pos);
                 self.apply(&entry);
             } else if snapshot_due && self.bugs().has(BugKind::SnapshotTearsTxn) {
