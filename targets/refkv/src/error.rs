@@ -1,7 +1,7 @@
 //! The errors a client can get, as one table.
 //!
-//! `definite` is what a client must know about a write: `true` when the operation surely had no effect, `false` when
-//! it may have had one, or may have it yet.
+//! `definite` tells a client the outcome of a write: `true` if the operation definitely had no effect, and `false` if
+//! it may have taken effect or may still do so.
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -11,13 +11,13 @@ use serde_json::{Map, Value, json};
 /// One row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ErrorCode {
-    /// The name, as it stands in the body of the answer.
+    /// The error's name in the response body.
     pub code: &'static str,
     /// The HTTP status.
     pub status: u16,
-    /// Whether the operation surely had no effect.
+    /// Whether the operation definitely had no effect.
     pub definite: bool,
-    /// What it means.
+    /// The default message.
     pub message: &'static str,
 }
 
@@ -60,7 +60,7 @@ error_codes! {
     TIMEOUT            = 504 "timeout"            false "Time is up; the operation may have taken effect, or may yet.";
 }
 
-/// An error on its way to a client.
+/// An error response for a client.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ApiError {
     code: ErrorCode,
@@ -75,7 +75,7 @@ impl From<ErrorCode> for ApiError {
 }
 
 impl ApiError {
-    /// The error `code` with a message of its own.
+    /// The error `code` with a custom message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> ApiError {
         ApiError { message: message.into(), ..code.into() }
     }

@@ -1,9 +1,9 @@
 //! The interface between a design and the runtime.
 //!
 //! A design is a pure state machine: it has no socket, no disk, no clock and no randomness but the seed that it was
-//! given. The runtime ([`crate::runtime::server`]) or a simulator hands in each [`Input`] with the time, then asks for
+//! given. The runtime ([`crate::runtime::server`]) or a simulator passes in each [`Input`] with the time, then takes
 //! the [`Output`] and carries it out in this order: records to disk, then messages and answers. Messages may be lost,
-//! doubled, delayed and reordered. Many inputs may come between two outputs.
+//! duplicated, delayed and reordered. Many inputs may come between two outputs.
 
 use crate::catalog::Bugs;
 use crate::error::ErrorCode;
@@ -24,9 +24,9 @@ pub type Members = BTreeMap<NodeId, String>;
 
 /// One node of a cluster, whatever its design.
 pub trait Protocol {
-    /// Takes one input in.
+    /// Processes one input.
     fn step(&mut self, now: Now, input: Input);
-    /// Work to be done for all inputs since the last call.
+    /// Returns the effects of all inputs since the last call.
     fn output(&mut self) -> Output;
     /// The state of the node as shown to the outside.
     fn status(&self) -> Status;
@@ -41,29 +41,29 @@ pub trait Protocol {
 /// The settings of a node, whatever its design.
 #[derive(Debug, Clone)]
 pub struct Setup {
-    /// Its own name.
+    /// The node's name.
     pub id: NodeId,
     /// The first members of the cluster; empty for a node that waits to be added.
     pub members: Members,
-    /// Time without a word from a leader after which another node may take over.
+    /// The time without a message from a leader after which another node may take over.
     pub election_timeout_ms: u64,
-    /// Time between two signs of life.
+    /// The interval between heartbeats.
     pub heartbeat_ms: u64,
     /// Entries between two snapshots.
     pub snapshot_every: u64,
-    /// Time after which a request of a client is given up.
+    /// The timeout for client requests.
     pub request_timeout_ms: u64,
     /// Nodes that hold each key, in designs that spread keys over the nodes.
     pub replicas: usize,
-    /// Requests that may wait for one other node, in designs that guard the way there.
+    /// The maximum number of requests that may wait for one other node, in designs with a bulkhead.
     pub places: usize,
     /// The bound on the drift of clocks that leases rely on.
     pub lease_drift_ppm: u64,
     /// The source of all randomness.
     pub seed: u64,
-    /// A number that no earlier start of this node had, and at least 2^20 above those.
+    /// A boot number that is at least 2^20 above that of any earlier start of this node.
     pub boot: u64,
-    /// The mistakes that are on.
+    /// The planted bugs that are enabled.
     pub bugs: Bugs,
 }
 
@@ -85,7 +85,7 @@ pub enum Input {
     Message(Vec<u8>),
     /// A request of a client.
     Request {
-        /// Comes back with the answer.
+        /// The caller's id for the request, which is returned with the answer.
         ticket: u64,
         /// The request.
         request: Request,
@@ -95,7 +95,7 @@ pub enum Input {
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Request {
-    /// The idempotency key: the client's session and a number in it, the same for each repetition.
+    /// The idempotency key: the client's session and a sequence number, the same for each retry.
     pub key: Option<(String, u64)>,
     /// The causal token: what the client has seen, perhaps at another node.
     pub after: Option<Value>,
@@ -114,7 +114,7 @@ pub enum Op {
     Members,
     /// Changes the members.
     Change(Change),
-    /// Asks this node, which leads, to hand leadership over.
+    /// Asks this node, which must be the leader, to transfer leadership.
     Transfer(NodeId),
 }
 
@@ -138,17 +138,17 @@ pub enum Change {
 pub enum Answer {
     /// The reply of the store.
     Reply(Reply),
-    /// The same with a causal token, which covers all that the client has seen.
+    /// The reply with a causal token, which covers everything that the client has seen.
     Seen(Reply, Value),
     /// The members.
     Members(Members),
     /// Leadership is being handed over.
     Transferring,
-    /// An error. Its code says whether the operation surely had no effect.
+    /// An error. Its code says whether the operation definitely had no effect.
     Error(ErrorCode),
 }
 
-/// The work that a node wants done: first the records, then the rest.
+/// The effects that the runtime must carry out: first the records, then the rest.
 #[derive(Debug, Default)]
 pub struct Output {
     /// To be written to disk, in order.
@@ -163,7 +163,7 @@ pub struct Output {
     pub milestones: Vec<Milestone>,
 }
 
-/// One step of what a node writes to its disk, as JSON.
+/// A record in the node's write-ahead log, as JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     /// The text.
@@ -177,7 +177,7 @@ pub struct Record {
 pub struct Milestone {
     /// The line.
     pub text: String,
-    /// The kind of a frequent event, of which one a second is written; none for a rare one.
+    /// The kind of a frequent event, which is logged at most once per second; `None` for a rare event.
     pub frequent: Option<&'static str>,
 }
 
@@ -191,17 +191,17 @@ impl Milestone {
 /// The state of a node as shown by `/health`, `/leader` and `/metrics`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Status {
-    /// Its name.
+    /// The node's name.
     pub id: NodeId,
     /// `leader`, `follower` …; none in a design without leaders.
     pub role: Option<&'static str>,
     /// The current term, epoch or view.
     pub term: u64,
-    /// The node that it takes for the leader.
+    /// The node that this node believes to be the leader.
     pub leader: Option<NodeId>,
     /// Whether it can serve clients.
     pub healthy: bool,
-    /// Whether nothing of the past is still to be done, such as changes that other nodes lack.
+    /// Whether the node has no outstanding background work, such as changes that other nodes lack.
     pub settled: bool,
     /// The members in force.
     pub members: Members,

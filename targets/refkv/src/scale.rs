@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-/// The largest cluster that is not large.
+/// The maximum size of a small cluster. Any cluster with more nodes is *large*.
 pub(crate) const SMALL_MAX: usize = 9;
 
 /// The pause after a broadcast, per message in it: a node sends at most 2,000 messages a second in broadcasts.
@@ -22,7 +22,7 @@ pub(crate) fn slowdown(nodes: usize) -> u32 {
     if is_large(nodes) { 1 + nodes.div_ceil(50) as u32 } else { 1 }
 }
 
-/// The time between two ticks. Those of idle nodes are most of the processor time that a large cluster uses.
+/// The time between two ticks. The ticks of idle nodes account for most of a large cluster's CPU time.
 pub(crate) fn tick(usual: Duration, nodes: usize) -> Duration {
     if is_large(nodes) { usual * 2 * slowdown(nodes) } else { usual }
 }

@@ -1,21 +1,20 @@
-//! Shopping carts that always take one more thing: sloppy quorums, hinted handoff and vector clocks.
+//! Shopping carts that are always writable: sloppy quorums, hinted handoff and vector clocks.
 //!
-//! **What it is.** A set is spread over *carts*, each of which lives on N nodes of a [ring](crate::parts::ring). The
-//! node that a client asks changes its own copy of the cart, and the change is done when W nodes have it: those of the
-//! ring, or, where they do not answer, the next ones. Whoever has a cart that belongs to another node keeps a *hint*,
-//! and hands the cart over when that node is back. So a write succeeds as long as W nodes hear each other, whichever
-//! they are.
+//! **Overview.** A set is split into *carts*, each of which is stored on N nodes of a [ring](crate::parts::ring). The
+//! node that receives a client's request changes its own copy of the cart, and the write succeeds once W nodes have it:
+//! the cart's owners or, if they do not answer, the next nodes on the ring. A node that holds a cart on behalf of
+//! another keeps a *hint*, and hands the cart over when that node is back. So a write succeeds as long as any W nodes
+//! can reach each other.
 //!
-//! Two clients may change a cart on two sides of a partition. [Vector clocks](crate::parts::clocks::Vector) tell
-//! whether a version has seen the other; if neither has, both stay as *siblings*, and the next change starts from their
-//! union.
+//! Two clients may change a cart on opposite sides of a partition. [Vector clocks](crate::parts::clocks::Vector) show
+//! whether one version descends from the other. If neither does, both are kept as *siblings*, and the next change
+//! starts from their union.
 //!
-//! **What it promises.** All nodes agree in the end, and nothing that was added and acknowledged is lost. But the union
-//! brings back what one side had removed meanwhile: the anomaly for which the paper is famous. The
-//! [CRDT](crate::designs::crdt) does not have it.
+//! **Guarantees.** All nodes eventually agree, and no acknowledged addition is lost. But the union resurrects elements
+//! that one side had removed: the anomaly for which the paper is famous. The [CRDT](crate::designs::crdt) design does
+//! not have it.
 //!
-//! **Where it comes from.** DeCandia et al., *Dynamo: Amazon's Highly Available Key-value Store*, SOSP 2007, §4.3 to
-//! §4.6.
+//! **References.** DeCandia et al., *Dynamo: Amazon's Highly Available Key-value Store*, SOSP 2007, §4.3 to §4.6.
 
 use crate::catalog::BugKind;
 use crate::error;
@@ -30,31 +29,31 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Carts of the set.
+/// The number of carts that the set is split into.
 const CARTS: usize = 16;
-/// Nodes that must have a change.
+/// The write quorum: the number of nodes that must have a change.
 const W: usize = 2;
 
-/// A version of a cart: what its author had seen, and the elements by their JSON text.
+/// A version of a cart: its vector clock, and its elements keyed by their JSON text.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Version {
     clock: Vector,
     elements: BTreeMap<String, Value>,
 }
 
-/// Versions of which none has seen another.
+/// Concurrent versions: none descends from another.
 type Siblings = Vec<Version>;
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// Take these versions of a cart. The first part is the number of a request, or 0 for a hint.
+    /// Asks a node to store these versions of a cart. The first field is the request id, or 0 for a hinted handoff.
     Store(u64, String, Siblings),
-    /// Taken. The clock says all that this node has seen of the cart.
+    /// Acknowledges `Store`, with the merged clock of all versions of the cart that the sender has.
     Stored(u64, String, Vector),
-    /// Which carts do you have?
+    /// Asks a node for all its carts.
     Ask(u64),
-    /// These.
+    /// The response to `Ask`.
     Have(u64, BTreeMap<String, Siblings>),
 }
 
@@ -69,13 +68,13 @@ enum Work {
 pub(crate) struct Sloppy {
     ring: Ring,
     carts: BTreeMap<String, Siblings>,
-    /// Nodes that a cart belongs to and that may lack this node's versions.
+    /// Pairs of a cart and one of its owners that may lack this node's versions of it.
     hints: BTreeSet<(String, NodeId)>,
     requests: Requests<Work>,
     due_ms: u64,
 }
 
-/// Adds versions, and leaves out those that another one has seen.
+/// Adds versions to `into`, and drops every version that another one descends from.
 fn merge(into: &mut Siblings, from: &Siblings) {
     for version in from {
         if !into.iter().any(|known| known.clock.covers(&version.clock)) {
@@ -90,14 +89,14 @@ fn union(siblings: &Siblings) -> BTreeMap<String, Value> {
     siblings.iter().flat_map(|version| version.elements.clone()).collect()
 }
 
-/// All that the siblings have seen.
+/// The merged vector clock of the siblings.
 fn seen(siblings: &Siblings) -> Vector {
     let mut clock = Vector::default();
     siblings.iter().for_each(|version| clock.merge(&version.clock));
     clock
 }
 
-/// The owners of the carts of which no owner has answered.
+/// The owners of each cart for which no owner has answered yet.
 fn unheard_owners(ring: &Ring, replicas: usize, heard: &BTreeSet<NodeId>) -> impl Iterator<Item = NodeId> {
     let owners = (0..CARTS).map(move |cart| ring.first(&cart.to_string(), replicas));
     owners.filter(|owners| !owners.iter().any(|node| heard.contains(node))).flatten()
@@ -112,7 +111,7 @@ impl Sloppy {
         core.keep(&format!("cart/{cart}"), &self.carts[cart]);
     }
 
-    /// Adds or removes an element in this node's copy, and sends that out.
+    /// Adds or removes an element in this node's copy of its cart, and replicates the cart.
     fn change(&mut self, core: &mut Core, ticket: u64, element: Value, adds: bool) {
         let text = element.to_string();
         let cart = format!("{}", text.bytes().map(usize::from).sum::<usize>() % CARTS);
@@ -121,7 +120,7 @@ impl Sloppy {
         if core.has(BugKind::OneSiblingKept)
             && let Some(last) = siblings.last()
         {
-            // Broken: what the other siblings hold is gone, though the new clock covers them.
+            // Broken: the elements of the other siblings are lost, though the new clock covers them.
             next.elements.clone_from(&last.elements);
         }
         next.clock.bump(core.me());
@@ -143,7 +142,7 @@ impl Sloppy {
 
     /// Remembers that a node may lack a cart.
     fn hint(&mut self, core: &mut Core, cart: &str, node: NodeId) {
-        // Broken under the bug: enough nodes have it, and one that did not answer never will.
+        // Broken under the bug: once a quorum has the write, a node that did not answer never gets it.
         if !core.has(BugKind::HintsForgotten) && self.hints.insert((cart.to_owned(), node.clone())) {
             core.keep(&format!("hint/{node}/{cart}"), &true);
         }
@@ -153,7 +152,7 @@ impl Sloppy {
         let replicas = core.setup.replicas;
         match self.requests.get(id) {
             Some(Work::Write { cart, heard, tries, .. }) => {
-                // First those of the ring; when they are slow, one more each time.
+                // Try the cart's owners first. Each retry adds the next node on the ring.
                 let nodes = self.ring.first(cart, replicas + *tries).into_iter();
                 *tries += 1;
                 let message = Message::Store(id, cart.clone(), self.carts[cart].clone());
@@ -185,8 +184,8 @@ impl Sloppy {
         }
     }
 
-    /// Answers a read when all but one node have answered, or the time for it is up. In a large cluster the nodes that
-    /// answer in time may have no copy of a cart, so there it waits for one owner of each.
+    /// Answers a read once all but one node have answered, or its wait has expired. In a large cluster the nodes that
+    /// answer in time may have no copy of some cart, so there the read waits for one owner of each cart.
     fn finish_read(&mut self, core: &mut Core, id: u64) {
         let patience = core.setup.request_timeout_ms / 2;
         let Some(Work::Read { heard, since_ms, .. }) = self.requests.get(id) else { return };
@@ -242,7 +241,7 @@ impl Rules for Sloppy {
                     self.keep(core, &cart);
                     let owners = self.owners(core, &cart);
                     if !owners.iter().any(|node| node == core.me()) {
-                        // It is here in place of a node that does not answer.
+                        // This node holds the cart on behalf of an owner that did not answer.
                         owners.into_iter().for_each(|node| self.hint(core, &cart, node));
                     }
                 }

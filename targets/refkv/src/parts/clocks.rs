@@ -1,31 +1,28 @@
 //! Logical clocks: time as the order of causes and effects.
 //!
-//! - [`Stamp`]
-//!   - source: Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, CACM 1978
-//!   - says of two events: one total order that keeps causes before effects
-//! - [`Vector`]
-//!   - source: Fidge 1988; Mattern, *Virtual Time and Global States*, 1989
-//!   - says of two events: whether one is a cause of the other, or neither
-//! - [`Hybrid`]
-//!   - source: Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014
-//!   - says of two events: as Lamport's, and close to wall time
+//! - [`Stamp`] gives one total order of events, in which causes precede their effects (Lamport, *Time, Clocks, and the
+//!   Ordering of Events in a Distributed System*, CACM 1978).
+//! - [`Vector`] shows whether one of two events causally precedes the other, or they are concurrent (Fidge 1988;
+//!   Mattern, *Virtual Time and Global States*, 1989).
+//! - [`Hybrid`] orders events as a Lamport clock does, and stays close to wall-clock time (Kulkarni et al., *Logical
+//!   Physical Clocks*, OPODIS 2014).
 
 use crate::protocol::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A time with its place: unique, and totally ordered.
+/// A Lamport timestamp with tie-breakers, so that stamps are unique and totally ordered.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp {
     /// The logical time.
     pub time: u64,
-    /// The node that gave it.
+    /// The node that issued the stamp.
     pub node: NodeId,
-    /// Tells apart what one node did at one time.
+    /// Distinguishes the stamps that one node issued at the same time.
     pub number: u64,
 }
 
-/// One counter a node.
+/// A vector clock: one counter per node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vector(pub BTreeMap<NodeId, u64>);
 
@@ -35,14 +32,14 @@ impl Vector {
         self.0.get(node).copied().unwrap_or(0)
     }
 
-    /// Counts one more event of a node.
+    /// Increments a node's counter, and returns the new value.
     pub fn bump(&mut self, node: &str) -> u64 {
         let counter = self.0.entry(node.to_owned()).or_default();
         *counter += 1;
         *counter
     }
 
-    /// Learns all that `other` knows.
+    /// Takes the element-wise maximum with `other`.
     pub fn merge(&mut self, other: &Vector) {
         for (node, count) in &other.0 {
             let counter = self.0.entry(node.clone()).or_default();
@@ -50,13 +47,14 @@ impl Vector {
         }
     }
 
-    /// Whether this one knows all that `other` knows.
+    /// Whether every counter is at least as high as in `other`.
     pub fn covers(&self, other: &Vector) -> bool {
         other.0.iter().all(|(node, count)| self.of(node) >= *count)
     }
 }
 
-/// Milliseconds of wall time, and a counter for events within one, or while the wall clock is behind.
+/// A hybrid logical clock: wall time in milliseconds, and a counter that orders events within one millisecond or while
+/// the wall clock is behind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hybrid {
     /// The latest wall time seen anywhere.
@@ -66,7 +64,7 @@ pub struct Hybrid {
 }
 
 impl Hybrid {
-    /// The time of a new event: later than all that this clock gave or saw.
+    /// Returns the time of a new event, which is later than every time that this clock has issued or seen.
     pub fn next(&mut self, wall_ms: u64) -> Hybrid {
         *self = if wall_ms > self.wall_ms {
             Hybrid { wall_ms, count: 0 }
@@ -76,7 +74,7 @@ impl Hybrid {
         *self
     }
 
-    /// Sees the time of another node's event.
+    /// Advances the clock to the time of another node's event, if that is later.
     pub fn see(&mut self, other: Hybrid) {
         *self = (*self).max(other);
     }

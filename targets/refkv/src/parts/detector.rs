@@ -1,34 +1,34 @@
 //! The phi-accrual failure detector (Hayashibara et al., *The φ Accrual Failure Detector*, SRDS 2004).
 //!
-//! A time-out says *alive* or *dead*. This detector says how surprising the present silence is, given the pace at which
-//! signs of life came before: φ = 1 means that such a silence comes by chance once in ten times, φ = 3 once in a
-//! thousand. So a slow network raises the mean and not the alarm. Intervals are taken as exponentially distributed, as
-//! Cassandra does.
+//! A timeout gives a binary answer, *alive* or *dead*. This detector instead measures how unlikely the current silence
+//! is, given the earlier intervals between heartbeats: φ = 1 means that such a silence occurs by chance once in ten
+//! times, φ = 3 once in a thousand. So a slow network raises the mean interval instead of causing false alarms.
+//! Intervals are assumed to be exponentially distributed, as in Cassandra.
 
 /// Watches one other node.
 #[derive(Debug, Clone)]
 pub struct Detector {
-    /// Signs of life that come more often do not make it more impatient.
+    /// The lower bound of the mean, so that frequent messages do not make the detector more sensitive.
     expected_ms: f64,
     mean_ms: f64,
     last_ms: u64,
 }
 
 impl Detector {
-    /// A detector that expects a sign of life this often, and takes the present moment for the first.
+    /// A detector that expects a heartbeat every `expected_ms`, and counts `now_ms` as the first one.
     pub fn new(expected_ms: u64, now_ms: u64) -> Detector {
         Detector { expected_ms: expected_ms as f64, mean_ms: expected_ms as f64, last_ms: now_ms }
     }
 
-    /// A sign of life came.
+    /// Records a heartbeat.
     pub fn heard(&mut self, now_ms: u64) {
         let interval = now_ms.saturating_sub(self.last_ms) as f64;
-        // The last twenty or so count.
+        // An exponential moving average over roughly the last twenty intervals.
         self.mean_ms = (0.95 * self.mean_ms + 0.05 * interval).max(self.expected_ms);
         self.last_ms = now_ms;
     }
 
-    /// How surprising the silence is: -log10 of the chance that it lasts so long by itself.
+    /// The suspicion level φ: -log10 of the probability that a live node stays silent this long.
     pub fn phi(&self, now_ms: u64) -> f64 {
         now_ms.saturating_sub(self.last_ms) as f64 / self.mean_ms * std::f64::consts::LOG10_E
     }

@@ -1,40 +1,40 @@
 //! Exchange between replicas that all take writes (anti-entropy; Demers et al., *Epidemic Algorithms for Replicated
 //! Database Maintenance*, PODC 1987).
 //!
-//! The data are *cells* with names. What changed is sent to every other node until that one says that it has it, and
-//! whoever learns something passes it on, so that it spreads though its source is gone. After a restart all cells count
-//! as changed. For replicas to agree, it must not matter in which order, or how often, they take in the same cells.
+//! The data are named *cells*. A changed cell is resent to every other node until that node acknowledges it. Each
+//! receiver relays the changes that are new to it, so they spread even if their source is gone. After a restart all
+//! cells count as changed. For replicas to converge, merging cells must be commutative and idempotent.
 //!
-//! In a cluster of more than nine nodes, a node sends only to those that are 1, 4, 16 and 64 places after it, and to
-//! each at most once a heartbeat. A change still reaches every node, in a few steps.
+//! In a cluster of more than nine nodes, a node sends only to the nodes 1, 4, 16 and 64 positions after it, and to each
+//! at most once per heartbeat. A change still reaches every node, in a few hops.
 
 use super::Core;
 use crate::catalog::BugKind;
 use crate::protocol::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Cells in one message.
+/// The maximum number of cells in one message.
 const BATCH: usize = 500;
 
 /// The cells that other nodes may lack.
 #[derive(Debug)]
 pub struct Gossip {
     peers: BTreeMap<NodeId, Peer>,
-    /// The number of the last message. No earlier life of this node came as far.
+    /// The number of the last message. It starts above any number that this node used before its restart.
     last: u64,
 }
 
 #[derive(Debug, Default)]
 struct Peer {
     lacks: BTreeSet<String>,
-    /// The message under way: its number, when it was sent, and its cells.
+    /// The unacknowledged message: its number, when it was sent, and its cells.
     sent: Option<(u64, u64, BTreeSet<String>)>,
     /// The earliest time of the next message.
     next_ms: u64,
 }
 
 impl Gossip {
-    /// A node that has these cells, and does not know who else has them.
+    /// Starts with `cells`, and assumes that every peer lacks all of them.
     pub fn new<'a>(core: &Core, cells: impl Iterator<Item = &'a String> + Clone) -> Gossip {
         let count = core.nodes.len();
         let distances = (1..count).filter(|far| !core.is_large() || 4_usize.pow(far.ilog(4)) == *far);
@@ -43,14 +43,14 @@ impl Gossip {
         Gossip { peers: others.map(|node| (node.clone(), peer(node))).collect(), last: core.setup.boot }
     }
 
-    /// A cell has changed; `from` is the node that told so, or this one.
+    /// Marks a cell as changed. `from` is the node that sent the change, or this node.
     pub fn changed(&mut self, name: &str, from: &str) {
         for (_, peer) in self.peers.iter_mut().filter(|(node, _)| *node != from) {
             peer.lacks.insert(name.to_owned());
         }
     }
 
-    /// Messages that are due: to whom, their number, and the names of the cells that go into them.
+    /// The messages to send now, each as (receiver, message number, names of its cells).
     pub fn due(&mut self, core: &Core) -> Vec<(NodeId, u64, BTreeSet<String>)> {
         let (now, patience) = (core.now.ms, 2 * core.setup.heartbeat_ms);
         let mut due = Vec::new();
@@ -71,14 +71,14 @@ impl Gossip {
         due
     }
 
-    /// A node has taken a message in.
+    /// Handles a peer's acknowledgement of a message.
     pub fn received(&mut self, from: &str, number: u64) {
         if let Some(peer) = self.peers.get_mut(from) {
             peer.sent.take_if(|(sent, ..)| *sent == number);
         }
     }
 
-    /// Whether every node has every cell.
+    /// Whether every peer has acknowledged every cell.
     pub fn is_done(&self) -> bool {
         self.peers.values().all(|peer| peer.lacks.is_empty() && peer.sent.is_none())
     }

@@ -1,13 +1,13 @@
-//! A circuit breaker and a bulkhead for each node that is asked (Nygard, *Release It!*, 2nd edition, 2018, chapter 5).
+//! A circuit breaker and a bulkhead for each remote node (Nygard, *Release It!*, 2nd edition, 2018, chapter 5).
 //!
-//! A request that waits for a dead node takes a place. When all places wait for dead nodes, a node that is sound serves
-//! nobody. So
-//! - only so many requests may wait for one node (`--places`), and the others go on whatever that one does
+//! A request that waits for a dead node occupies a slot. If all slots are waiting for dead nodes, a healthy node can
+//! serve no requests. So:
+//! - only a limited number of requests (`--places`) may wait for each node, and requests to other nodes are unaffected
 //!   (*bulkhead*);
-//! - a node that the [members](super::swim) take for dead is not asked at all, until their pings find that it is back
-//!   (*circuit breaker*).
+//! - no request is sent to a node that the [membership protocol](super::swim) considers dead, until pings show that it
+//!   is back (*circuit breaker*).
 //!
-//! What is refused here was not sent, so it surely had no effect.
+//! A request that is rejected here was never sent, so it definitely had no effect.
 
 use super::Core;
 use super::swim::Members;
@@ -15,16 +15,16 @@ use crate::error::{self, ErrorCode};
 use crate::protocol::NodeId;
 use std::collections::BTreeMap;
 
-/// Requests that wait for each node.
+/// The number of requests that are waiting for each node.
 #[derive(Debug, Default)]
 pub struct Guards(BTreeMap<NodeId, usize>);
 
 impl Guards {
-    /// Takes a place for a request to a node, which [`leave`](Guards::leave) gives back.
+    /// Takes a slot for a request to a node. [`leave`](Guards::leave) releases it.
     ///
     /// # Errors
     ///
-    /// When no place is free, or the node is dead.
+    /// Fails if no slot is free, or the node is considered dead.
     pub fn enter(&mut self, core: &Core, members: &Members, node: &str) -> Result<(), ErrorCode> {
         let waiting = self.0.entry(node.to_owned()).or_default();
         if members.is_dead(node) {
@@ -37,7 +37,7 @@ impl Guards {
         Ok(())
     }
 
-    /// Gives the place of a request back.
+    /// Releases the slot of a request.
     pub fn leave(&mut self, node: &str) {
         if let Some(waiting) = self.0.get_mut(node) {
             *waiting = waiting.saturating_sub(1);

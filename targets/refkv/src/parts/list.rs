@@ -1,17 +1,17 @@
-//! The parts by the names that the field has for them, as data: `squall explain` prints it.
+//! A catalog of the shared techniques under their standard names, which `squall explain` prints.
 
 /// A technique that designs share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
-    /// Its name in the field.
+    /// The technique's standard name.
     pub name: &'static str,
-    /// What it does, and what for.
+    /// A description of how the technique works and why it is used.
     pub about: &'static str,
-    /// A design that has it.
+    /// A design that uses it.
     pub design: &'static str,
-    /// The bug that shows what comes without it, or of it when it is wrong.
+    /// The bug that shows what happens if the technique is missing or implemented wrongly.
     pub bug: Option<&'static str>,
-    /// Where it comes from.
+    /// The literature reference.
     pub source: &'static str,
 }
 
@@ -24,7 +24,7 @@ const fn part(
     Part { name, about, design, bug, source }
 }
 
-/// All of them, by name.
+/// All techniques, sorted by name.
 pub static PARTS: &[Part] = &[
     part(
         "backoff",

@@ -2,14 +2,14 @@
 //!
 //! | file | what it holds |
 //! |---|---|
-//! | [`node`] | the common half of a node: a design adds its [`Rules`] |
+//! | [`node`] | the design-independent part of a node, to which a design adds its [`Rules`] |
 //! | [`requests`] | requests of clients that wait for an answer, with their deadlines |
 //! | [`clocks`] | Lamport, vector and hybrid clocks |
 //! | [`detector`] | the phi-accrual failure detector |
-//! | [`swim`] | the members, as one of them sees them |
+//! | [`swim`] | the SWIM membership protocol |
 //! | [`gossip`] | exchange between replicas that all take writes |
-//! | [`guard`] | a circuit breaker and a bulkhead for each node that is asked |
-//! | [`costly`] | a cached value that one computes for all who wait |
+//! | [`guard`] | a circuit breaker and a bulkhead for each remote node |
+//! | [`costly`] | an expensive cached value that is computed once for all waiting readers |
 //! | [`ring`], [`ranges`] | which node has a key: by consistent hashing with virtual nodes, or by ranges |
 
 pub mod clocks;

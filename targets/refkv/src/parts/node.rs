@@ -1,7 +1,7 @@
-//! The common half of a node. A design is written as [`Rules`]; [`Node`] makes a [`Protocol`] of them.
+//! The design-independent part of a node. A design implements [`Rules`], and [`Node`] wraps it as a [`Protocol`].
 //!
-//! A node keeps *named values*: a record says that a value replaces the one kept under its name before. A message that
-//! a node sends to itself arrives at once, so that a rule for all replicas needs no exception for its own.
+//! A node persists *named values*: each record replaces the values stored under the names that it lists. A message that
+//! a node sends to itself is delivered at once, so a rule for all replicas needs no special case for the local one.
 
 use crate::catalog::BugKind;
 use crate::error::{self, ErrorCode};
@@ -20,48 +20,48 @@ use std::collections::{BTreeMap, VecDeque};
 /// The number of nodes that vote on one key or transaction in a large cluster.
 const VOTERS: usize = 5;
 
-/// The rules of a design.
+/// The protocol logic of a design.
 pub trait Rules: Sized {
-    /// What its nodes say to each other.
+    /// The messages between the design's nodes.
     type Message: Serialize + DeserializeOwned;
 
-    /// A node that starts with what its disk holds.
+    /// Starts a node from its persistent state.
     fn start(core: &mut Core, kept: Kept) -> Self;
 
-    /// Time has passed.
+    /// Handles a timer tick.
     fn tick(&mut self, core: &mut Core);
 
-    /// A message has come.
+    /// Handles a message from another node, or from this one.
     fn receive(&mut self, core: &mut Core, from: NodeId, message: Self::Message);
 
-    /// A client wants to change data. `key` is its idempotency key.
+    /// Handles a client's write. `key` is its idempotency key.
     fn write(&mut self, core: &mut Core, ticket: u64, key: Option<(String, u64)>, command: Command);
 
-    /// A client wants to read data.
+    /// Handles a client's read.
     fn read(&mut self, core: &mut Core, ticket: u64, query: Query);
 
-    /// All inputs that waited were taken in: the moment to send one message for many of them.
+    /// Called after all pending inputs have been processed, so that a design can batch its messages.
     fn flush(&mut self, _core: &mut Core) {}
 
-    /// Adds to the status of the node. By default it has no leader and can always serve.
+    /// Fills in the design's part of the status. By default the node has no leader and is always healthy.
     fn show(&self, _core: &Core, _status: &mut Status) {}
 }
 
 /// The part of a node that all designs have.
 #[derive(Debug)]
 pub struct Core {
-    /// Its settings.
+    /// The node's settings.
     pub setup: Setup,
-    /// The time of the present input.
+    /// The time of the current input.
     pub now: Now,
     /// Randomness from the seed.
     pub rng: SmallRng,
-    /// The causal token of the present request.
+    /// The causal token of the current request.
     pub after: Option<Value>,
-    /// All nodes in the order of their names, this one too.
+    /// All nodes, including this one, sorted by name.
     pub nodes: Vec<NodeId>,
     to_itself: VecDeque<Vec<u8>>,
-    /// The values to keep since the last output, as a JSON array without its closing bracket.
+    /// The values to persist since the last output, as a JSON array without its closing bracket.
     to_keep: Vec<u8>,
     out: Output,
 }
@@ -86,7 +86,7 @@ impl Core {
         &self.setup.id
     }
 
-    /// The fewest nodes of which any two groups share one.
+    /// The size of a majority of all nodes.
     pub fn majority(&self) -> usize {
         self.nodes.len() / 2 + 1
     }
@@ -96,18 +96,18 @@ impl Core {
         crate::scale::is_large(self.nodes.len())
     }
 
-    /// The place of this node in [`nodes`](Core::nodes).
+    /// The index of this node in [`nodes`](Core::nodes).
     pub(crate) fn place(&self) -> usize {
         self.nodes.partition_point(|node| node.as_str() < self.me())
     }
 
-    /// The nodes that vote on something of this name: all of a small cluster, and five of a large one.
+    /// The nodes that vote on the item called `name`: all nodes of a small cluster, and five of a large one.
     pub(crate) fn voters(&self, name: &str) -> Vec<NodeId> {
         let first = if self.is_large() { super::ring::hash(name) % self.nodes.len() as u64 } else { 0 };
         self.nodes.iter().cycle().skip(first as usize).take(self.voter_count()).cloned().collect()
     }
 
-    /// A majority of the [`voters`](Core::voters).
+    /// The size of a majority of the [`voters`](Core::voters).
     pub(crate) fn majority_of_voters(&self) -> usize {
         self.voter_count() / 2 + 1
     }
@@ -116,12 +116,12 @@ impl Core {
         if self.is_large() { VOTERS } else { self.nodes.len() }
     }
 
-    /// Sends a message to the [`voters`](Core::voters) on something of this name.
+    /// Sends a message to the [`voters`](Core::voters) for `name`.
     pub(crate) fn send_to_voters(&mut self, name: &str, message: &impl Serialize) {
         self.voters(name).iter().for_each(|node| self.send(node, message));
     }
 
-    /// Whether a mistake is switched on.
+    /// Whether a planted bug is enabled.
     pub fn has(&self, bug: BugKind) -> bool {
         self.setup.bugs.has(bug)
     }
@@ -143,8 +143,8 @@ impl Core {
         self.out.messages.extend(others.map(|id| (id.clone(), json.clone())));
     }
 
-    /// Keeps a value on disk, in place of the one that had this name before; `null` removes that one. Nothing that
-    /// follows from this step leaves the node earlier. The values of a step are one record, so that a torn write keeps
+    /// Persists a value under `name`, replacing any earlier one; `null` deletes it. No message or answer from this step
+    /// leaves the node before the value is on disk. All values of a step form one record, so that a torn write keeps
     /// all of them or none.
     pub fn keep(&mut self, name: &str, value: &impl Serialize) {
         self.to_keep.push(if self.to_keep.is_empty() { b'[' } else { b',' });
@@ -152,7 +152,7 @@ impl Core {
         self.out.sync = true;
     }
 
-    /// Keeps these values, and forgets all others.
+    /// Persists these values, and discards all others.
     pub fn keep_only(&mut self, values: &impl Serialize) {
         self.to_keep.clear();
         self.out.records.push(Record { json: json(values), replaces_all: true });
@@ -164,7 +164,7 @@ impl Core {
         self.out.answers.push((ticket, Answer::Reply(reply)));
     }
 
-    /// Answers a client, and tells what it has seen now.
+    /// Answers a client, and includes `seen` as its causal token.
     pub fn answer_seen(&mut self, ticket: u64, reply: Reply, seen: &impl Serialize) {
         let token = serde_json::to_value(seen).expect("JSON of a token");
         self.out.answers.push((ticket, Answer::Seen(reply, token)));
@@ -181,12 +181,12 @@ impl Core {
     }
 }
 
-/// Nothing that nodes keep or say can fail to be written: their maps have text for keys.
+/// Serializes a message or record. This cannot fail, because all their maps have string keys.
 pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("JSON of a message or record")
 }
 
-/// A node of a design that is written as [`Rules`].
+/// A node of a design that implements [`Rules`].
 #[derive(Debug)]
 pub struct Node<R> {
     core: Core,
@@ -194,7 +194,7 @@ pub struct Node<R> {
 }
 
 impl<R: Rules> Node<R> {
-    /// A node that starts with what its disk holds.
+    /// Starts a node from its persistent state.
     pub fn new(setup: Setup, kept: Kept) -> Node<R> {
         let mut core = Core::new(setup);
         Node { rules: R::start(&mut core, kept), core }
@@ -214,7 +214,7 @@ impl<R: Rules> Node<R> {
         status
     }
 
-    /// Gives the node what it sent to itself.
+    /// Delivers the messages that the node sent to itself.
     fn settle(&mut self) {
         while let Some(json) = self.core.to_itself.pop_front() {
             self.receive(&json);
@@ -280,11 +280,11 @@ impl<R: Rules> Protocol for Node<R> {
 pub struct Kept(BTreeMap<String, Value>);
 
 impl Kept {
-    /// Takes in the next record.
+    /// Replays the next record.
     ///
     /// # Errors
     ///
-    /// When it is none of this kind.
+    /// Fails if the JSON is not a record of named values.
     pub fn replay(&mut self, json: &[u8]) -> Result<()> {
         #[derive(Deserialize)]
         #[serde(untagged)]
@@ -310,17 +310,17 @@ impl Kept {
         Ok(())
     }
 
-    /// One record that stands for all.
+    /// A single record with all values, which replaces all earlier records.
     pub fn compact(&self) -> Record {
         Record { json: json(&self.0), replaces_all: true }
     }
 
-    /// The value of this name.
+    /// The value stored under `name`.
     pub fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         serde_json::from_value(self.0.get(name)?.clone()).ok()
     }
 
-    /// The values whose names begin like this, by the rest of their names.
+    /// The values whose names start with `prefix`, keyed by the rest of the name.
     pub fn all<T: DeserializeOwned>(&self, prefix: &str) -> BTreeMap<String, T> {
         let from = self.0.range(prefix.to_owned()..);
         from.map_while(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value)))

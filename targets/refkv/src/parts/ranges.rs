@@ -1,19 +1,19 @@
-//! Partitioning by ranges, beside the [ring](super::ring) of hashes (Chang et al., *Bigtable*, OSDI 2006, §5).
+//! Range partitioning, the alternative to the hash [ring](super::ring) (Chang et al., *Bigtable*, OSDI 2006, §5).
 //!
-//! A key is `table/row`, or a row alone. Each table is cut into as many ranges as there are nodes, by the first digits
-//! of the row. So rows that follow each other lie on one node, where one request can read them all; a ring would spread
-//! them. The price is that keys which all begin alike load one node.
+//! A key is `table/row`, or just a row. Each table is split into as many ranges as there are nodes, by the first digits
+//! of the row. So consecutive rows are on one node, where one request can read them all; a ring would scatter them. The
+//! drawback is that keys with a common prefix all load one node.
 
 use crate::protocol::NodeId;
 
-/// The ranges of a table: where each begins, and its node. The first one has no beginning.
+/// The ranges of a table, each with its lower bound and its node. The first one is unbounded below.
 #[derive(Debug, Clone)]
 pub struct Ranges(Vec<(String, NodeId)>);
 
 impl Ranges {
     /// One range for each node, in the order of their names.
     pub fn new(nodes: &[NodeId]) -> Ranges {
-        // One digit tells ten ranges apart, and two a hundred. `3` stands for `30`, so that the row `3` is a border.
+        // One digit gives ten ranges, and two a hundred. `30` is shortened to `3`, so that the row `3` is a boundary.
         let begin = |at: usize| match nodes.len() {
             _ if at == 0 => String::new(),
             count @ ..=10 => (at * 10 / count).to_string(),
@@ -22,13 +22,13 @@ impl Ranges {
         Ranges(nodes.iter().enumerate().map(|(at, node)| (begin(at), node.clone())).collect())
     }
 
-    /// The node that has a key: that of the last range which begins with it or before it.
+    /// The node that owns a key: that of the last range whose lower bound is at most the key's row.
     pub fn home(&self, key: &str) -> &NodeId {
         let row = row(key);
         &self.0[self.0.partition_point(|(begin, _)| begin.as_str() <= row) - 1].1
     }
 
-    /// Broken: the same, for one who thinks that ranges begin after their border. Whose is the border itself?
+    /// Broken: like `home`, but treats lower bounds as exclusive, so a boundary key goes to the previous range.
     pub fn home_before_border(&self, key: &str) -> &NodeId {
         let row = row(key);
         &self.0[self.0.partition_point(|(begin, _)| begin.as_str() < row).max(1) - 1].1

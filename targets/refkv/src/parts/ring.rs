@@ -1,12 +1,12 @@
 //! Consistent hashing with virtual nodes (Karger et al., *Consistent Hashing and Random Trees*, STOC 1997; DeCandia et
 //! al., *Dynamo*, SOSP 2007, §4.2).
 //!
-//! Each node stands at many places of a ring, and a key belongs to the nodes that follow it there. When a node comes or
-//! goes, only the keys next to its places move, and they come from all others or go to all others.
+//! Each node has many positions on a ring, and a key belongs to the nodes that follow its hash. When a node joins or
+//! leaves, only the keys next to its positions move, and that load is spread over all other nodes.
 
 use crate::protocol::NodeId;
 
-/// Places of each node.
+/// The number of positions (virtual nodes) per node.
 const PLACES: u32 = 32;
 
 /// The ring.
@@ -30,7 +30,7 @@ impl Ring {
         self.first(key, usize::MAX)
     }
 
-    /// The node that is responsible for `key` before all others.
+    /// The primary owner of `key`.
     pub(crate) fn home(&self, key: &str) -> NodeId {
         self.first(key, 1).remove(0)
     }
@@ -53,7 +53,7 @@ impl Ring {
     }
 }
 
-/// FNV-1a, mixed so that similar names lie far apart; the same on every machine.
+/// FNV-1a with a final mix, so that similar names hash far apart. The result is the same on every machine.
 pub(super) fn hash(text: &str) -> u64 {
     let fnv = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
     let hash = text.bytes().fold(0xcbf2_9ce4_8422_2325, fnv);

@@ -1,12 +1,12 @@
 //! Membership by gossip (Das, Gupta and Motivala, *SWIM: Scalable Weakly-consistent Infection-style Process Group
 //! Membership Protocol*, DSN 2002).
 //!
-//! In each period a node pings one other node. If that does not answer, the others are asked to ping it: perhaps only
-//! the way there is cut. If none of them hears it either, it is *suspected*, and some periods later it is *dead*. What
-//! is known of all nodes travels with each ping and answer.
+//! In each period a node pings one other node. If there is no answer, it asks other nodes to ping the target, in case
+//! only the direct link is cut. If none of them gets an answer either, the target is *suspected*, and a few periods
+//! later it is declared *dead*. Every ping and answer carries the sender's view of all nodes.
 //!
-//! A node that hears that it is suspected, or dead, says that it is alive, and raises its *incarnation*. Only it can do
-//! that, so of two messages about a node the one with the higher incarnation is the newer one.
+//! A node that learns that it is suspected or dead refutes this by raising its *incarnation* number. Only the node
+//! itself can do that, so of two reports about a node, the one with the higher incarnation is newer.
 
 use super::Core;
 use crate::catalog::BugKind;
@@ -19,50 +19,50 @@ const SUSPICION: u64 = 3;
 /// The number of nodes that are asked to ping a silent one, in a large cluster.
 const HELPERS: usize = 3;
 
-/// What a node is taken for. Of one incarnation the worst counts.
+/// The assumed state of a node. Within one incarnation, the worst state wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum State {
-    /// It answers.
+    /// The node answers.
     Alive,
-    /// Nobody heard it lately.
+    /// A direct and an indirect ping went unanswered.
     Suspect,
-    /// Nobody has heard it for long.
+    /// The node has been suspected for too long.
     Dead,
 }
 
-/// What is known of each node: its incarnation, and the state.
+/// The incarnation and state of each node.
 pub type News = BTreeMap<NodeId, (u64, State)>;
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message {
-    /// Are you there? Perhaps another node wants to know.
+    /// A ping. The second field is the node on whose behalf it is sent, if any.
     Ping(News, Option<NodeId>),
-    /// Yes; to the same end.
+    /// The response to `Ping`. The second field is copied from it.
     Pong(News, Option<NodeId>),
-    /// Please ping this node for me.
+    /// Asks the receiver to ping this node on the sender's behalf.
     Try(NodeId),
-    /// It has answered.
+    /// The response to `Try`: the node has answered.
     Heard(NodeId),
 }
 
 /// Messages, each with its receiver.
 type Sent = Vec<(NodeId, Message)>;
 
-/// The members as one of them sees them.
+/// One node's view of the membership.
 #[derive(Debug)]
 pub struct Members {
     news: News,
     /// The node that was pinged last and has not answered, and whether the others were asked.
     pinged: Option<(NodeId, bool)>,
-    /// Since when nodes are suspected.
+    /// When each suspected node was first suspected.
     suspected_ms: BTreeMap<NodeId, u64>,
     turn: usize,
     due_ms: u64,
 }
 
 impl Members {
-    /// All nodes, of which nothing is known. This one has a later incarnation than in its lives before.
+    /// Starts with all nodes assumed alive. This node's incarnation is higher than any before its restart.
     pub fn new(core: &Core) -> Members {
         let incarnation = |node: &NodeId| if node == core.me() { core.setup.boot } else { 0 };
         let news = core.nodes.iter().map(|node| (node.clone(), (incarnation(node), State::Alive)));
@@ -71,17 +71,17 @@ impl Members {
         Members { news: news.collect(), pinged: None, suspected_ms: BTreeMap::new(), turn, due_ms: 0 }
     }
 
-    /// Whether no node is taken for dead.
+    /// Whether no node is considered dead.
     pub(crate) fn are_all_alive(&self) -> bool {
         self.news.values().all(|(_, state)| *state != State::Dead)
     }
 
-    /// Whether a node is taken for dead.
+    /// Whether a node is considered dead.
     pub fn is_dead(&self, node: &str) -> bool {
         self.news.get(node).is_some_and(|(_, state)| *state == State::Dead)
     }
 
-    /// Goes on when a period is over.
+    /// Advances the protocol if a period has ended, and returns the messages to send.
     pub fn tick(&mut self, core: &Core) -> Sent {
         let (now, period) = (core.now.ms, 2 * core.setup.heartbeat_ms);
         if now < self.due_ms {
@@ -116,14 +116,14 @@ impl Members {
             }
             None => {}
         }
-        // Dead nodes too, for they may be back.
+        // Ping dead nodes too, since they may be back.
         self.turn += 1;
         let Some(next) = others.get(self.turn % others.len().max(1)) else { return Sent::new() };
         self.pinged = Some(((*next).clone(), false));
         vec![((*next).clone(), Message::Ping(self.news.clone(), None))]
     }
 
-    /// Takes a message in, and answers it.
+    /// Handles a message, and returns the messages to send.
     pub fn receive(&mut self, core: &Core, from: &str, message: Message) -> Sent {
         let from = from.to_owned();
         match message {
@@ -158,7 +158,7 @@ impl Members {
                 continue;
             }
             if (incarnation, state) <= *known || known.1 == State::Dead && core.has(BugKind::DeadForEver) {
-                // Broken under the bug: whoever was dead once stays so, whatever it says itself.
+                // Broken under the bug: a node that was declared dead stays dead, even if it refutes that.
                 continue;
             }
             *known = (incarnation, state);

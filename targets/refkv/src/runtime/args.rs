@@ -21,36 +21,36 @@ pub struct Args {
     /// a name
     #[arg(long, value_name = "LIST")]
     pub cluster: String,
-    /// Start without being a member, to be added by a membership change; the list then says whom to know
+    /// Start as a non-member, to be added by a membership change; --cluster then only gives the nodes' addresses
     #[arg(long)]
     pub join: bool,
     /// The port for clients (HTTP)
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     pub client_port: u16,
-    /// The port for peers where the list gives none
+    /// The port for peers that have none in --cluster
     #[arg(long, value_name = "PORT", default_value_t = 7080)]
     pub peer_port: u16,
-    /// The data directory; made if need be
+    /// The data directory; created if it is missing
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// A follower may campaign after so long without a leader; each round draws from this to twice this.
-    /// Doubled in clusters of 10 to 50 nodes, and tripled in those of up to 100
+    /// A follower may campaign after this long without a leader; each timeout is drawn between this and twice this.
+    /// Doubled in clusters of 10 to 50 nodes, and tripled in clusters of up to 100
     #[arg(long, value_name = "MS", default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..))]
     pub election_timeout_ms: u64,
-    /// How often a leader says that it is there. Multiplied in large clusters, like the election time-out
+    /// The interval between a leader's heartbeats. Multiplied in large clusters, like the election time-out
     #[arg(long, value_name = "MS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     pub heartbeat_ms: u64,
-    /// Take a snapshot after so many entries
+    /// Take a snapshot after this many entries
     #[arg(long, value_name = "ENTRIES", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_every: u64,
-    /// What leases rely on: no clock is faster or slower by more than this
+    /// The maximum clock drift that leases assume, in parts per million
     #[arg(long, value_name = "PPM", default_value_t = 100_000)]
     #[arg(value_parser = clap::value_parser!(u64).range(..1_000_000))]
     pub lease_drift_ppm: u64,
-    /// Give a client's request up after so long
+    /// The time-out for client requests
     #[arg(long, value_name = "MS", default_value_t = 3000, value_parser = clap::value_parser!(u64).range(1..))]
     pub request_timeout_ms: u64,
-    /// Decides the election time-outs, with the id of the node; drawn at random if not given
+    /// The seed for the election time-outs, combined with the node's id; random if not given
     #[arg(long)]
     pub seed: Option<u64>,
 }
@@ -68,7 +68,7 @@ pub struct Options {
     /// How many nodes hold each key, in designs that spread keys over the nodes
     #[arg(long, value_name = "NODES", default_value_t = REPLICAS, value_parser = clap::value_parser!(u64).range(1..))]
     pub replicas: u64,
-    /// How many requests may wait for one other node, in designs that refuse more
+    /// How many requests may wait for one other node, in designs with a bulkhead
     #[arg(long, value_name = "REQUESTS", default_value_t = PLACES, value_parser = clap::value_parser!(u64).range(1..))]
     pub places: u64,
 }
@@ -84,8 +84,8 @@ impl Args {
     ///
     /// # Errors
     ///
-    /// When the list is malformed, names a node twice, or lacks this node although it does not join; when the design is
-    /// unknown; when the heartbeat is not shorter than the election time-out.
+    /// Fails if the list is malformed, names a node twice, or lacks this node without `--join`; if the design is
+    /// unknown; or if the heartbeat interval is not shorter than the election time-out.
     pub fn cluster(&self) -> Result<Members> {
         if !DESIGNS.iter().any(|design| design.name == self.design) {
             let names: Vec<_> = DESIGNS.iter().map(|design| design.name).collect();
@@ -140,7 +140,7 @@ impl Args {
     }
 }
 
-/// `host` with `port` added if it has none. IPv6 addresses stand in brackets.
+/// `host` with `port` added if it has none. IPv6 addresses must be in brackets.
 ///
 /// # Errors
 ///

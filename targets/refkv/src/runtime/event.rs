@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 pub enum Event {
     /// From a peer.
     Message(Vec<u8>),
-    /// A peer has called and said where it can be called back.
+    /// A peer has connected and sent its name and address.
     Hello(Hello),
     /// From a client.
     Request(Request, oneshot::Sender<Answer>),

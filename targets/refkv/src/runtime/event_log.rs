@@ -1,4 +1,4 @@
-//! The lines that a node writes about itself, to standard error.
+//! The node's event log, written to standard error.
 
 use crate::protocol::Milestone;
 use std::collections::HashMap;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// Shortest time between two lines about frequent events of one kind.
 const BETWEEN: Duration = Duration::from_secs(1);
 
-/// Writes a line for each milestone; of frequent ones, at most one of each kind a second.
+/// Writes a line for each milestone. Frequent ones are limited to one line per kind per second.
 #[derive(Debug)]
 pub(crate) struct EventLog {
     id: String,

@@ -6,26 +6,26 @@
 //! | `GET`, `PUT`, `DELETE /v1/kv/{key}` | reads, writes `{"value": …}`, deletes |
 //! | `POST /v1/kv/{key}/cas` | `{"old": …, "new": …}` |
 //! | `POST /v1/kv/{key}/append` | `{"value": …}` to a list |
-//! | `GET /v1/keys/{prefix}` | lists the keys that begin so, in designs with one log |
+//! | `GET /v1/keys/{prefix}` | lists the keys with this prefix, in designs with one log |
 //! | `POST /v1/txn` | `{"ops": [["append", key, value], ["r", key, null], ["w", key, value]]}`, all or none |
-//! | `POST /v1/op` | an operation as it stands in a history |
+//! | `POST /v1/op` | an operation in the form that it has in a history |
 //! | `GET`, `POST /v1/members`, `GET /v1/members/local` | the members, and changes of them |
 //! | `GET /health`, `GET`, `POST /leader`, `GET /metrics` | the state of the node; hands leadership over |
 //! | `GET /health/live`, `GET /health/ready` | whether the process answers; whether the node can serve |
 //!
 //! `POST /v1/op` takes `{"op_set": "queue", "f": "enqueue", "value": 5}` and answers `{"value": …}`, the value of the
-//! completion. Names and arguments are those of [`crate::state::objects::OP_SETS`]; `op_set` may be left out where `f`
-//! alone tells it.
+//! completion. Names and arguments are those of [`crate::state::objects::OP_SETS`]; `op_set` may be omitted if `f`
+//! alone identifies it.
 //!
-//! Designs with a causal token answer with `seen` beside the value. A client that brings it along as `Causal-Token: …`
-//! finds all that it has seen at any other node.
+//! Designs with a causal token return it as `seen` next to the value. A client that sends the token as `Causal-Token:
+//! …` to any other node sees at least everything that it has seen before.
 //!
-//! A request may carry its deadline as `Timeout-Ms: 200`. It is answered by then, and dropped if it still waits for the
-//! node. A write that times out is logged with its idempotency key.
+//! A request may carry its deadline as `Timeout-Ms: 200`. It is answered by then, and dropped if it is still in the
+//! node's queue. A write that times out is logged with its idempotency key.
 //!
-//! A write may carry `Idempotency-Key: <client>:<number>`: repeated with the same key it takes effect once. Every error
-//! is `{"error": …, "definite": …, "message": …}` (see [`crate::error`]): if `definite`, the operation surely had no
-//! effect.
+//! A write may carry `Idempotency-Key: <client>:<number>`; retries with the same key take effect only once. Every error
+//! is `{"error": …, "definite": …, "message": …}` (see [`crate::error`]). If `definite` is true, the operation
+//! definitely had no effect.
 
 use crate::error::{self, ApiError};
 use crate::protocol::{Answer, Change, Op, Request, Status};
@@ -50,12 +50,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// What the handlers share.
+/// The state that the handlers share.
 #[derive(Debug, Clone)]
 pub struct Api {
-    /// To the node.
+    /// The inbox of the node's task.
     pub events: mpsc::Sender<Event>,
-    /// What the node looks like, as of its last step.
+    /// The node's status and counters, as of its last step.
     pub view: watch::Receiver<View>,
     /// The port for a new member whose address has none.
     pub peer_port: u16,
@@ -66,7 +66,7 @@ pub struct Api {
 type Body = Result<Bytes, BytesRejection>;
 type Outcome = Result<Json<Value>, ApiError>;
 
-/// The routes. One handler serves them all: each further one would cost a second of build time.
+/// The routes. One handler serves them all, because each additional handler would add a second of build time.
 pub fn router(api: Api) -> Router {
     Router::new().fallback(serve).layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(api)
 }
@@ -240,7 +240,7 @@ impl Api {
         })
     }
 
-    /// The members as this node sees them, which asks nobody: it may have missed a change.
+    /// The membership in this node's local state, without asking the leader. It may be stale.
     fn local_members(&self) -> Json<Value> {
         let status = &self.view.borrow().status;
         Json(json!({"members": status.members, "committed": status.members_committed}))
@@ -297,7 +297,7 @@ struct TxnBody {
     ops: Vec<TxnOp>,
 }
 
-/// A field that may be `null` but must be there: serde takes a missing `Value` for `null` otherwise.
+/// Deserializes a field that may be `null` but must be present. By default serde treats a missing `Value` as `null`.
 fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Value, D::Error> {
     Value::deserialize(field)
 }

@@ -1,15 +1,15 @@
-//! What a node shows of itself, and its form for Prometheus.
+//! A node's status and counters, and their Prometheus format.
 
 use crate::protocol::Status;
 use crate::runtime::wal::WalStats;
 use std::fmt::Write;
 
-/// What a node looks like from outside.
+/// The externally visible status and counters of a node.
 #[derive(Debug, Clone)]
 pub struct View {
-    /// The design.
+    /// The status that the design reports.
     pub status: Status,
-    /// The disk.
+    /// The counters of the write-ahead log.
     pub wal: WalStats,
     /// Messages sent to peers.
     pub sent: u64,

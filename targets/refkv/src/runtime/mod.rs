@@ -12,7 +12,7 @@ pub mod wal;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The wall clock.
+/// The wall-clock time since the Unix epoch.
 fn since_1970() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! Links between nodes: TCP, one connection in each direction, length-prefixed JSON frames.
 //!
-//! The first frame says who calls; each frame after it is a message of the design. A link never blocks the node: what
-//! does not fit into its queue is dropped, as a network may, and the protocol sends it again.
+//! The first frame identifies the sender; each later frame is a message of the design. A link never blocks the node: a
+//! message that does not fit into its queue is dropped, as a network may do, and the protocol resends it.
 
 use crate::protocol::NodeId;
 use rand::rngs::SmallRng;
@@ -17,24 +17,24 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-/// Messages that wait for one peer.
+/// The maximum number of queued messages per peer.
 const QUEUE_MESSAGES_MAX: usize = 4096;
-/// Messages put together into one write.
+/// The maximum number of messages that are batched into one write.
 const WRITE_MESSAGES_MAX: usize = 64;
 const FRAME_BYTES_MAX: usize = 256 << 20;
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// A connection whose data nobody acknowledges for so long is given up, so that after a partition the nodes meet again
-/// at once and not after TCP's own back-off of many seconds.
+/// `TCP_USER_TIMEOUT`: a connection is closed if its data stay unacknowledged this long. Nodes then reconnect promptly
+/// after a partition, instead of waiting out TCP's own back-off of many seconds.
 const UNACKNOWLEDGED_MAX_MS: u32 = 1000;
 
-/// Who calls, and where to call back.
+/// The first frame of a connection: the sender's name and address.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Hello {
-    /// The caller's name.
+    /// The sender's name.
     pub id: NodeId,
-    /// Its address, `host:port`, if it knows it.
+    /// The sender's address, `host:port`, if it knows it.
     pub addr: Option<String>,
 }
 
@@ -64,17 +64,18 @@ pub struct Links {
 }
 
 impl Links {
-    /// No links yet.
+    /// An empty set of links, each of which will connect eagerly.
     pub fn new(me: Hello) -> Links {
         Links { me, links: BTreeMap::new(), stats: Rc::default(), on_demand: false }
     }
 
-    /// No links yet. Each will connect only when it has a message to send: most pairs of a large cluster never talk.
+    /// An empty set of links that connect only when they have a message to send: most pairs in a large cluster never
+    /// talk.
     pub(crate) fn on_demand(me: Hello) -> Links {
         Links { on_demand: true, ..Links::new(me) }
     }
 
-    /// Makes a link to `id` at `addr`, or moves the link there. Must be called inside a `LocalSet`.
+    /// Creates a link to `id` at `addr`, or updates its address. Must be called inside a `LocalSet`.
     pub fn learn(&mut self, id: &str, addr: &str) {
         if id == self.me.id || self.links.get(id).is_some_and(|(known, _)| known == addr) {
             return;
@@ -94,7 +95,7 @@ impl Links {
         }
     }
 
-    /// Counts.
+    /// The counters over all links.
     pub fn stats(&self) -> &LinkStats {
         &self.stats
     }
@@ -127,10 +128,10 @@ async fn run_link(
         }
         // On demand, a message that comes during the back-off starts the next attempt.
         let old = if on_demand { queue.len() } else { usize::MAX };
-        // Jitter: nodes that lost a peer at the same moment do not all call it at the same moment.
+        // Jitter, so that nodes that lost a peer at the same moment do not all reconnect at the same moment.
         tokio::time::sleep(backoff.mul_f64(rng.random_range(0.5..=1.0))).await;
         backoff = (backoff * 2).min(BACKOFF_MAX);
-        // What has waited for a connection is old; newer messages say it better.
+        // Drop the messages that queued up while disconnected: they are stale, and newer ones supersede them.
         for _ in std::iter::from_fn(|| queue.try_recv().ok()).take(old) {
             count(&stats.dropped);
         }
@@ -160,13 +161,13 @@ async fn feed(
                 write_frames(&mut writer, &batch).await?;
                 batch.clear();
             }
-            // The peer never writes here; the read tells at once when it is gone.
+            // The peer never writes on this connection, so the read returns only when the connection closes.
             end = reader.read(&mut nothing) => return end.map(|_| ()),
         }
     }
 }
 
-/// Reads one incoming connection to its end: who calls, then each message.
+/// Reads one incoming connection to its end: first the `Hello`, then each message.
 ///
 /// # Errors
 ///

@@ -1,7 +1,8 @@
 //! The runtime: drives the pure node of any design over real sockets, a real disk and a real clock.
 //!
-//! One task owns the node. It takes in everything that waits, asks the node once what is to be done, writes, fsyncs,
-//! and only then speaks. So one fsync serves all inputs that came while the one before was under way (group commit).
+//! One task owns the node. It processes all waiting inputs, takes the node's output once, writes and fsyncs the
+//! records, and only then sends messages and answers. So one fsync covers all inputs that arrived during the previous
+//! one (group commit).
 
 use crate::catalog::{BugKind, Bugs};
 use crate::designs::Disk;
@@ -35,7 +36,7 @@ const LAZY_WRITE: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 ///
-/// When the arguments make no sense, an address cannot be used, the log cannot be used, or the disk fails.
+/// Fails if the arguments are invalid, an address cannot be bound, the log cannot be recovered, or the disk fails.
 pub fn run(options: impl Into<Options>) -> Result<()> {
     start(options.into())
 }
@@ -76,7 +77,7 @@ async fn serve(options: Options, cluster: Members, bugs: Bugs) -> Result<()> {
     }
 }
 
-/// A number that is larger than that of every earlier start by far, even if the clock was set back meanwhile.
+/// Returns a boot number far above that of every earlier start, even if the clock has been set back since.
 fn next_boot(data: &Path) -> Result<u64> {
     const BETWEEN: u64 = 1 << 21;
     let path = data.join("boot");
@@ -114,7 +115,7 @@ async fn accept_peers(listener: TcpListener, events: mpsc::Sender<Event>) {
         };
         let events = events.clone();
         spawn_local(async move {
-            // The node is gone when a send fails, and then so is the process.
+            // A send fails only if the node's task has ended, and then the process is exiting anyway.
             let hello = async |hello| drop(events.send(Event::Hello(hello)).await);
             let message = async |message| events.send(Event::Message(message)).await.or(Ok(()));
             if let Err(error) = read_frames(stream, hello, message).await {
@@ -200,7 +201,7 @@ impl Driver {
         loop {
             let has_events = !events.is_empty();
             tokio::select! {
-                // Inputs do not keep time from passing: a tick that is due comes first.
+                // A due tick comes first, so that a flood of inputs cannot starve the timers.
                 biased;
                 _ = ticks.tick() => self.step(Input::Tick),
                 () = std::future::ready(()), if has_events => {}
@@ -214,7 +215,7 @@ impl Driver {
             self.carry_out(output).await?;
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
-                // A tick may be due, and must not get an output of its own without these.
+                // Collect the waiting events now, so that a due tick shares one output with them.
                 events.extend(std::iter::from_fn(|| inbox.try_recv().ok()).take(BATCH_EVENTS_MAX));
             }
         }
@@ -230,7 +231,7 @@ impl Driver {
             Event::Message(message) => self.step(Input::Message(message)),
             Event::Hello(Hello { id, addr: Some(addr) }) => self.links.learn(&id, &addr),
             Event::Hello(Hello { addr: None, .. }) => {}
-            // Its deadline has passed, or its client is gone: under overload such work would keep all other work late.
+            // Skip a request that timed out or whose client is gone: under overload it would delay all others.
             Event::Request(_, answer) if answer.is_closed() => {}
             Event::Request(request, answer) => {
                 self.next_ticket += 1;
@@ -240,7 +241,7 @@ impl Driver {
         }
     }
 
-    /// First to disk, then out: nothing that a node says may be forgotten by it.
+    /// Writes the records before sending anything, so that the node never reveals state that a crash could undo.
     async fn carry_out(&mut self, output: Output) -> Result<()> {
         let due = self.lazy && self.last_sync.elapsed() >= LAZY_WRITE;
         if !output.records.is_empty() || due {
@@ -263,7 +264,7 @@ impl Driver {
 
     async fn write(&mut self, records: Vec<Record>, sync: bool) -> Result<()> {
         let mut wal = self.wal.take().context("the log was lost")?;
-        // On another thread, so that this one goes on reading what becomes the next batch.
+        // Write on another thread, so that this one keeps receiving the next batch.
         let (wal, end) = tokio::task::spawn_blocking(move || {
             let end = wal.push(&records).and_then(|()| if sync { wal.sync() } else { Ok(()) });
             (wal, end)

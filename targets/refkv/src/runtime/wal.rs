@@ -5,12 +5,12 @@
 //! record = MARK  length: u32 LE  crc32(length, payload): u32 LE  payload: JSON, whose meaning the design knows
 //! ```
 //!
-//! A crash can tear the last write, so a file may end in a damaged record; nobody was told of it, and it is cut off.
-//! A damaged record with a sound one after it was once whole: that is damage to the disk, and the node refuses to start
-//! rather than forget what it acknowledged.
+//! A crash can tear the last write, so a file may end in a damaged record. That record was never acknowledged, and is
+//! truncated. A damaged record that is followed by an intact one must once have been complete. That is disk corruption,
+//! and the node refuses to start rather than forget what it acknowledged.
 //!
-//! A record that replaces all others is a new file beside the old one, made durable and then renamed over it. So is the
-//! whole log at each start.
+//! A checkpoint record, which replaces all others, is written to a new file, fsynced, and renamed over the old one. The
+//! whole log is rewritten in the same way at each start.
 
 use crate::catalog::{BugKind, Bugs};
 use crate::protocol::{REMEDY, Record};
@@ -48,12 +48,12 @@ pub struct WalStats {
 }
 
 impl Wal {
-    /// Opens the log in `dir`, which is made if need be, and gives its records to `replay`, in order.
+    /// Opens the log in `dir`, which is created if it is missing, and passes its records to `replay` in order.
     ///
     /// # Errors
     ///
-    /// When the disk fails, when the file is something else, when a record before the last one is damaged, or when
-    /// `replay` refuses a record.
+    /// Fails if the disk fails, the file is not a refkv log, a record before the last one is damaged, or `replay`
+    /// rejects a record.
     pub fn recover(dir: &Path, bugs: Bugs, replay: Replay<'_>) -> Result<Wal> {
         std::fs::create_dir_all(dir)
             .with_context(|| format!("cannot make the data directory {}", dir.display()))?;
@@ -63,20 +63,20 @@ impl Wal {
         }
         let bytes = std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let sound = read(&bytes, replay).with_context(|| format!("cannot use {}", path.display()))?;
-        // Broken under the bug: what is written after the torn record cannot be told from what was damaged.
+        // Broken under the bug: once records follow the torn one, it is indistinguishable from disk corruption.
         let kept = if bugs.has(BugKind::TornTailKept) { bytes.len() } else { sound };
         if kept < bytes.len() {
             eprintln!("refkv: {}: cut off {} bytes of a torn write", path.display(), bytes.len() - kept);
         }
-        // What was read may be in the kernel's cache alone: the process before may have died between a write and its
-        // fsync, or of an fsync that failed, after which another one writes nothing. Written anew it is on disk.
+        // The data may be only in the page cache: the previous process may have died between a write and its fsync, or
+        // after a failed fsync, which a second fsync does not repair. Rewriting the file makes the data durable.
         replace(&path, &bytes[..kept]).with_context(|| format!("cannot save {} anew", path.display()))?;
         let file = OpenOptions::new().append(true).open(&path)?;
         Ok(Wal { path, file, buffer: Vec::new(), stats: WalStats::default(), bugs })
     }
 
-    /// Takes records in. They are on disk after the next [`Wal::sync`]; one that replaces all others is on disk at
-    /// once.
+    /// Appends records. They are durable after the next [`Wal::sync`]; a record that replaces all others is made
+    /// durable immediately.
     ///
     /// # Errors
     ///
@@ -93,7 +93,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Makes all records durable that were appended.
+    /// Makes all appended records durable.
     ///
     /// # Errors
     ///
@@ -111,18 +111,18 @@ impl Wal {
         Ok(())
     }
 
-    /// Counts.
+    /// The counters since the log was opened.
     pub fn stats(&self) -> WalStats {
         self.stats
     }
 
     fn checkpoint(&mut self, record: &Record) -> Result<()> {
-        // The checkpoint stands for all records before it, those in the buffer too.
+        // The checkpoint supersedes all earlier records, including the buffered ones.
         self.buffer.clear();
         let mut bytes = MAGIC.to_vec();
         encode(&record.json, &mut bytes)?;
         let begin = Instant::now();
-        // Broken under the bug: after a power failure the name may lead to the old log.
+        // Broken under the bug: the directory is not synced, so a power failure may bring back the old log.
         let put = if self.bugs.has(BugKind::DirectoryNotSynced) { rename_over } else { replace };
         put(&self.path, &bytes).context("cannot write a checkpoint")?;
         self.stats.count_fsyncs(2, begin);
@@ -141,13 +141,13 @@ impl WalStats {
     }
 }
 
-/// Puts a file with these bytes at `path`, durably: the file first, then its name.
+/// Replaces the file at `path` atomically and durably: syncs the new file, renames it, and syncs the directory.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     rename_over(path, bytes)?;
     Ok(File::open(path.parent().unwrap_or(Path::new(".")))?.sync_all()?)
 }
 
-/// Writes a file beside `path`, durably, and gives it that name.
+/// Writes and syncs a temporary file next to `path`, and renames it to `path`. Does not sync the directory.
 fn rename_over(path: &Path, bytes: &[u8]) -> Result<()> {
     let new = path.with_extension("new");
     let mut file = File::create(&new)?;
@@ -166,7 +166,7 @@ fn encode(payload: &[u8], to: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-/// The payload of the record that begins at `at`, if it is all there and sound.
+/// The payload of the record that begins at `at`, if the record is complete and its checksum is correct.
 fn payload_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
     let header = bytes.get(at..at + HEADER_BYTES)?;
     let (mark, length, crc) = (&header[..4], &header[4..8], &header[8..]);
@@ -175,10 +175,10 @@ fn payload_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
     (mark == MARK && crc == crc32(&[length, payload]).to_le_bytes()).then_some(payload)
 }
 
-/// Takes a record of the log in, or says why it cannot be one.
+/// A callback that applies one record of the log, or returns why the record is invalid.
 pub type Replay<'a> = &'a mut dyn FnMut(&[u8]) -> Result<()>;
 
-/// Gives the records of a file to `replay`; returns the length of the sound part.
+/// Passes the records of a file to `replay`. Returns the length of the intact prefix.
 fn read(bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
     if !bytes.starts_with(MAGIC) {
         bail!("it is not a log of refkv: it does not begin with {:?}", String::from_utf8_lossy(MAGIC));

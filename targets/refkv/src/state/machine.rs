@@ -6,7 +6,7 @@ use crate::state::session::{RequestId, Seen, Sessions};
 use crate::state::store::{Command, Query, Reply, Store};
 use serde::{Deserialize, Serialize};
 
-/// All the state that the log produces, and all that a snapshot holds of it.
+/// All the state that applying the log produces. A snapshot holds a copy of it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Machine {
     store: Store,
@@ -18,7 +18,7 @@ impl Machine {
     /// again (thesis, §6.3).
     pub fn apply(&mut self, index: u64, request: &RequestId, command: &Command, bugs: Bugs) -> Reply {
         if bugs.has(BugKind::DoubleApply) {
-            // Broken: whatever stands in the log is run, also the second copy of a retried write.
+            // Broken: every log entry is applied, including the duplicate of a retried write.
             return self.store.apply(command);
         }
         match self.sessions.seen(request) {
@@ -35,20 +35,20 @@ impl Machine {
     fn run(&mut self, command: &Command, bugs: Bugs) -> Reply {
         match command {
             Command::Call(call) if call.f == "write" && bugs.has(BugKind::LockWithoutFencing) => {
-                // Broken: whoever once held the lock may write, though another one has it now.
+                // Broken: any former holder of the lock may write, even if another client holds it now.
                 Reply::Value(Some(call.value.clone()))
             }
             Command::Call(call) if call.f == "dequeue" && bugs.has(BugKind::DeliveredIsGone) => {
                 let reply = self.store.apply(command);
                 if let Reply::Value(Some(element)) = &reply {
-                    // Broken: the element is taken for received before anybody has received it.
+                    // Broken: the element is acknowledged automatically, before any consumer has received it.
                     let ack = Call { f: "ack".into(), value: element.clone(), ..call.clone() };
                     self.store.apply(&Command::Call(ack));
                 }
                 reply
             }
             Command::Call(call) if call.f == "dequeue" && bugs.has(BugKind::DeadLetterDropped) => {
-                // Broken: no consumer may have received them.
+                // Broken: the dead letters are purged, though they may never have reached a consumer.
                 self.store.apply(&Command::Call(Call { f: "purge".into(), ..call.clone() }));
                 self.store.apply(command)
             }
@@ -56,10 +56,10 @@ impl Machine {
         }
     }
 
-    /// The state that `snapshot` stands for, in place of the present one.
+    /// Replaces the current state with `snapshot`.
     pub fn restore(&mut self, snapshot: Machine, bugs: Bugs) {
         if bugs.has(BugKind::SnapshotMerged) {
-            // Broken: keys that were deleted since are not in the snapshot, and stay.
+            // Broken: keys that have been deleted are absent from the snapshot, so merging it leaves them in place.
             self.sessions = snapshot.sessions;
             return self.store.overlay(snapshot.store);
         }
@@ -69,7 +69,7 @@ impl Machine {
     /// A copy for a snapshot.
     pub fn freeze(&self, bugs: Bugs) -> Machine {
         if bugs.has(BugKind::SnapshotWithoutSessions) {
-            // Broken: a write that was applied before the snapshot is taken for a new one after it.
+            // Broken: a write that was applied before the snapshot is treated as new if it is retried afterwards.
             return Machine { store: self.store.clone(), sessions: Sessions::default() };
         }
         self.clone()
@@ -80,7 +80,7 @@ impl Machine {
         self.store.query(query)
     }
 
-    /// What the table of sessions knows of `request`.
+    /// Looks up `request` in the session table.
     pub fn seen(&self, request: &RequestId) -> Seen {
         self.sessions.seen(request)
     }

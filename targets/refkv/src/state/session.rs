@@ -1,4 +1,4 @@
-//! Sessions: what makes a retried write take effect once (paper, §8; thesis, §6.3).
+//! Client sessions, which make a retried write take effect only once (paper, §8; thesis, §6.3).
 //!
 //! Each write carries the name of a session and a sequence number in it. The table is part of the replicated state:
 //! every node remembers the same replies, also after a snapshot or a restart.
@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 /// At most this many sessions are remembered; the least recently used one goes first.
 pub const SESSIONS_MAX: usize = 10_000;
 
-/// Names one write, for ever.
+/// Uniquely identifies one write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestId {
-    /// The session: the client's own name, or one that the node made up for itself at its start.
+    /// The session: the client's own id, or one that the node generated for itself at start-up.
     pub session: String,
     /// The number of the write in its session.
     pub seq: u64,
@@ -21,14 +21,14 @@ pub struct RequestId {
     pub low: u64,
 }
 
-/// What the table knows of a request.
+/// The result of looking up a request in the session table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Seen {
-    /// It was never applied.
+    /// The request has not been applied.
     New,
-    /// It was applied and answered so.
+    /// The request was applied, with this reply.
     Done(Reply),
-    /// It is below what the session remembers.
+    /// The request is older than the replies that its session still remembers.
     Forgotten,
 }
 

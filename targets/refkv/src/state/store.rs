@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// One micro-operation of a transaction: its function, its key and its value, written as a JSON array of three.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TxnOp(
-    /// What to do.
+    /// The function.
     pub TxnFn,
     /// The key.
     pub String,
@@ -19,7 +19,7 @@ pub struct TxnOp(
     pub Value,
 );
 
-/// What a micro-operation does.
+/// The function of a micro-operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnFn {
     /// Read.
@@ -70,7 +70,7 @@ pub enum Command {
         /// In order.
         ops: Vec<TxnOp>,
     },
-    /// An operation of an op set that has an object of its own.
+    /// An operation on the object of an op set, such as a counter or a queue.
     Call(Call),
 }
 
@@ -83,9 +83,9 @@ pub enum Query {
         /// The key.
         key: String,
     },
-    /// The names of the keys that begin so.
+    /// The keys that start with a prefix.
     Keys {
-        /// The beginning.
+        /// The prefix.
         prefix: String,
     },
     /// A transaction of reads.
@@ -93,7 +93,7 @@ pub enum Query {
         /// In order, all of them [`TxnFn::Read`].
         ops: Vec<TxnOp>,
     },
-    /// An operation, of an op set that has an object of its own, that changes nothing.
+    /// A read-only operation on the object of an op set.
     Call(Call),
 }
 
@@ -101,7 +101,7 @@ pub enum Query {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reply {
-    /// Done; there is nothing to say.
+    /// Success, with no result value.
     Done,
     /// The length of the list after an append.
     Length(usize),
@@ -111,11 +111,11 @@ pub enum Reply {
     Txn(Vec<TxnOp>),
     /// A compare-and-set did not find what it expected. Nothing was changed.
     Mismatch(Value),
-    /// An append met a value, under this key, that is not a list. Nothing was changed.
+    /// An append failed because the value under this key is not a list. Nothing was changed.
     NotAList(String),
     /// The request is older than what its session remembers; whether it took effect is not known.
     Expired,
-    /// The state does not allow it. Nothing was changed.
+    /// The current state does not allow the operation. Nothing was changed.
     Refused(String),
     /// There is no such operation. Nothing was changed.
     Unknown(String),
@@ -135,13 +135,13 @@ impl From<Outcome> for Reply {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Store {
     keys: BTreeMap<String, Value>,
-    /// One for each op set that was used.
+    /// One object for each op set that has been used.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     objects: BTreeMap<String, Object>,
 }
 
 impl Store {
-    /// A store of these keys; one that holds `null` is absent.
+    /// A store with these keys. A key whose value is `null` is treated as absent.
     pub(crate) fn of(mut keys: BTreeMap<String, Value>) -> Store {
         keys.retain(|_, value| !value.is_null());
         Store { keys, objects: BTreeMap::new() }
@@ -199,7 +199,7 @@ impl Store {
         }
     }
 
-    /// Lays the keys of `newer` over the present ones. Only a broken snapshot does so.
+    /// Merges the keys of `newer` into the current ones. Only the planted snapshot bug uses this.
     pub(crate) fn overlay(&mut self, newer: Store) {
         self.keys.extend(newer.keys);
         self.objects.extend(newer.objects);

@@ -7,12 +7,12 @@ use crate::catalog::BugKind;
 use crate::state::store::Command;
 
 impl Node {
-    /// Replaces the log up to `last` by the state there.
+    /// Replaces the log up to `last` with a snapshot of the current state.
     pub(super) fn take_snapshot(&mut self, last: LogPos) {
         self.stats.snapshots_taken += 1;
         self.out.milestones.push(Milestone::TookSnapshot { last: last.index });
         let members = if self.bugs().has(BugKind::SnapshotWithoutMembers) {
-            // Broken: the entries that said who is a member go with the log, and the snapshot does not say it.
+            // Broken: the membership entries are compacted away, and the snapshot does not record the members.
             Members::new()
         } else {
             self.members.at(last.index).clone()
@@ -20,7 +20,7 @@ impl Node {
         self.adopt(Snapshot { last, members, machine: self.machine.freeze(self.bugs()) });
     }
 
-    /// Broken: copies the state while `entry` is applied, so that of a transaction it has only the first half.
+    /// Broken: copies the state halfway through applying `entry`, so the snapshot has only half of a transaction.
     pub(super) fn take_snapshot_amid(&mut self, entry: &Entry) {
         let before = self.machine.clone();
         if let Payload::Write { id, command } = &entry.payload {
@@ -52,11 +52,11 @@ impl Node {
             self.answer_from_sessions();
             self.serve_ready_reads();
         }
-        // What is committed here is the same everywhere, so the log matches up to the snapshot's end in any case.
+        // Committed entries are the same on all nodes, so the log matches up to the snapshot's end in either case.
         self.send(from, Body::AppendReply { result: Ok(matched), round });
     }
 
-    /// Makes `snapshot` the beginning of the log, in memory and on disk. Entries after it stay if they follow it.
+    /// Makes `snapshot` the beginning of the log, in memory and on disk. Later entries are kept if the log matches it.
     fn adopt(&mut self, snapshot: Snapshot) {
         let log_goes_on = self.log.term_at(snapshot.last.index) == Some(snapshot.last.term);
         self.log.compact(snapshot.last);
@@ -69,7 +69,7 @@ impl Node {
         let vote =
             if self.bugs().has(BugKind::VoteNotPersisted) { Default::default() } else { self.vote.clone() };
         let entries = self.log.from(self.log.base().index + 1, usize::MAX).to_vec();
-        // The checkpoint stands for every record before it.
+        // The checkpoint supersedes every earlier record.
         self.out.records.clear();
         self.out.records.push(Record::Checkpoint(Durable { vote, snapshot: self.snapshot.clone(), entries }));
     }

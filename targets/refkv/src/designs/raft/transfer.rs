@@ -1,8 +1,8 @@
-//! Leadership transfer (thesis, §3.10): the leader lets another one lead, without the pause of an election time-out.
+//! Leadership transfer (thesis, §3.10): the leader hands over to a successor without waiting for an election timeout.
 //!
-//! The leader takes no new entries, waits until the other one's log is its own, and tells it to campaign at once. Votes
-//! for it are free although all still hear a leader. A transfer that has not succeeded within an election time-out is
-//! given up, and the leader goes on.
+//! The leader stops accepting new entries, waits until the successor's log matches its own, and tells the successor to
+//! campaign at once. Nodes may vote for it even though they still hear from a leader. A transfer that has not succeeded
+//! within an election timeout is aborted, and the leader resumes.
 
 use super::leadership::Transfer;
 use super::message::{Body, NodeId, Refusal};
@@ -22,12 +22,12 @@ impl Node {
         Ok(())
     }
 
-    /// Whether this node leads and is about to stop.
+    /// Whether this node is the leader and is transferring leadership.
     pub(super) fn hands_over(&self) -> bool {
         matches!(&self.role, Role::Leader(leadership) if leadership.transfer.is_some())
     }
 
-    /// Leader: tells the other one to campaign, once its log is this node's.
+    /// Leader: tells the successor to campaign, once the successor's log has caught up.
     pub(super) fn hand_over(&mut self) {
         let last = self.log.last().index;
         // Broken under the bug: the followers are free to vote at once, and this node still trusts their promise.
@@ -46,7 +46,7 @@ impl Node {
         self.send(to, Body::TimeoutNow);
     }
 
-    /// Leader: goes on as before when the other one does not take over.
+    /// Leader: aborts a transfer that has timed out.
     pub(super) fn give_up_transfer(&mut self) {
         let now = self.now;
         if let Some(leadership) = self.leadership()
@@ -56,7 +56,7 @@ impl Node {
         }
     }
 
-    /// The leader of `term` wants this node to lead.
+    /// Handles `TimeoutNow`: the leader of `term` asks this node to campaign immediately.
     pub(super) fn on_timeout_now(&mut self, term: u64) {
         let follows = matches!(self.role, Role::Follower) && term == self.vote.term;
         if follows && self.members.current().contains_key(&self.config.id) {

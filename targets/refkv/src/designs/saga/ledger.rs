@@ -1,10 +1,10 @@
-//! A bank by sagas: a transfer is a debit on one node and, later, a credit on another.
+//! A bank built on sagas: a transfer is a debit on one node and, later, a credit on another.
 //!
-//! The debit and the message for the credit are one record on disk. The debit comes first because it alone can be
-//! refused, so that nothing needs a compensation. Credits are numbered for each receiver, which takes each number once.
+//! The debit and the credit message are written to disk as one record. The debit comes first because only it can be
+//! refused, so no step needs a compensation. Credits are numbered per receiver, which applies each number only once.
 //!
-//! Sagas have no isolation: money under way is in no account. So a read collects the outboxes with the balances, and
-//! asks again unless they form a consistent cut (Chandy and Lamport, *Distributed Snapshots*, TOCS 1985).
+//! Sagas have no isolation: money in transit is in no account. So a read collects the outboxes along with the balances,
+//! and retries unless they form a consistent cut (Chandy and Lamport, *Distributed Snapshots*, TOCS 1985).
 
 use crate::catalog::BugKind;
 use crate::parts::{Core, Kept, Requests};
@@ -20,21 +20,21 @@ pub(crate) struct Book {
     /// Changes of the balances since the beginning.
     changes: [i64; ACCOUNTS],
     outboxes: BTreeMap<NodeId, Outbox>,
-    /// The number of credits that were taken from each node.
+    /// The number of credits applied from each node.
     taken: BTreeMap<NodeId, usize>,
-    /// The last request of each node. An older one is dropped: it may be a copy.
+    /// The latest request id from each node. Requests up to that id are dropped, since they may be duplicates.
     requests: BTreeMap<NodeId, u64>,
 }
 
 /// Credits for one node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Outbox {
-    /// The number of credits that it has confirmed.
+    /// The number of credits that the receiver has acknowledged.
     confirmed: usize,
     waiting: VecDeque<Transfer>,
 }
 
-/// Messages about money. `u64` is the number of a client's request, `usize` that of a credit.
+/// The bank's messages. A `u64` is the id of a client's request; a `usize` is the sequence number of a credit.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     Debit(u64, Transfer),
@@ -118,12 +118,12 @@ impl Ledger {
         }
     }
 
-    /// Takes the money, if it is there, and sends it on its way.
+    /// Debits the account and sends the credit, if the balance is sufficient. Returns whether it was.
     fn debit(&mut self, core: &mut Core, transfer: Transfer) -> bool {
         let receiver = home(core, transfer.to);
         let outbox = self.book.outboxes.entry(receiver.clone()).or_default();
         let is_covered = BALANCE + self.book.changes[transfer.from] >= transfer.amount;
-        // Broken under the bug: the message leaves before it is known whether the debit is committed.
+        // Broken under the bug: the credit is sent whether or not the debit commits.
         if is_covered || core.has(BugKind::PublishedBeforeCommit) {
             send(core, &receiver, Message::Credit(outbox.confirmed + outbox.waiting.len() + 1, transfer));
             outbox.waiting.push_back(transfer);
@@ -145,7 +145,7 @@ impl Ledger {
         }
     }
 
-    /// Sends again what was not answered.
+    /// Resends unanswered reads and unacknowledged credits.
     pub(super) fn repeat(&mut self, core: &mut Core) {
         for id in self.requests.tend(core) {
             if self.requests.get(id).is_some_and(|(call, _)| call.is_read()) {
@@ -159,13 +159,13 @@ impl Ledger {
         }
     }
 
-    /// Whether no money is under way from here.
+    /// Whether all credits sent by this node have been acknowledged.
     pub(super) fn is_settled(&self) -> bool {
         self.book.outboxes.values().all(|outbox| outbox.waiting.is_empty())
     }
 }
 
-/// The balances once all money has arrived. `None` if a book shows an effect and another one lacks its cause.
+/// The balances after all credits in transit have arrived. `None` if the books are not a consistent cut.
 fn balances(books: &BTreeMap<NodeId, Book>) -> Option<Vec<i64>> {
     let mut balances = vec![BALANCE; ACCOUNTS];
     for (sender, book) in books {

@@ -1,21 +1,21 @@
-//! Sagas: work in steps on several nodes, each of which can be undone.
+//! Sagas: jobs that run in steps on several nodes, where each step can be undone.
 //!
-//! **What it is.** A client hands in work, say a journey, that needs a seat on one node and a payment on another. There
-//! is no transaction over both. The node that is responsible for the work writes it down and answers. Then it asks for
-//! the seat, and for the payment. If that is refused, it gives the seat back (a *compensation*) and begins again; if
-//! not, it confirms the seat. Nobody else sees a seat that is not confirmed.
+//! **Overview.** A client submits a job, such as booking a journey, that needs a seat on one node and a payment on
+//! another. No transaction spans both. The node that owns the job persists it and answers the client. It then requests
+//! the seat, followed by the payment. If the payment is refused, it releases the seat (a *compensation*) and starts
+//! over; otherwise it confirms the seat. Unconfirmed seats are invisible to readers.
 //!
-//! Three things make each journey happen once, though nodes die and messages are lost or come twice:
-//! - the work, and the message that begins it, are one record on disk (a *transactional outbox*): there is never one
+//! Three mechanisms book each journey exactly once, even though nodes crash and messages are lost or duplicated:
+//! - the job and the message that starts it are one record on disk (a *transactional outbox*), so neither exists
 //!   without the other;
-//! - a message is sent until it is answered (*at-least-once delivery*);
-//! - whoever gets it remembers its name, and does nothing twice (*deduplication*).
+//! - a message is resent until it is answered (*at-least-once delivery*);
+//! - the receiver remembers the message's id, and does nothing twice (*deduplication*).
 //!
-//! **What it promises.** Work that was acknowledged is done in the end, once; work that is handed in again with the
-//! same id is the same work. Transfers of a bank (`saga/ledger.rs`) neither make nor lose money.
+//! **Guarantees.** An acknowledged job eventually runs exactly once; resubmitting the same id does not create a new
+//! job. Bank transfers (`saga/ledger.rs`) neither create nor lose money.
 //!
-//! **Where it comes from.** Garcia-Molina and Salem, *Sagas*, SIGMOD 1987; Helland, *Life beyond Distributed
-//! Transactions*, CIDR 2007.
+//! **References.** Garcia-Molina and Salem, *Sagas*, SIGMOD 1987; Helland, *Life beyond Distributed Transactions*, CIDR
+//! 2007.
 
 mod ledger;
 
@@ -31,47 +31,47 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Work, and how far it is.
+/// A job and its progress.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Saga {
-    /// Its id, as the client gave it.
+    /// The job's id, as the client gave it.
     id: Value,
-    /// Counts from 1; a payment that is refused begins another try.
+    /// The attempt number, from 1. A refused payment starts a new attempt.
     attempt: u64,
     step: Step,
 }
 
-/// What a saga waits for.
+/// The step that a saga is currently at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// A seat.
+    /// Reserving a seat.
     Reserve,
-    /// The payment.
+    /// Making the payment.
     Pay,
-    /// The payment was refused: the seat is given back.
+    /// Releasing the seat, because the payment was refused.
     Cancel,
-    /// The payment was made: the seat is confirmed.
+    /// Confirming the seat, because the payment succeeded.
     Confirm,
-    /// Nothing.
+    /// The saga is complete.
     Done,
 }
 
-/// What nodes say to each other.
+/// The messages between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// Please take care of this work. The first part is the number of the client's request.
+    /// Submits a job to the node that owns it. The first field is the id of the client's request.
     Submit(u64, Value),
-    /// It is written down.
+    /// Acknowledges `Submit`: the job is persisted.
     Submitted(u64),
-    /// To the node of a step: do it.
+    /// Asks the node that is responsible for the saga's current step to execute it.
     Do(Saga),
-    /// It is done, or refused.
+    /// The response to `Do`: whether the step succeeded.
     Did(Saga, bool),
-    /// Which journeys have a confirmed seat here?
+    /// Asks a node for the journeys that have a confirmed seat on it.
     List(u64),
-    /// These.
+    /// The response to `List`.
     Listed(u64, Vec<Value>),
-    /// About money.
+    /// A message of the bank.
     Bank(ledger::Message),
 }
 
@@ -85,12 +85,12 @@ enum Work {
 #[derive(Debug)]
 pub(crate) struct Sagas {
     ring: Ring,
-    /// The work that this node is responsible for, by id.
+    /// The jobs that this node owns, by id.
     sagas: BTreeMap<String, Saga>,
-    /// Seats on this node: the journey and the try, and whether it is confirmed. A seat that was given back stays,
-    /// without a journey, for the message that reserved it may come again.
+    /// The seats on this node, by journey and attempt, each with its journey and whether it is confirmed. A released
+    /// seat is kept without a journey, because the message that reserved it may be redelivered.
     seats: BTreeMap<String, (Value, bool)>,
-    /// Payments on this node, by journey and try, and whether they were made.
+    /// The payments on this node, by journey and attempt, and whether each succeeded.
     payments: BTreeMap<String, bool>,
     requests: Requests<Work>,
     ledger: Ledger,
@@ -98,7 +98,7 @@ pub(crate) struct Sagas {
 }
 
 impl Sagas {
-    /// Sends the message of the present step.
+    /// Sends the message for the saga's current step.
     fn go_on(&self, core: &mut Core, saga: &Saga) {
         let place = match saga.step {
             Step::Reserve | Step::Cancel | Step::Confirm => format!("seat/{}", saga.id),
@@ -109,8 +109,8 @@ impl Sagas {
     }
 
     fn keep(&mut self, core: &mut Core, saga: Saga) {
-        // Broken under the bug: until the journey is done, it stands in memory alone, though the client was told that
-        // it is in hand.
+        // Broken under the bug: until the job is done it exists only in memory, although the client has already been
+        // acknowledged.
         if saga.step == Step::Done || !core.has(BugKind::OutboxInMemory) {
             core.keep(&format!("saga/{}", saga.id), &saga);
         }
@@ -118,18 +118,18 @@ impl Sagas {
         self.sagas.insert(saga.id.to_string(), saga);
     }
 
-    /// Work has come, perhaps not for the first time.
+    /// Handles a submitted job, which may be a duplicate.
     fn submit(&mut self, core: &mut Core, id: Value) {
         let attempt = match self.sagas.get(&id.to_string()) {
             None => 1,
-            // Broken: work is known by its id only when it is done, so who asks again meanwhile begins it again.
+            // Broken: only finished jobs are deduplicated, so resubmitting a job in progress starts it again.
             Some(saga) if saga.step != Step::Done && core.has(BugKind::KnownWhenDone) => saga.attempt + 1,
             Some(_) => return,
         };
         self.keep(core, Saga { id, attempt, step: Step::Reserve });
     }
 
-    /// Does a step on this node, once. Gives whether it could be done.
+    /// Executes a step on this node, idempotently. Returns whether it succeeded.
     fn act(&mut self, core: &mut Core, saga: &Saga) -> bool {
         let mut name = format!("{}/{}", saga.id, saga.attempt);
         if core.has(BugKind::StepsRepeated) && saga.step == Step::Reserve {
@@ -142,7 +142,7 @@ impl Sagas {
             }
             Step::Cancel => self.seat(core, name, (Value::Null, false)),
             Step::Confirm => {
-                // All seats of the journey: there should be one.
+                // Confirm all seats that are reserved for the journey. There should be exactly one.
                 let own = self.seats.iter().filter(|(_, (id, confirmed))| *id == saga.id && !confirmed);
                 for name in own.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
                     self.seat(core, name, (saga.id.clone(), true));
@@ -168,7 +168,7 @@ impl Sagas {
         self.seats.insert(name, seat);
     }
 
-    /// A step is done, or refused: on to the next.
+    /// Handles the result of a step, and advances the saga to the next step.
     fn did(&mut self, core: &mut Core, told: Saga, could: bool) {
         let Some(saga) = self.sagas.get(&told.id.to_string()) else { return };
         if (saga.attempt, saga.step) != (told.attempt, told.step) {
@@ -177,7 +177,7 @@ impl Sagas {
         let (attempt, step) = match (saga.step, could) {
             (Step::Reserve, _) => (saga.attempt, Step::Pay),
             (Step::Pay, true) => (saga.attempt, Step::Confirm),
-            // Broken: the seat of the first try stays reserved.
+            // Broken: the seat of the first attempt stays reserved.
             (Step::Pay, false) if core.has(BugKind::CompensationSkipped) => (saga.attempt + 1, Step::Reserve),
             (Step::Pay, false) => (saga.attempt, Step::Cancel),
             (Step::Cancel, _) => (saga.attempt + 1, Step::Reserve),

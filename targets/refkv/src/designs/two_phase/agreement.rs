@@ -1,10 +1,9 @@
-//! The third phase: a majority of the nodes remembers each decision, so that nobody must wait for one node.
+//! The third phase: a majority of the nodes stores each decision, so that no shard has to wait for a single node.
 //!
-//! Every node keeps a *vote* for each transaction. A decision is taken when a majority has accepted it in one *round*,
-//! as in Paxos. The coordinator has the first round and proposes to commit. Whoever misses the decision begins a later
-//! round: it asks all nodes for their votes, and proposes what the latest of them says; if there is none, the
-//! transaction is given up. In a cluster of more than nine nodes, five of them vote on the transactions of each
-//! coordinator.
+//! Every node keeps a *vote* for each transaction. A decision is made when a majority has accepted it in one *round*,
+//! as in Paxos. The coordinator owns the first round and proposes to commit. A node that has not learned the decision
+//! starts a later round: it asks all nodes for their votes, and proposes the value of the latest one, or to abort if
+//! there is none. In a cluster of more than nine nodes, five of them vote on the transactions of each coordinator.
 
 use super::{Message, Txn};
 use crate::catalog::BugKind;
@@ -16,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a node has said of a transaction.
+/// A node's acceptor state for one transaction.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Vote {
     txn: Txn,
-    /// It takes nothing from rounds before this one.
+    /// The node rejects rounds before this one.
     promised: Stamp,
     /// The last round in which it accepted something, and whether that was to commit.
     accepted: Option<(Stamp, bool)>,
@@ -33,9 +32,9 @@ struct Round {
     /// The proposal, once it is made.
     commits: Option<bool>,
     heard: BTreeSet<NodeId>,
-    /// The latest vote heard of.
+    /// The latest accepted vote among the replies so far.
     latest: Option<(Stamp, bool)>,
-    /// When it begins anew if nothing comes of it.
+    /// When the round times out and a new one begins.
     again_ms: u64,
 }
 
@@ -43,7 +42,7 @@ struct Round {
 pub(super) struct Agreement {
     votes: BTreeMap<Txn, Vote>,
     rounds: BTreeMap<Txn, Round>,
-    /// The number of the latest round heard of.
+    /// The highest round number seen.
     last: u64,
 }
 
@@ -59,13 +58,13 @@ impl Agreement {
         Agreement { votes, rounds: BTreeMap::new(), last }
     }
 
-    /// The coordinator proposes to commit. Nobody else can have the first round.
+    /// On the coordinator: proposes to commit. The first round is reserved for it, so the prepare phase is skipped.
     pub(super) fn propose(&mut self, core: &mut Core, txn: &Txn) {
         let at = Stamp { time: 0, node: core.me().to_owned(), number: 0 };
         self.begin(core, txn, at, Some(true));
     }
 
-    /// A node misses the decision.
+    /// Starts a recovery round to learn or make the decision, unless one is in progress.
     pub(super) fn find_out(&mut self, core: &mut Core, txn: &Txn) {
         if !self.rounds.contains_key(txn) {
             self.last += 1;
@@ -86,7 +85,7 @@ impl Agreement {
         core.send_to_voters(&txn.0, &message);
     }
 
-    /// A node is asked for its vote, or to accept a proposal. It says nothing to rounds that are over.
+    /// Handles a request for this node's vote, or to accept a proposal. Ignores rounds older than the promised one.
     pub(super) fn vote(&mut self, core: &mut Core, from: &str, txn: Txn, at: Stamp, commits: Option<bool>) {
         self.last = self.last.max(at.time);
         let vote = self.votes.entry(txn.clone()).or_default();
@@ -101,7 +100,7 @@ impl Agreement {
         core.send(from, &Message::Voted(txn, at, commits, vote.accepted.clone()));
     }
 
-    /// A vote has come. Gives the decision if this one made it.
+    /// Handles a vote. Returns the decision if a majority has now accepted it.
     pub(super) fn voted(
         &mut self,
         core: &mut Core,
@@ -128,14 +127,14 @@ impl Agreement {
         self.rounds.remove(txn);
     }
 
-    /// Every shard has done as decided: nobody will ask any more.
+    /// Discards the vote. Every shard has applied the decision, so no node will ask for it again.
     pub(super) fn forget(&mut self, core: &mut Core, txn: &Txn) {
         if self.votes.remove(txn).is_some() {
             core.keep(&name(txn), &Value::Null);
         }
     }
 
-    /// Broken: decides by what this node alone has heard, as three-phase commit did at first.
+    /// Broken: decides from this node's own vote alone, as the original three-phase commit did.
     pub(super) fn guess(&self, core: &Core, txn: &Txn) -> Option<bool> {
         let accepted = self.votes.get(txn).and_then(|vote| vote.accepted.as_ref());
         core.has(BugKind::ShardGuesses).then(|| accepted.is_some_and(|(_, commits)| *commits))

@@ -19,30 +19,30 @@ struct Work {
     asked: Asked,
     /// The keys at each shard.
     shards: BTreeMap<NodeId, Vec<String>>,
-    /// The name of the present try.
+    /// The id of the current attempt.
     txn: Txn,
     /// Shards that have answered in this phase.
     heard: BTreeSet<NodeId>,
-    /// What the keys hold, and in the second phase what they shall hold.
+    /// The keys' values: the ones read in the first phase, and the ones to write in the second.
     values: Values,
-    /// In the second phase, what the keys held.
+    /// In the second phase, the values that were read.
     read: Values,
-    /// The answer, once it is known: the transaction is in its second phase.
+    /// The reply for the client. It is set once the transaction enters its second phase.
     reply: Option<Reply>,
-    /// After a clash: when to try again.
+    /// When to retry after a conflict.
     again_ms: Option<u64>,
 }
 
 #[derive(Debug)]
 pub(super) struct Coordinator {
     ring: Ring,
-    /// With three phases, ranges say where a key is.
+    /// With three phases, keys are assigned to shards by range instead of by the ring.
     ranges: Option<Ranges>,
     requests: Requests<Work>,
-    /// The request to which a try belongs.
+    /// The id of the request that each attempt belongs to.
     tries: BTreeMap<Txn, u64>,
     last: u64,
-    /// Committed transactions, with the shards that may not know yet. All others are not committed.
+    /// Committed transactions, with the shards that have not acknowledged the commit. All others are presumed aborted.
     committed: BTreeMap<Txn, BTreeSet<NodeId>>,
     due_ms: u64,
 }
@@ -64,12 +64,12 @@ impl Coordinator {
         }
     }
 
-    /// The shard that has a key.
+    /// The shard that owns a key.
     fn home(&self, core: &Core, key: &str, asked: &Asked) -> NodeId {
         match &self.ranges {
             None => self.ring.home(key),
-            // Broken under the bug: who reads thinks that a border belongs to the range before it, who writes, to the
-            // one after it.
+            // Broken under the bug: reads assign a boundary key to the range before it, and writes to the range after
+            // it.
             Some(ranges) if core.has(BugKind::BorderOfBoth) && matches!(asked, Asked::Read(_)) => {
                 ranges.home_before_border(key).clone()
             }
@@ -91,7 +91,7 @@ impl Coordinator {
         self.attempt(core, id);
     }
 
-    /// Begins a try under a new name.
+    /// Begins a new attempt, with a new transaction id.
     fn attempt(&mut self, core: &mut Core, id: u64) {
         let Some(work) = self.requests.get(id) else { return };
         self.last += 1;
@@ -119,7 +119,7 @@ impl Coordinator {
         }
     }
 
-    /// The work to which an answer belongs, if it is still in that phase.
+    /// The request that a reply belongs to, if the transaction is still in that phase.
     fn work(&mut self, txn: &Txn, second_phase: bool) -> Option<(u64, &mut Work)> {
         let id = *self.tries.get(txn)?;
         let work = self.requests.get(id)?;
@@ -131,13 +131,13 @@ impl Coordinator {
         let Some((id, work)) = self.work(&txn, false) else { return };
         let Some(values) = values else { return self.give_up(core, id) };
         let reads = matches!(work.asked, Asked::Read(_));
-        // Broken under the bug: a writer leaves the shards at which it only reads, and what it read may change before
-        // it commits.
+        // Broken under the bug: a writer releases its locks on the shards that it only reads, so the values that it
+        // read may change before it commits.
         let skews = core.has(BugKind::ReadsUnprotected);
         let left = work.shards.iter().filter(|(_, keys)| skews && work.asked.writes_elsewhere(keys));
         let left: BTreeSet<NodeId> = left.map(|(shard, _)| shard.clone()).collect();
         if left.contains(&from) || reads && core.has(BugKind::LocksFreedEarly) {
-            // Broken: each shard goes on as soon as it has answered, so the values are of different moments.
+            // Broken: each shard unlocks as soon as it has answered, so the values are from different times.
             core.send(&from, &Message::Decided(txn, false));
         }
         work.values.extend(values);
@@ -154,12 +154,12 @@ impl Coordinator {
         self.send(core, id);
     }
 
-    /// Second phase: a shard has prepared, or cannot. Gives whether a third phase must follow now.
+    /// Second phase: handles a shard's vote. Returns whether the third phase must start now.
     pub(super) fn prepared(&mut self, core: &mut Core, from: NodeId, txn: &Txn, can: bool) -> bool {
         let three = self.ranges.is_some();
         let Some((id, work)) = self.work(txn, true) else { return false };
         if work.heard.contains(&from) {
-            // It has said yes, and says no to a message that came twice: then it has ended the transaction meanwhile.
+            // The shard has already voted yes. A no in reply to a duplicate means that it has finished since.
             return false;
         }
         if !can {
@@ -183,7 +183,7 @@ impl Coordinator {
         }
     }
 
-    /// All have prepared: the transaction is committed as soon as this is on disk.
+    /// Commits a transaction that all shards have prepared. The commit point is when this record is on disk.
     fn decide(&mut self, core: &mut Core, id: u64) {
         let Some((ticket, work)) = self.requests.close(id) else { return };
         self.tries.remove(&work.txn);
@@ -193,17 +193,17 @@ impl Coordinator {
         }
         core.answer(ticket, work.reply.unwrap_or(Reply::Done));
         if matches!(work.asked, Asked::Read(_)) {
-            // There is nothing to remember: a shard that missed it frees its keys either way.
+            // A read needs no commit record: a shard that misses the decision releases its locks either way.
             return;
         }
         if !core.has(BugKind::DecisionForgotten) {
-            // Broken under the bug: after a restart it tells those who ask that the transaction was not committed.
+            // The bug skips this, so after a restart the coordinator tells shards that the transaction aborted.
             core.keep(&name(&work.txn), &(&work.txn, &shards));
         }
         self.committed.insert(work.txn, shards);
     }
 
-    /// Frees all locks, and tries again a little later.
+    /// Aborts the current attempt, which releases its locks, and schedules a retry.
     fn give_up(&mut self, core: &mut Core, id: u64) {
         let pause = core.rng.random_range(1..=core.setup.heartbeat_ms);
         let Some(work) = self.requests.get(id) else { return };
@@ -213,7 +213,7 @@ impl Coordinator {
         }
     }
 
-    /// A shard has done as decided. Gives whether it was the last one.
+    /// Handles a shard's acknowledgement of a commit. Returns whether it was the last one.
     pub(super) fn finished(&mut self, core: &mut Core, from: &str, txn: &Txn) -> bool {
         let Some(shards) = self.committed.get_mut(txn) else { return false };
         shards.remove(from);
@@ -225,7 +225,8 @@ impl Coordinator {
         all
     }
 
-    /// A shard that has prepared wants to know. What is neither under way nor committed was given up.
+    /// Answers a prepared shard that asks for the decision. A transaction that is neither in progress nor committed is
+    /// presumed aborted.
     pub(super) fn asked(&mut self, core: &mut Core, from: &str, txn: Txn) {
         let is_open = self.work(&txn, true).is_some();
         let commits = self.committed.contains_key(&txn);
@@ -256,7 +257,7 @@ impl Coordinator {
         }
     }
 
-    /// Whether every shard knows of all that is committed.
+    /// Whether every shard has acknowledged every commit.
     pub(super) fn is_settled(&self) -> bool {
         self.committed.is_empty()
     }

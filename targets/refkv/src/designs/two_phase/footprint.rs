@@ -13,7 +13,7 @@ pub(crate) enum Asked {
 }
 
 impl Asked {
-    /// The keys that it reads or writes; none if this design does not serve it.
+    /// The keys that the operation reads or writes; `None` if this design does not support it.
     pub(super) fn keys(&self) -> Option<Vec<String>> {
         let mut keys = match self {
             Asked::Write(
@@ -26,7 +26,7 @@ impl Asked {
             Asked::Write(Command::Txn { ops }) | Asked::Read(Query::Txn { ops }) => {
                 ops.iter().map(|op| op.1.clone()).collect()
             }
-            // They may lie on any shard.
+            // The matching keys could be on any shard.
             Asked::Read(Query::Keys { .. }) => return None,
             Asked::Write(Command::Call(call)) | Asked::Read(Query::Call(call)) => accounts(call)?,
         };
@@ -35,13 +35,13 @@ impl Asked {
         Some(keys)
     }
 
-    /// Whether it is a transaction that writes, and to none of these keys.
+    /// Whether the operation is a read-write transaction that writes none of these keys.
     pub(super) fn writes_elsewhere(&self, keys: &[String]) -> bool {
         let Asked::Write(Command::Txn { ops }) = self else { return false };
         ops.iter().all(|op| op.0 == TxnFn::Read || !keys.contains(&op.1))
     }
 
-    /// Runs it on the values of its keys, which it changes.
+    /// Executes the operation on the values of its keys, and updates them in place.
     pub(super) fn run(&self, values: &mut Values) -> Reply {
         match self {
             Asked::Write(Command::Call(call)) | Asked::Read(Query::Call(call)) => run_bank(call, values),
@@ -59,7 +59,7 @@ impl Asked {
     }
 }
 
-/// Each account of a bank is a key of its own, perhaps on another shard.
+/// The keys of the accounts that a bank call uses. Each account is a separate key, possibly on a different shard.
 fn accounts(call: &Call) -> Option<Vec<String>> {
     let name = |account: usize| format!("bank/{account}");
     match (call.op_set.as_str(), call.f.as_str()) {
@@ -69,7 +69,7 @@ fn accounts(call: &Call) -> Option<Vec<String>> {
     }
 }
 
-/// Puts the bank together from its accounts, and takes it apart again.
+/// Assembles a bank from the account keys, runs the call on it, and writes the balances back.
 fn run_bank(call: &Call, values: &mut Values) -> Reply {
     let balance = |account| values.get(&format!("bank/{account}")).and_then(Value::as_i64).unwrap_or(BALANCE);
     let mut bank = Object::Bank((0..ACCOUNTS).map(balance).collect());

@@ -1,29 +1,30 @@
 //! Transactions over shards: two-phase locking and two-phase commit.
 //!
-//! **What it is.** A [ring](crate::parts::ring) gives each key to one node, its *shard*. The node that a client asks
-//! *coordinates* the transaction: it locks all keys at their shards, which tell it the values, computes the result, and
-//! asks every shard to prepare. A shard that has prepared has the new values on disk and can no longer say no. When all
-//! have, the coordinator writes down that the transaction is committed: from then on it is, whoever fails. A shard that
-//! finds a lock taken refuses at once, and the coordinator tries again a random while later, so there are no deadlocks.
+//! **Overview.** A [ring](crate::parts::ring) assigns each key to one node, its *shard*. The node that receives a
+//! client's transaction *coordinates* it: it locks all keys at their shards, which return the values, computes the
+//! result, and asks every shard to prepare. A prepared shard has the new values on disk and can no longer abort. When
+//! all shards have prepared, the coordinator writes a commit record; from then on the transaction is committed,
+//! whichever node fails. A shard that finds a key locked refuses at once, and the coordinator retries after a random
+//! delay, so there are no deadlocks.
 //!
-//! The design `txn-3pc` adds a phase: before anybody commits, a majority of the nodes remembers that the transaction
-//! may. So a shard that hears nothing of its coordinator [asks the others](agreement). It also gives keys to nodes by
-//! [ranges](crate::parts::ranges).
+//! The design `txn-3pc` adds a phase: before any shard commits, a majority of the nodes records that the transaction
+//! may commit. So a shard whose coordinator is silent can [ask the other nodes](agreement). This design also assigns
+//! keys to nodes by [ranges](crate::parts::ranges).
 //!
-//! **What it promises.** Transactions are strictly serializable. There is one copy of each key: what a dead node has
-//! waits for it. A shard that has prepared and hears nothing of its coordinator must wait, too, with its keys locked:
-//! that is the price of two phases. With three, it waits only until it hears a majority.
+//! **Guarantees.** Transactions are strictly serializable. There is one copy of each key, so the keys of a dead node
+//! are unavailable until it is back. With two phases, a prepared shard whose coordinator is silent must also wait, with
+//! its keys locked. With three, it waits only until it can reach a majority.
 //!
-//! **Where it comes from.** Gray, *Notes on Data Base Operating Systems*, 1978; Mohan, Lindsay and Obermarck,
-//! *Transaction Management in the R\* Distributed Database Management System*, TODS 1986 (presumed abort: a coordinator
-//! that knows nothing of a transaction has not committed it). Three phases: Skeen, *Nonblocking Commit Protocols*,
-//! SIGMOD 1981, whose shards decide by a time-out, and so in two ways when the network is cut; with a majority: Skeen,
-//! *A Quorum-Based Commit Protocol*, 1982; Gray and Lamport, *Consensus on Transaction Commit*, TODS 2006.
+//! **References.** Gray, *Notes on Data Base Operating Systems*, 1978; Mohan, Lindsay and Obermarck, *Transaction
+//! Management in the R\* Distributed Database Management System*, TODS 1986 (presumed abort: a coordinator with no
+//! record of a transaction has not committed it). Three phases: Skeen, *Nonblocking Commit Protocols*, SIGMOD 1981,
+//! where shards decide after a timeout and so may disagree during a partition; with a majority: Skeen, *A Quorum-Based
+//! Commit Protocol*, 1982; Gray and Lamport, *Consensus on Transaction Commit*, TODS 2006.
 //!
 //! | file | what it holds |
 //! |---|---|
 //! | [`coordinator`] | from the request of a client to the decision |
-//! | [`shard`] | values, locks, and what is prepared |
+//! | [`shard`] | values, locks and prepared transactions |
 //! | [`agreement`] | the third phase |
 //! | [`footprint`] | the keys that an operation needs, and its result on their values |
 
@@ -44,39 +45,39 @@ use serde_json::Value;
 use shard::Shard;
 use std::collections::BTreeMap;
 
-/// The name of a try of a transaction: its coordinator, and a number there that no earlier try had.
+/// The id of one attempt of a transaction: its coordinator, and a number that is unique on that coordinator.
 pub(crate) type Txn = (NodeId, u64);
 
 /// Values by key; `null` where there is none.
 pub(crate) type Values = BTreeMap<String, Value>;
 
-/// What nodes say to each other about a transaction.
+/// The messages between nodes, each about one transaction.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// To a shard: lock these keys, and tell their values.
+    /// Asks a shard to lock these keys and return their values.
     Lock(Txn, Vec<String>),
-    /// Locked; the values. None: another transaction has a lock.
+    /// The response to `Lock`: the values, or `None` if another transaction holds one of the locks.
     Locked(Txn, Option<Values>),
-    /// To a shard: if the keys still hold the first values, write the second ones to disk, but let nobody see them.
+    /// Asks a shard to write the second values to disk without exposing them, if the keys still hold the first ones.
     Prepare(Txn, Values, Values),
     /// Whether the shard still has the locks, and can commit.
     Prepared(Txn, bool),
-    /// To a shard: the transaction is committed, or is not.
+    /// Tells a shard whether the transaction committed or aborted.
     Decided(Txn, bool),
-    /// A shard has done as decided.
+    /// Acknowledges `Decided`: the shard has applied the decision.
     Finished(Txn),
-    /// A shard that has prepared hears nothing: what was decided? To the coordinator, or, with three phases, to its own
-    /// node.
+    /// A prepared shard has timed out and asks for the decision. Sent to the coordinator or, with three phases, to the
+    /// shard's own node.
     Ask(Txn),
-    /// Third phase, to all: what have you accepted before this round? Or, with a proposal: accept this.
+    /// Third phase, to all voters. Without a proposal, asks for the last accepted vote; with one, asks to accept it.
     Vote(Txn, Stamp, Option<bool>),
-    /// The same, and what this node has accepted last.
+    /// The response to `Vote`: the request's fields, and the vote that the sender accepted last.
     Voted(Txn, Stamp, Option<bool>, Option<(Stamp, bool)>),
-    /// Nobody will ask for this transaction any more.
+    /// Tells the voters to discard their votes, since no node will ask about this transaction again.
     Forget(Txn),
 }
 
-/// A node: the coordinator of what its clients ask for, and a shard.
+/// A node, which is both a shard and the coordinator of its clients' transactions.
 #[derive(Debug)]
 pub(crate) struct TwoPhase<const THREE: bool> {
     coordinator: Coordinator,
@@ -85,7 +86,7 @@ pub(crate) struct TwoPhase<const THREE: bool> {
 }
 
 impl<const THREE: bool> TwoPhase<THREE> {
-    /// The decision is known.
+    /// Applies a decision that the third phase has reached.
     fn decided(&mut self, core: &mut Core, txn: &Txn, commits: bool) {
         self.agreement.end(txn);
         self.shard.finish(core, txn, commits);

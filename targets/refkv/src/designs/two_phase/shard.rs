@@ -1,4 +1,4 @@
-//! A shard: values, locks, and what is prepared.
+//! A shard: values, locks and prepared transactions.
 
 use super::{Message, Txn, Values};
 use crate::catalog::BugKind;
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 struct Part {
     txn: Txn,
     keys: Vec<String>,
-    /// The values that change, once it has prepared: they wait on disk for the decision.
+    /// The changed values, once the transaction has prepared. They stay on disk until the decision arrives.
     prepared: Option<Values>,
     #[serde(skip)]
     since_ms: u64,
@@ -22,16 +22,16 @@ struct Part {
 pub(super) struct Shard {
     store: Values,
     parts: BTreeMap<Txn, Part>,
-    /// Which transaction has a key.
+    /// The transaction that holds the lock on each key.
     locks: BTreeMap<String, Txn>,
-    /// The last transactions that ended here: a message that was overtaken by the end should not block their keys.
+    /// The most recently finished transactions, so that a delayed `Lock` does not lock their keys again.
     ended: VecDeque<Txn>,
 }
 
 /// How many ended transactions a shard remembers.
 const ENDED_MAX: usize = 256;
 
-/// The name under which a transaction is kept.
+/// The storage key of a prepared transaction.
 fn name((node, number): &Txn) -> String {
     format!("prepared/{node}/{number}")
 }
@@ -40,7 +40,7 @@ impl Shard {
     pub(super) fn new(core: &Core, kept: &Kept) -> Shard {
         let (parts, locks, ended) = (BTreeMap::new(), BTreeMap::new(), VecDeque::new());
         let mut shard = Shard { store: kept.all("key/"), parts, locks, ended };
-        // What has prepared before a restart still has its locks.
+        // Transactions that prepared before a restart keep their locks.
         for part in kept.all::<Part>("prepared/").into_values() {
             shard.locks.extend(part.keys.iter().map(|key| (key.clone(), part.txn.clone())));
             shard.parts.insert(part.txn.clone(), Part { since_ms: core.now.ms, ..part });
@@ -63,13 +63,13 @@ impl Shard {
         Some(values)
     }
 
-    /// Writes down the new values. False if the locks are gone, because the node was restarted or had given the
-    /// transaction up.
+    /// Persists the new values. Returns `false` if the locks were lost, because the node restarted or aborted the
+    /// transaction.
     pub(super) fn prepare(&mut self, core: &mut Core, txn: &Txn, read: &Values, mut values: Values) -> bool {
         let Some(part) = self.parts.get_mut(txn) else { return false };
         if part.prepared.is_none() {
-            // The locks may have been given up and taken again by a `Lock` that was sent twice, with another
-            // transaction's write in between. Broken under the bug: the old values are then written back.
+            // The locks may have been released and then taken again by a duplicate `Lock`, with another transaction's
+            // write in between. Broken under the bug: the old values are then written back.
             let is_current =
                 read.iter().all(|(key, value)| self.store.get(key).unwrap_or(&Value::Null) == value);
             if !is_current && !core.has(BugKind::LockTakenTwice) {
@@ -88,7 +88,7 @@ impl Shard {
 
     /// Makes the new values visible if the transaction is committed, and frees its keys.
     pub(super) fn finish(&mut self, core: &mut Core, txn: &Txn, commits: bool) {
-        // Under the bug a shard forgets at once, which otherwise takes a restart or much load.
+        // Under the bug a shard forgets the transaction at once; normally that takes a restart or heavy load.
         if !self.ended.contains(txn) && !core.has(BugKind::LockTakenTwice) {
             self.ended.push_back(txn.clone());
             if self.ended.len() > ENDED_MAX {
@@ -105,8 +105,8 @@ impl Shard {
         core.keep(&name(txn), &Value::Null);
     }
 
-    /// A transaction that has not prepared is given up when nothing was heard of it for long; one that has must ask its
-    /// coordinator, or, with three phases, its own node, which asks them all.
+    /// Handles timeouts. An unprepared transaction is aborted. For a prepared one the shard must ask the coordinator
+    /// or, with three phases, its own node, which asks all voters.
     pub(super) fn tick(&mut self, core: &mut Core, three: bool) {
         let (now, limit) = (core.now.ms, core.setup.election_timeout_ms);
         let late: Vec<Part> =

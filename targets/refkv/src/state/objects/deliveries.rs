@@ -1,11 +1,11 @@
 //! A queue that delivers each element at least once, as RabbitMQ and SQS do.
 //!
-//! A consumer takes an element with `dequeue` and says `ack` once it has it. An element whose consumer never did is
-//! delivered again after a time-out, or when nothing else waits: so an answer that got lost costs a repetition and no
-//! element.
+//! A consumer takes an element with `dequeue`, and sends `ack` once it has the element. An unacknowledged element is
+//! redelivered after a time-out, or when no other element is waiting. So a lost response causes a duplicate delivery,
+//! but never a lost element.
 //!
-//! After its second delivery an element is a *dead letter*: it is set aside, so that it holds up no other, and comes
-//! again only when the queue has nothing else. `purge` deletes the dead letters.
+//! After its second delivery an element is a *dead letter*: it is set aside so that it blocks no other element, and is
+//! delivered again only when the queue is otherwise empty. `purge` deletes the dead letters.
 
 use super::{Call, Outcome};
 use serde::{Deserialize, Serialize};
@@ -19,7 +19,7 @@ const ACK_WITHIN_MS: u64 = 300;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Deliveries {
     waiting: VecDeque<Value>,
-    /// With the time of the delivery.
+    /// The unacknowledged elements, each with the time of its delivery.
     delivered: VecDeque<(Value, u64)>,
     dead: VecDeque<Value>,
 }

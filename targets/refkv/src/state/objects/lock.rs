@@ -5,18 +5,18 @@ use super::{Call, Outcome, Refusal};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-/// How long a holder keeps the lock unless it gives it back.
+/// How long a holder keeps the lock unless it releases it.
 const LEASE_MS: u64 = 3_000;
 
-/// A lock. Time is that of the nodes that take requests, whose clocks may differ: so two clients may hold the lock, and
-/// only the tokens keep the store safe.
+/// A lock. Expiry uses the clocks of the nodes that receive the requests, which may differ. So two clients may hold the
+/// lock at once, and only the fencing tokens keep the store safe.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Lock {
     /// The last token that was given out.
     token: i64,
-    /// The highest token that wrote.
+    /// The highest token that has been used for a write.
     written: i64,
-    /// When the lock is free again, if the last token was not given back.
+    /// When the lock expires; `None` if it has been released.
     held_until_ms: Option<u64>,
 }
 

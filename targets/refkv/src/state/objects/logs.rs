@@ -1,15 +1,15 @@
-//! Logs that are only appended to, and how far each session has read: messages as in Kafka, and the changes of a
-//! watched value.
+//! Append-only logs with a read position per session. They serve both Kafka-style messages and the changes of a watched
+//! value.
 
 use super::{Call, Outcome};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Entries of a log that one operation returns at most.
+/// The maximum number of log entries that one operation returns.
 const BATCH_MAX: usize = 500;
 
-/// The log of the watched value.
+/// The key of the log that holds the watched value's changes.
 const WATCHED: &str = "";
 
 /// Logs by key, and their readers by session.
@@ -21,9 +21,9 @@ pub struct Logs {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Reader {
-    /// The keys that it polls.
+    /// The keys that the session polls.
     assigned: BTreeSet<String>,
-    /// By key, the offset that comes next.
+    /// The next offset to read, by key.
     next: BTreeMap<String, usize>,
 }
 
@@ -54,7 +54,7 @@ impl Logs {
         }
     }
 
-    /// One send or poll, completed.
+    /// Executes one send or poll, and returns its completion.
     fn part(&mut self, call: &Call, part: &[Value]) -> Value {
         let [f, key, message] = part else {
             let assigned = self.readers.get(&call.session).map(|reader| reader.assigned.clone());
@@ -73,7 +73,7 @@ impl Logs {
         json!([f, key, [log.len() - 1, message]])
     }
 
-    /// The entries that come next for the session of a call, with their offsets.
+    /// Returns the next entries for the call's session, with their offsets, and advances the session's position.
     fn read(&mut self, call: &Call, key: &str) -> impl Iterator<Item = (usize, &Value)> {
         let reader = self.readers.entry(call.session.clone()).or_default();
         let next = reader.next.entry(key.to_owned()).or_default();
@@ -83,7 +83,7 @@ impl Logs {
     }
 }
 
-/// A key of JSON is text.
+/// Converts a key to a string, since the keys of a JSON object must be strings.
 fn name(key: &Value) -> String {
     key.as_str().map_or_else(|| key.to_string(), str::to_owned)
 }

@@ -1,8 +1,9 @@
-//! The objects behind `POST /v1/op`: for each op set that the key-value routes do not have, a small sequential data
-//! type.
+//! The objects behind `POST /v1/op`: a small sequential data type for each op set that the key-value routes do not
+//! cover.
 //!
-//! A design that applies commands in one order (Raft, a primary) gets them all from here. To add an op set: a variant
-//! of [`Object`], its row in [`OP_SETS`] and its operations in [`Object::change`] and [`Object::read`].
+//! A design that applies commands in one total order (Raft, a primary) supports all of them through this module. To add
+//! an op set, add a variant of [`Object`], a row in [`OP_SETS`], and its operations in [`Object::change`] and
+//! [`Object::read`].
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,14 +17,14 @@ pub use deliveries::Deliveries;
 pub use lock::Lock;
 pub use logs::Logs;
 
-/// An operation as it stands in a history.
+/// An operation in the form that it has in a history.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Call {
-    /// The op set that it belongs to.
+    /// The op set that the operation belongs to.
     pub op_set: String,
-    /// Its name.
+    /// The function name.
     pub f: String,
-    /// Its argument.
+    /// The argument.
     pub value: Value,
     /// The session of the client, from its idempotency key; may be empty.
     #[serde(default)]
@@ -37,9 +38,9 @@ pub struct Call {
 /// The reason why an operation had no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
-    /// The present state does not allow it: an overdraft, a lock that is held.
+    /// The current state does not allow the operation: an overdraft, or a lock that is held.
     State(String),
-    /// There is no such operation, or its argument is of another kind.
+    /// There is no such operation, or its argument has the wrong type.
     Unknown(String),
 }
 
@@ -48,13 +49,13 @@ pub type Outcome = Result<Value, Refusal>;
 
 /// An op set: its name, the operations that only read, and those that change something.
 pub struct OpSet {
-    /// As workloads and targets name it.
+    /// The name by which workloads and targets refer to the op set.
     pub name: &'static str,
     /// Operations that change nothing.
     pub reads: &'static [&'static str],
-    /// All others.
+    /// Operations that may change the object.
     pub writes: &'static [&'static str],
-    /// The object before the first operation.
+    /// Creates the object in its initial state.
     new: fn() -> Object,
 }
 
@@ -82,7 +83,7 @@ pub static OP_SETS: &[OpSet] = &[
     op_set("bank", &["read"], &["transfer"], || Object::Bank(vec![BALANCE; ACCOUNTS])),
     op_set("lock", &[], &["acquire", "release", "write"], || Object::Lock(Lock::default())),
     op_set("log", &[], &["send", "assign", "poll"], || Object::Logs(Logs::default())),
-    // No log needs it: only designs with a cache compute such a value.
+    // The object is only a placeholder: the cache designs compute this value themselves.
     op_set("cached", &["read"], &[], || Object::Logs(Logs::default())),
     op_set("watch", &[], &["write", "watch"], || Object::Logs(Logs::default())),
 ];
@@ -97,7 +98,7 @@ pub enum Object {
     Queue(VecDeque<Value>),
     /// A queue that delivers each element at least once.
     Deliveries(Deliveries),
-    /// Elements by their JSON text, each once.
+    /// Distinct elements, keyed by their JSON text.
     Set(BTreeMap<String, Value>),
     /// The balance of each account.
     Bank(Vec<i64>),
@@ -108,7 +109,7 @@ pub enum Object {
 }
 
 impl Object {
-    /// The object of an op set before its first operation.
+    /// The object of an op set in its initial state; `None` for an unknown op set.
     pub fn new(op_set: &str) -> Option<Object> {
         OP_SETS.iter().find(|known| known.name == op_set).map(|known| (known.new)())
     }
@@ -157,7 +158,7 @@ impl Object {
     }
 }
 
-/// Accounts of the op set `bank`, and the balance that each has at first.
+/// The number of accounts in the op set `bank`, and the initial balance of each.
 pub(crate) const ACCOUNTS: usize = 8;
 pub(crate) const BALANCE: i64 = 10;
 
@@ -191,7 +192,7 @@ fn transfer(balances: &mut [i64], call: &Call) -> Outcome {
 }
 
 impl Call {
-    /// Whether it changes nothing, so that it need not go through a log.
+    /// Whether the operation is read-only, and so need not go through a log.
     pub fn is_read(&self) -> bool {
         OP_SETS.iter().any(|known| known.name == self.op_set && known.reads.contains(&self.f.as_str()))
     }
