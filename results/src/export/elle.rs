@@ -28,7 +28,7 @@ pub fn elle(history: &History) -> Result<Elle, String> {
     let only = |known: &[&str]| functions.iter().all(|f| known.contains(f));
     let keyed = history.is_keyed();
     let (model, history) = match functions.as_slice() {
-        [] => return Err("no client did anything: there is nothing to export".to_owned()),
+        [] => return Err("no client operations: there is nothing to export".to_owned()),
         ["txn"] if has_micro_op(history, "append") => ("list-append", clients(history)),
         ["txn"] => ("rw-register", clients(history)),
         _ if only(&["read", "write", "cas"]) && keyed => ("rw-register", transactions(history)?),
@@ -59,7 +59,7 @@ pub fn elle(history: &History) -> Result<Elle, String> {
         _ => {
             let hint = if keyed { "; --key exports the operations on one key" } else { "" };
             return Err(format!(
-                "elle-cli has no model for {}: it knows transactions over lists and registers, registers, sets, \
+                "elle-cli has no model for {}: it supports transactions over lists and registers, registers, sets, \
                  counters, locks and banks{hint}",
                 functions.join(", ")
             ));
@@ -89,7 +89,7 @@ fn transactions(history: &History) -> Result<History, String> {
         if !written.insert(format!("{} {new}", value[0])) {
             let key = keys(history).first().map(Value::to_string).unwrap_or_default();
             return Err(format!(
-                "{new} is written to key {} more than once, and Elle tells writes by their values: --key {key} \
+                "{new} is written to key {} more than once, and Elle needs unique values per key: --key {key} \
                  exports one key, as a cas-register",
                 value[0]
             ));

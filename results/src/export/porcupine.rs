@@ -39,7 +39,7 @@ pub fn porcupine(history: &History) -> Result<Porcupine, String> {
         ));
     }
     if functions.is_empty() {
-        return Err("no client did anything: there is nothing to export".to_owned());
+        return Err("no client operations: there is nothing to export".to_owned());
     }
     match (history.is_keyed(), functions.contains(&"cas")) {
         (false, _) => Ok(Porcupine::Log(register(history))),

@@ -145,7 +145,7 @@ fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<St
     let mut leads: Vec<String> = verdict.and_then(|verdict| verdict.reason.clone()).into_iter().collect();
     if status == RunStatus::Incomplete {
         leads.push(format!(
-            "The run was cut short, or it still goes on. `squall check {}` judges what is there.",
+            "The run was cut short, or is still running. `squall check {}` checks the recorded part.",
             data.id
         ));
     }

@@ -30,7 +30,11 @@ pub(super) fn open(store: &Store, id: &str, path: &str) -> Result<Option<Served>
     }
     let Some(file) = inside(run.dir(), path) else { return Ok(None) };
     let bytes = fs::metadata(&file)?.len();
-    ensure!(bytes <= LARGEST_BYTES, "{} has {bytes} bytes: read it there", file.display());
+    ensure!(
+        bytes <= LARGEST_BYTES,
+        "{} is too large to serve ({bytes} bytes): open it on disk",
+        file.display()
+    );
     let bytes = fs::read(file)?;
     let bytes = if path == "report.html" { with_links(bytes, id) } else { bytes };
     Ok(Some(Served { content_type: content_type(path), bytes }))

@@ -36,7 +36,7 @@ struct Site {
 pub async fn serve(store: Store, addr: SocketAddr) -> Result<()> {
     let listener = tokio::net::TcpListener::bind(addr)
         .await
-        .with_context(|| format!("cannot listen on {addr}; port 0 takes a free one"))?;
+        .with_context(|| format!("cannot listen on {addr}; port 0 picks a free port"))?;
     let addr = listener.local_addr()?;
     println!("runs in {} at http://{addr}/ (ctrl-c ends it)", store.dir().display());
     let stop = async {
@@ -161,7 +161,8 @@ async fn only_for_loopback(request: Request, next: Next) -> Response {
     if names_loopback(request.headers()) {
         return next.run(request).await;
     }
-    (StatusCode::FORBIDDEN, "ask for this server as localhost\n").into_response()
+    (StatusCode::FORBIDDEN, "this server accepts only localhost or a loopback address as Host\n")
+        .into_response()
 }
 
 /// Rejects cross-origin changes. Browsers send `Origin` with them; other clients may omit it and are allowed.

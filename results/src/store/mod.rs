@@ -58,10 +58,10 @@ impl fmt::Display for FindError {
             FindError::NoRun { path } => {
                 let shown = path.display();
                 match path.exists() {
-                    true => write!(f, "{shown} is no run, there is neither run.toml nor a history in it")?,
+                    true => write!(f, "{shown} is not a run (it has no run.toml and no history)")?,
                     false => write!(f, "there is nothing at {shown}")?,
                 }
-                return f.write_str(": name the directory of a run, its id or the start of that, or latest");
+                return f.write_str(": give a run's directory, its id, a prefix of its id, or latest");
             }
             FindError::Unmatched { wanted, newest } => {
                 write!(f, "no run matches {wanted:?}; the newest are:")?;
@@ -144,7 +144,7 @@ impl Store {
     pub fn remove(&self, run: &Run) -> Result<()> {
         let own = self.runs()?.into_iter().find(|own| own.id() == run.id() && own.dir() == run.dir());
         let own =
-            own.with_context(|| format!("{} is no run in {}", run.dir().display(), self.dir.display()))?;
+            own.with_context(|| format!("{} is not a run in {}", run.dir().display(), self.dir.display()))?;
         check_origin(&own)?;
         // Hold the lock, so that no run starts in the folder while it is being removed.
         let _held = own.hold().with_context(|| format!("{} still runs", run.id()))?;
@@ -248,7 +248,7 @@ fn check_origin(run: &Run) -> Result<()> {
     let only_own = entries.all(|entry| entry.is_ok_and(|entry| own.contains(&entry.path())));
     anyhow::ensure!(
         has_the_shape_of_an_id(run.id()) && has_begun && only_own,
-        "{shown} has no run.toml of squall, and may be no run"
+        "{shown} has no run.toml of squall, and may not be a run"
     );
     Ok(())
 }

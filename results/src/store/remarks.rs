@@ -39,7 +39,10 @@ impl Remarks {
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
                 text => text?.parse()?,
             };
-            ensure!(table.keys().all(|key| key == "labels" || key == "note"), "its keys are labels and note");
+            ensure!(
+                table.keys().all(|key| key == "labels" || key == "note"),
+                "only labels and note are allowed"
+            );
             table.try_into::<Remarks>()?;
             Ok(())
         };

@@ -124,7 +124,7 @@ impl Run {
 
     /// Replaces `run.toml` atomically.
     pub fn write_config(&self, config: &RunConfig) -> Result<()> {
-        let text = toml::to_string(config).context("the run's configuration does not fit TOML")?;
+        let text = toml::to_string(config).context("cannot write the run's configuration as TOML")?;
         files::replace(&self.config_path(), |out| out.write_all(text.as_bytes()))
     }
 

@@ -75,12 +75,11 @@ fn a_path_that_leads_to_no_run_is_told_as_that() {
     let told = |path: PathBuf, says: &str| {
         assert_eq!(error(store, path.to_str().unwrap()), FindError::NoRun { path: path.clone() });
         let text = error(store, path.to_str().unwrap()).to_string();
-        let how = ": name the directory of a run, its id or the start of that, or latest";
+        let how = ": give a run's directory, its id, a prefix of its id, or latest";
         assert_eq!(text, format!("{says}{how}"));
     };
     let place = _dir.path().to_owned();
-    let no_run =
-        |path: &Path| format!("{} is no run, there is neither run.toml nor a history in it", path.display());
+    let no_run = |path: &Path| format!("{} is not a run (it has no run.toml and no history)", path.display());
     told(place.clone(), &no_run(&place));
     store.create(&config(0, "refkv", 0x7f3a_91c2)).unwrap();
     told(place.clone(), &no_run(&place));

@@ -62,7 +62,7 @@ impl ChangedFile {
 pub(super) fn render(changes: &[Change<'_>]) -> Markup {
     html! {
         @if !changes.is_empty() {
-            h4 { "Files that faults changed before" }
+            h4 { "Files changed by earlier faults" }
             ul.lines.changes {
                 @for change in changes.iter().take(SHOWN) {
                     li {

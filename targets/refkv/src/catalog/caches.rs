@@ -7,7 +7,7 @@ const CACHE: Bug = Bug {
     kind: BugKind::WrittenBeforeDropped,
     name: "written-before-dropped",
     design: "cache",
-    breaks: "a write is done before the other nodes have dropped their copies, and they go on answering with \
+    breaks: "a write completes before the other nodes have invalidated their cached copies, so they keep returning \
         the old value",
     anomalies: &["stale-read"],
     workload: "register",
@@ -23,7 +23,7 @@ const SAGA: Bug = Bug {
     kind: BugKind::CompensationSkipped,
     name: "compensation-skipped",
     design: "saga",
-    breaks: "a seat that was reserved stays so when the payment is refused, and the next try reserves another",
+    breaks: "a reserved seat is not released when the payment is refused, and the next attempt reserves another",
     anomalies: &["duplicate"],
     workload: "exactly-once",
     nemesis: "kill",
@@ -38,7 +38,7 @@ const CART: Bug = Bug {
     kind: BugKind::HintsForgotten,
     name: "sloppy-forgets-hints",
     design: "quorum-sloppy",
-    breaks: "when enough nodes have a change, those that did not answer are forgotten, and never get it",
+    breaks: "once a quorum has a write, no hint is kept for the nodes that did not answer, so they never get it",
     anomalies: &["divergence", "lost-update"],
     workload: "convergence",
     nemesis: "kill:majority",
@@ -55,28 +55,28 @@ pub(super) const BUGS: &[Bug] = &[
         name: "steps-repeated",
         breaks: "a node that is asked twice for a seat reserves two",
         nemesis: "packets",
-        recipe: "delay an answer until the question is asked again",
-        section: "Helland 2007: messages come at least once, so their effect must be remembered",
+        recipe: "delay a response until the request is resent",
+        section: "Helland 2007: messages are delivered at least once, so receivers must deduplicate them",
         ..SAGA
     },
     Bug {
         kind: BugKind::OutboxInMemory,
         name: "outbox-in-memory",
-        breaks: "work is acknowledged when it stands in memory, and is on disk only when it is done",
+        breaks: "a job is acknowledged while it is only in memory, and is written to disk only when it has finished",
         anomalies: &["lost"],
         nemesis: "kill:all",
-        recipe: "kill the nodes while work is under way",
-        section: "the outbox is written in one record with the data, before anybody hears of it",
+        recipe: "kill the nodes while jobs are in progress",
+        section: "the outbox is written in one record with the data, before the job is acknowledged",
         ..SAGA
     },
     Bug {
         kind: BugKind::KnownWhenDone,
         name: "known-when-done",
-        breaks: "the id of work is remembered when the work is done, so that a client who asks again before that has \
-            it done twice",
+        breaks: "the id of a job is recorded only when the job has finished, so a client that retries earlier makes \
+            it run twice",
         workload: "idempotent-retry",
         nemesis: "packets",
-        recipe: "delay the answer until the work is handed in again, by the client or by the node that it asked",
+        recipe: "delay the response until the job is resubmitted, by the client or by the node that it contacted",
         section: "Helland 2007; Stripe's idempotency keys are written down before the work begins",
         ..SAGA
     },
@@ -84,7 +84,7 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::EachComputes,
         name: "each-computes",
-        breaks: "whoever finds a copy expired computes the value, though others do already",
+        breaks: "every reader that finds an expired copy recomputes the value, even if others are already doing so",
         anomalies: &["herd"],
         workload: "herd",
         recipe: "have many clients read one value until its copy expires",
@@ -94,19 +94,19 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::PlacesKept,
         name: "places-kept",
-        breaks: "a request that was given up keeps its place in the bulkhead, so that a node which was unreachable \
-            for a while is never asked again",
+        breaks: "a timed-out request keeps its slot in the bulkhead, so a node that was unreachable for a while \
+            never gets requests again",
         anomalies: &["still-refused", "not-recovered"],
         workload: "overload",
         recipe: "cut nodes off from each other while clients ask for keys on the other side, then heal",
         args: &["--places", "4", "--request-timeout-ms", "300"],
-        section: "Nygard 2018, chapter 5: a pool that leaks is empty in the end, and never fills again",
+        section: "Nygard 2018, chapter 5: a pool that leaks is eventually exhausted, and never recovers",
         ..CACHE
     },
     Bug {
         kind: BugKind::DeadForEver,
         name: "dead-for-ever",
-        breaks: "a node that the others took for dead is never taken back, though it says that it is alive",
+        breaks: "a node that was declared dead is never readmitted, even though it reports that it is alive",
         anomalies: &["still-refused", "not-recovered"],
         workload: "overload",
         recipe: "cut a node off for a second, heal, and ask the others for its keys",
@@ -117,9 +117,10 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::LoansForgotten,
         name: "loans-forgotten",
-        breaks: "a home that was restarted takes writes at once, though others still have copies that it lent before",
+        breaks: "a key's owner accepts writes right after a restart, though other nodes still hold leases on cached \
+            copies",
         nemesis: "kill",
-        recipe: "kill and restart a home, and write at once",
+        recipe: "kill and restart a key's owner, and write at once",
         section: "Gray and Cheriton 1989, §2: after a crash a server waits for the longest lease",
         ..CACHE
     },
@@ -130,18 +131,19 @@ pub(super) const BUGS: &[Bug] = &[
         breaks: "a cache uses a copy for ever",
         anomalies: &["diverged"],
         recipe: "read a key at one node, and write it at another",
-        section: "without invalidation, only its end keeps a copy from being stale for ever",
+        section: "without invalidation, only expiry keeps a copy from being stale for ever",
         ..CACHE
     },
     CART,
     Bug {
         kind: BugKind::OneSiblingKept,
         name: "one-sibling-kept",
-        breaks: "a change of a cart with several versions starts from one of them, and what the others hold is lost",
+        breaks: "a change to a cart with several sibling versions starts from just one of them, so the elements of \
+            the others are lost",
         anomalies: &["lost-update", "divergence"],
         nemesis: "partition",
         recipe: "change a cart on two sides of a partition, heal, and change it again",
-        section: "DeCandia et al. 2007, §4.4: siblings are joined",
+        section: "DeCandia et al. 2007, §4.4: siblings are merged",
         ..CART
     },
     Bug {
@@ -151,7 +153,7 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["wrong-total"],
         workload: "bank",
         recipe: "transfer more than an account has",
-        section: "transactional outbox: a message is committed with the change that it tells of",
+        section: "transactional outbox: a message is committed together with the change that it announces",
         ..SAGA
     },
 ];

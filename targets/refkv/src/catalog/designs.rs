@@ -66,8 +66,9 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: LEASE,
-        summary: "the same, where a leader answers reads by its lease and asks nobody",
-        claims: "the same, as long as no clock (CLOCK_MONOTONIC) drifts by more than --lease-drift-ppm or jumps",
+        summary: "like raft, but a leader answers reads from its lease, without contacting other nodes",
+        claims: "the same as raft, as long as no clock (CLOCK_MONOTONIC) drifts by more than --lease-drift-ppm or \
+            jumps",
         promises: ONE_ORDER,
     },
     Design {
@@ -79,10 +80,10 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "primary-async",
-        summary: "a primary that answers at once and tells its backups later; when it falls silent for a backup, \
-            that one takes over by itself",
-        claims: "all nodes agree in the end; what a primary acknowledged just before it was lost, or while \
-            another one was at work, may be gone",
+        summary: "a primary that answers at once and replicates asynchronously; a backup that stops hearing from the \
+            primary takes over on its own",
+        claims: "all nodes eventually agree; writes that a primary acknowledged just before it failed, or while \
+            another primary was active, may be lost",
         promises: &[("register", "eventual-consistency"), ("register-delete", "eventual-consistency")],
     },
     Design {
@@ -93,29 +94,29 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "quorum",
-        summary: "no leader: any node reads and writes a key at a majority of its three replicas, which a \
-            ring of hashes names; a read brings the newest version to a majority before it answers",
+        summary: "no leader: any node reads and writes a key at a majority of its three replicas, which consistent \
+            hashing selects; a read writes the newest version back to a majority before it answers",
         claims: "reads and writes of a key are linearizable; there is no compare-and-set",
         promises: &[("register", "linearizable"), ("register-delete", "linearizable")],
     },
     Design {
         name: "quorum-lww",
-        summary: "the same, where the wall clock of the node that serves a write says which is the last one, and reads \
-                  repair old replicas afterwards",
+        summary: "like quorum, but the last write wins by the wall clock of the node that serves it, and reads \
+            repair stale replicas asynchronously",
         claims: "all replicas agree in the end; a write can lose to an earlier one of a node whose clock is ahead",
         promises: &[("register", "eventual-consistency"), ("register-delete", "eventual-consistency")],
     },
     Design {
         name: "quorum-sloppy",
-        summary: "carts of elements at any two nodes that answer, handed over later to those that they belong to; \
-            vector clocks tell which versions did not know of each other, and the next change joins them (Dynamo)",
+        summary: "shopping carts written to any two nodes that answer, with hinted handoff to their owners; vector \
+            clocks detect concurrent versions, and the next change merges them (Dynamo)",
         claims: "all nodes agree in the end, and nothing that was added is lost; what was removed may come back",
         promises: &[("set-remove", "convergence")],
     },
     Design {
         name: "queue",
-        summary: "a queue on Raft's log: an element is gone when its consumer has acknowledged it, and is else \
-            delivered again",
+        summary: "a queue on Raft's log: an element is removed once its consumer has acknowledged it, and is \
+            redelivered otherwise",
         claims: "nothing that was acknowledged is lost; an element may be delivered twice",
         promises: &[("queue", "total-queue"), ("queue-fifo", "linearizable")],
     },
@@ -130,33 +131,34 @@ pub static DESIGNS: &[Design] = &[
     Design {
         name: "txn-2pc",
         summary: "each key on one node, and transactions over any of them by two-phase locking and two-phase commit",
-        claims: "transactions are strictly serializable; what a dead node has waits until it is back",
+        claims: "transactions are strictly serializable; the keys of a dead node are unavailable until it is back",
         promises: SHARDS,
     },
     Design {
         name: "txn-3pc",
-        summary: "the same in three phases: a majority remembers each decision, so that nobody waits for a dead \
-            coordinator; keys are spread by ranges",
-        claims: "transactions are strictly serializable; the keys of a dead node wait until it is back, and no others",
+        summary: "like txn-2pc, but in three phases: a majority stores each decision, so that no shard waits for a \
+            dead coordinator; keys are partitioned by range",
+        claims: "transactions are strictly serializable; only the keys of a dead node are unavailable until it is \
+            back",
         promises: SHARDS,
     },
     Design {
         name: "saga",
-        summary: "work in steps on several nodes, each of which can be undone, driven by an outbox and \
+        summary: "jobs that run in steps on several nodes, where each step can be undone, driven by an outbox and \
             deduplicated messages",
-        claims: "work that was acknowledged is done in the end, and once; transfers neither make nor lose money",
+        claims: "an acknowledged job eventually runs exactly once; transfers neither create nor lose money",
         promises: &[("jobs", "exactly-once"), ("bank", "bank")],
     },
     Design {
         name: "cache",
-        summary: "each key at home on one node, which lends copies to the others for a time; a write waits until \
-            they are dropped",
+        summary: "each key is owned by one node, which leases cached copies to the others; a write waits until the \
+            copies are invalidated",
         claims: "reads, writes and compare-and-set of a key are linearizable, as long as clocks run at the same pace",
         promises: &[("register", "linearizable"), ("register-delete", "linearizable"), ("cached", "herd")],
     },
     Design {
         name: "cache-aside",
-        summary: "the same, where copies stay until they are too old",
+        summary: "like cache, but copies are not invalidated and stay until they expire",
         claims: "all nodes agree in the end; a read may be half a second old",
         promises: &[
             ("register", "eventual-consistency"),
@@ -166,7 +168,7 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "cache-behind",
-        summary: "the same, where a write changes the copy and goes home later",
+        summary: "like cache-aside, but a write changes the local copy and reaches the key's owner later",
         claims: "all nodes agree in the end; a write that was acknowledged is lost if its node dies first",
         promises: &[
             ("register", "eventual-consistency"),
@@ -176,22 +178,23 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "multi-leader",
-        summary: "every node takes writes and tells the others later; the last write wins, by hybrid logical clocks",
+        summary: "every node accepts writes and replicates them asynchronously; the last write wins, by hybrid \
+            logical clocks",
         claims: "all nodes agree in the end; a client that stays at its node reads its own writes and nothing older \
             than before; of two writes at the same time one is lost",
         promises: &[("register", "session-guarantees")],
     },
     Design {
         name: "causal",
-        summary: "every node takes writes and tells the others later, who keep a write back until they have \
-            seen its causes",
+        summary: "every node accepts writes and replicates them asynchronously; a receiver buffers each write until \
+            it has applied the write's causes",
         claims: "causal convergence, for a client that stays at its node or brings its causal token to the next one",
         promises: &[("register", "causal-convergence"), ("register-session", "session-guarantees")],
     },
     Design {
         name: "crdt",
-        summary: "conflict-free replicated data types: counters, sets and registers that every node changes by \
-            itself, and whose copies join to the same result in any order",
+        summary: "conflict-free replicated data types: counters, sets and registers that every node changes locally, \
+            and whose copies merge to the same result in any order",
         claims: "all nodes agree in the end, and nothing that was acknowledged is lost; reads may be old",
         promises: &[
             ("counter", "convergence"),

@@ -7,7 +7,8 @@ const QUORUM: Bug = Bug {
     kind: BugKind::ReadWithoutWriteBack,
     name: "read-without-write-back",
     design: "quorum",
-    breaks: "a read answers with the newest version that it found, though few replicas may have it",
+    breaks: "a read returns the newest version that it found without writing it back, though few replicas may have \
+        it",
     anomalies: &["stale-read", "nonlinearizable"],
     workload: "register",
     nemesis: "packets:delay=20ms@n1>n3+n4+n5",
@@ -34,19 +35,17 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::AnswersCounted,
         name: "answers-counted",
-        breaks: "a node counts answers, and not the replicas that gave them, so that one which is asked again \
-            counts as two",
+        breaks: "a node counts replies instead of distinct replicas, so a replica that replies twice counts as two",
         nemesis: "partition:halves",
         recipe: "cut two of five replicas off: when they are asked again, their answers are enough",
-        section: "Gifford, SOSP 1979: votes are counted by representative; Dean and Barroso 2013, for questions that \
-            are asked twice",
+        section: "Gifford, SOSP 1979: votes are counted per replica; Dean and Barroso 2013, for hedged requests",
         ..QUORUM
     },
     Bug {
         kind: BugKind::DeleteWithoutTombstone,
         name: "delete-without-tombstone",
-        breaks: "a deleted key leaves nothing behind, so the value of a replica that missed the delete is the \
-            newest again",
+        breaks: "a delete leaves no tombstone, so the value on a replica that missed the delete becomes the newest \
+            again",
         nemesis: "partition",
         args: &[],
         nodes: 3,
@@ -58,7 +57,7 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::StampedOnArrival,
         name: "stamped-on-arrival",
         design: "quorum-lww",
-        breaks: "each replica dates a write by the time at which it came, so that replicas keep different last writes",
+        breaks: "each replica timestamps a write on arrival, so replicas disagree on which write is the last",
         anomalies: &["diverged"],
         workload: "convergence-register",
         nemesis: "packets",
@@ -70,11 +69,12 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::AnyAcceptedState,
         name: "any-accepted-state",
-        breaks: "a round goes on from the first state that an acceptor tells, and not from that of the highest round",
+        breaks: "a round continues from the first state that an acceptor reports, instead of the state with the \
+            highest ballot",
         anomalies: &["stale-read", "lost-write"],
         workload: "set",
         nemesis: "partition,kill",
-        recipe: "cut a node off while others write: its old state is as good as the newest one",
+        recipe: "cut a node off while others write: a later round may pick its old state instead of the newest one",
         section: "Lamport 1998, §2.3: the value of the highest ballot among the answers",
         ..PAXOS
     },
@@ -87,16 +87,16 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["duplicate"],
         workload: "set",
         nemesis: "partition",
-        recipe: "let several nodes change one key at the same time: their rounds clash, and half of a round is \
-            found by the next",
-        section: "Rystsov 2018: a change must be idempotent, or carry a name",
+        recipe: "let several nodes change one key at the same time: their rounds conflict, and a later round finds \
+            the state of a half-finished one",
+        section: "Rystsov 2018: a change must be idempotent, or carry a request id",
         ..PAXOS
     },
     Bug {
         kind: BugKind::RoundsNeverBackOff,
         name: "rounds-never-back-off",
-        breaks: "a proposer gives every round the same time, however many have failed, so no round ends once a \
-            round takes longer than that",
+        breaks: "a proposer never increases its round time-out, however many rounds have failed, so no round \
+            finishes once rounds take longer than that",
         anomalies: &["still-refused", "not-recovered"],
         workload: "overload",
         nemesis: "packets",
@@ -112,7 +112,7 @@ const PAXOS: Bug = Bug {
     kind: BugKind::LateRoundAccepted,
     name: "late-round-accepted",
     design: "paxos",
-    breaks: "an acceptor accepts the state of a round though it has promised a later one to take nothing from it",
+    breaks: "an acceptor accepts the state of an older round, though it has promised a later round not to",
     anomalies: &["lost-write", "stale-read"],
     workload: "set",
     nemesis: "packets",

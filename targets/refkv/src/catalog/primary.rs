@@ -26,8 +26,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "partition:one,kill:primaries",
-        recipe: "cut off the node whose turn comes next, then kill the primary: the new one lacks what the others \
-            acknowledged",
+        recipe: "cut off the node that is next in line as primary, then kill the primary: the new one lacks writes \
+            that the others acknowledged",
         section: "Liskov and Cowling 2012, §4.2: the new log is the most recent one of a majority",
         ..PRIMARY
     },
@@ -35,11 +35,11 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::SplitBrainStays,
         name: "split-brain-stays",
         design: "primary-async",
-        breaks: "a primary that hears of a later one goes on as before, so that there are two for ever",
+        breaks: "a primary does not step down when it hears of a later one, so there are two primaries for ever",
         anomalies: &["diverged"],
         workload: "convergence-register",
         recipe: "cut the primary off until the others have a new one, then heal",
-        section: "a node gives way to whom has the higher number of view, epoch or term",
+        section: "a node steps down when it sees a higher view, epoch or term",
         ..PRIMARY
     },
 ];

@@ -115,7 +115,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::LeaseWithoutBound,
         name: "lease-without-bound",
         design: LEASE,
-        breaks: "a leader trusts its lease for as long as the others keep their promise, as if all clocks ran alike",
+        breaks: "a leader's lease lasts as long as the followers' promise not to vote, with no margin for clock \
+            drift",
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "clock:drift=-400000ppm+clock=both@primaries,partition:primaries",
@@ -159,8 +160,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::CommitPastMatch,
         name: "commit-past-match",
         design: "raft",
-        breaks: "a follower takes the leader's commit index for all of its own log, also for entries that \
-                 the leader has not compared yet",
+        breaks: "a follower applies the leader's commit index to its whole log, including entries that are not yet \
+            known to match the leader's",
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "partition:primaries",
@@ -188,8 +189,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::CasJudgedEarly,
         name: "cas-judged-early",
         design: "raft",
-        breaks: "the leader compares for a compare-and-set when it takes the request, and puts a plain write \
-                 into the log",
+        breaks: "the leader evaluates a compare-and-set when it receives the request, and puts a plain write into \
+            the log",
         anomalies: &["stale-read", "nonlinearizable", "lost-write"],
         workload: "register",
         nemesis: "partition:primaries,kill:primaries",
@@ -203,8 +204,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::SnapshotTearsTxn,
         name: "snapshot-tears-txn",
         design: "raft",
-        breaks: "the state is copied for a snapshot while an entry is applied, so that of a transaction only \
-                 the first half is in it",
+        breaks: "the state is copied for a snapshot while an entry is being applied, so the snapshot has only the \
+            first half of a transaction",
         anomalies: &["lost-append", "incompatible-order", "G-single"],
         workload: "append",
         nemesis: "kill",
@@ -217,8 +218,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::SnapshotWithoutSessions,
         name: "snapshot-without-sessions",
         design: "raft",
-        breaks: "a snapshot holds the keys and not the table of sessions, so a write that is in it is \
-                 applied again when it comes again",
+        breaks: "a snapshot holds the keys but not the session table, so a write that it contains is applied again \
+            when it is retried",
         anomalies: &["duplicate"],
         workload: "set",
         nemesis: "kill:primaries,partition:primaries",
@@ -261,8 +262,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::SnapshotSentOnce,
         name: "snapshot-sent-once",
         design: "raft",
-        breaks: "a leader waits for ever for the answer to a snapshot that it sent, so a node that missed it is given \
-                 nothing more",
+        breaks: "a leader waits for ever for the reply to a snapshot that it sent, so a node that missed the \
+            snapshot never catches up",
         anomalies: &["not-recovered"],
         workload: "register",
         nemesis: "disk:slow,crash-loop",
@@ -276,8 +277,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::ChangeBeforeOwnTerm,
         name: "change-before-own-term",
         design: "raft",
-        breaks: "a new leader changes the members before an entry of its own term is committed, while a \
-                 change of the leader before it may still be about",
+        breaks: "a new leader changes the membership before an entry of its own term is committed, while a change by \
+            the previous leader may still be pending",
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "membership,partition:primaries",
@@ -292,8 +293,7 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::TruncatedChangeStays,
         name: "truncated-change-stays",
         design: "raft",
-        breaks: "a node whose log loses a membership change to another leader's entries goes on with the \
-                 members of that change",
+        breaks: "a node keeps using a membership change after another leader's entries have replaced it in the log",
         anomalies: &["not-recovered"],
         workload: "register",
         nemesis: "membership,partition:primaries",
@@ -307,8 +307,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::TornTailKept,
         name: "torn-tail-kept",
         design: "raft",
-        breaks: "a record that a crash tore stays in the write-ahead log, and new ones are written after it, \
-                 so the next start finds damage in the middle and refuses",
+        breaks: "a record that was torn by a crash stays in the write-ahead log and new ones are written after it, \
+            so the node later finds damage in the middle and refuses to start",
         anomalies: &["not-recovered"],
         workload: "register",
         nemesis: "power:torn",
@@ -335,8 +335,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::LeaseFromReply,
         name: "lease-from-reply",
         design: LEASE,
-        breaks: "a lease is counted from the moment at which the followers' answers come, not from that at \
-                 which they were asked",
+        breaks: "a lease is counted from when the followers' replies arrive, instead of from when the requests were \
+            sent",
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "packets:delay=150ms@primaries,partition:primaries",

@@ -7,7 +7,7 @@ const MULTI_LEADER: Bug = Bug {
     kind: BugKind::LastToComeWins,
     name: "last-to-come-wins",
     design: "multi-leader",
-    breaks: "a node takes every write that comes for the last one, and writes come to each node in another order",
+    breaks: "the last write to arrive wins, and writes arrive at each node in a different order",
     anomalies: &["diverged", "monotonic-reads", "read-your-writes"],
     workload: "convergence-register",
     nemesis: "partition",
@@ -34,12 +34,13 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::CausesIgnored,
         name: "causes-ignored",
         design: "causal",
-        breaks: "a node applies a write when it comes, though it may lack what the writer had seen",
+        breaks: "a node applies a write as soon as it arrives, though it may lack the writes that the writer had \
+            seen",
         anomalies: &["write-co-read", "write-co-init-read", "cyclic-cf"],
         workload: "causal",
         nemesis: "packets:delay=100ms@n1>n3",
-        recipe: "let the way from one node to another be slower than that over the third: an answer is there before \
-            its question",
+        recipe: "make the direct link between two nodes slower than the path through the third: a write arrives \
+            before the write that caused it",
         section: "Lloyd et al. 2011, §4: dependency checks before a write is committed",
         ..MULTI_LEADER
     },
@@ -47,8 +48,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::LamportStandsStill,
         name: "lamport-stands-still",
         design: "causal",
-        breaks: "a node's logical clock takes no notice of the writes that come, so that its next write seems older \
-            than they are",
+        breaks: "a node's logical clock does not advance on incoming writes, so its next write seems older than they \
+            are",
         anomalies: &["write-co-read", "write-co-init-read", "cyclic-cf"],
         workload: "causal",
         nemesis: "partition",
@@ -60,7 +61,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::TokenIgnored,
         name: "token-ignored",
         design: "causal",
-        breaks: "a node answers a client that comes from another one though it has not seen all that the client has",
+        breaks: "a node ignores the causal token of a client that comes from another node, and answers before it has \
+            caught up with that client",
         anomalies: &["read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"],
         workload: "session",
         recipe: "cut a node off, and let a client move to it",
@@ -71,8 +73,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::CounterShared,
         name: "counter-shared",
         design: "crdt",
-        breaks: "all nodes count in one cell, of which a join takes the larger sum, so that additions at the same \
-            time are lost",
+        breaks: "all nodes share one counter cell, and a merge keeps the larger sum, so concurrent additions are \
+            lost",
         anomalies: &["too-low"],
         workload: "convergence-counter",
         recipe: "add on two nodes at the same time",
@@ -83,7 +85,7 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::RemovalForgotten,
         name: "removal-forgotten",
         design: "crdt",
-        breaks: "a removed element leaves nothing behind, so that other nodes never hear of the removal",
+        breaks: "removing an element leaves no tombstone, so other nodes never learn of the removal",
         anomalies: &["divergence"],
         workload: "convergence",
         recipe: "remove an element on one node and read the others",

@@ -7,8 +7,8 @@ const TWO_PHASE: Bug = Bug {
     kind: BugKind::DecisionForgotten,
     name: "decision-forgotten",
     design: "txn-2pc",
-    breaks: "a coordinator keeps its decisions in memory alone, so that after a restart it tells shards which ask \
-        that a committed transaction was not",
+    breaks: "a coordinator keeps its decisions only in memory, so after a restart it tells shards that a committed \
+        transaction was aborted",
     anomalies: &["wrong-total"],
     workload: "bank",
     nemesis: "partition,kill",
@@ -23,18 +23,18 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::ShardDecidesAlone,
         name: "shard-decides-alone",
-        breaks: "a shard that has prepared and hears nothing of its coordinator gives the transaction up, though it \
-            may be committed",
+        breaks: "a prepared shard aborts a transaction when its coordinator is silent, though the transaction may be \
+            committed",
         nemesis: "partition",
         recipe: "cut a shard off between its vote and the decision",
-        section: "Gray 1978: after its vote a participant has no say",
+        section: "Gray 1978: after its vote a participant may not abort on its own",
         ..TWO_PHASE
     },
     Bug {
         kind: BugKind::LocksFreedEarly,
         name: "locks-freed-early",
-        breaks: "a reading transaction frees each shard as soon as that has answered, so that it sees half of \
-            another transaction",
+        breaks: "a read-only transaction releases each shard's locks as soon as that shard has answered, so it sees \
+            half of another transaction",
         recipe: "transfer money between two shards while others add it up",
         section: "Eswaran et al., CACM 1976: no lock is released before the last one is taken",
         ..TWO_PHASE
@@ -42,7 +42,7 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::LockTakenTwice,
         name: "lock-taken-twice",
-        breaks: "a shard that has given a slow transaction up locks its keys again when the request is resent, and \
+        breaks: "a shard that has aborted a slow transaction locks its keys again when the request is resent, and \
             lets it write back the values that it read the first time",
         anomalies: &["stale-read", "lost-write", "nonlinearizable"],
         workload: "register",
@@ -56,8 +56,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::ShardGuesses,
         name: "shard-guesses",
         design: "txn-3pc",
-        breaks: "a shard that hears nothing of its coordinator decides by what it has heard itself: it commits if it \
-            knows that the others may, else it gives the transaction up",
+        breaks: "a shard whose coordinator is silent decides from its own state, without a majority: it commits if \
+            it has seen the proposal to commit, and aborts otherwise",
         anomalies: &["lost-write", "stale-read", "nonlinearizable"],
         workload: "overload",
         nemesis: "partition",
@@ -69,17 +69,18 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::BorderOfBoth,
         name: "border-of-both",
         design: "txn-3pc",
-        breaks: "the key at the border of two ranges is written on the node of the one and read on that of the other",
+        breaks: "the key at the boundary of two ranges is written to the node of one range and read from the node of \
+            the other",
         nemesis: "partition",
         recipe: "write a key at which a range begins",
-        section: "Chang et al. 2006, §5.1: a range has one border of its own, and the next range the other",
+        section: "Chang et al. 2006, §5.1: each boundary key belongs to exactly one range",
         ..TWO_PHASE
     },
     Bug {
         kind: BugKind::ReadsUnprotected,
         name: "reads-unprotected",
-        breaks: "a writing transaction frees the shards at which it only reads, so that two can each change what the \
-            other has read",
+        breaks: "a read-write transaction releases its locks early on the shards that it only reads, so two \
+            transactions can each change what the other has read",
         anomalies: &["G2-item"],
         workload: "write-skew",
         nemesis: "packets:delay=10ms@all",

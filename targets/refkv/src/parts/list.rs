@@ -35,15 +35,15 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "bulkhead",
-        "Only so many requests may wait for one node; more are refused at once. So a dead node takes no more than its \
-         share of a sound one.",
+        "Only a limited number of requests may wait for one node; further ones are rejected at once. So a dead node \
+         cannot exhaust the capacity of a healthy one.",
         ("cache", Some("places-kept")),
         "Nygard, Release It!, 2nd edition, 2018, chapter 5",
     ),
     part(
         "causal-token",
-        "An answer says what its node has seen. A client that goes to another node brings that along, and is answered \
-         when the node has seen as much.",
+        "Each response carries a token that describes the writes its node has seen. A client presents the token to \
+         the next node, which answers once it has caught up with it.",
         ("causal", Some("token-ignored")),
         "Terry et al., Session guarantees, PDIS 1994",
     ),
@@ -56,15 +56,15 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "coalescing",
-        "A client that asks for a value while it is computed waits for that result. Else all who find its copy \
-         expired compute it at the same time: a thundering herd.",
+        "A request that arrives while a value is being computed waits for that result. Otherwise all readers of an \
+         expired copy would recompute it at the same time: a thundering herd.",
         ("cache", Some("each-computes")),
         "singleflight in groupcache, 2013",
     ),
     part(
         "consistent-hashing",
-        "Nodes stand at many places of a ring, and a key belongs to those that follow it. When a node comes or goes, \
-         few keys move.",
+        "Each node has many positions on a hash ring, and a key belongs to the nodes that follow its hash. When a \
+         node joins or leaves, few keys move.",
         ("quorum", None),
         "Karger et al., STOC 1997; DeCandia et al., Dynamo, SOSP 2007",
     ),
@@ -90,15 +90,15 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "gossip",
-        "Nodes send each other the changes that the other has not confirmed, again and again, until all have all \
-         (anti-entropy).",
+        "Each node resends its changes to every peer that has not acknowledged them, until all nodes have all \
+         changes (anti-entropy).",
         ("crdt", Some("gossip-sent-once")),
         "Demers et al., Epidemic algorithms, PODC 1987",
     ),
     part(
         "hedged-requests",
-        "First as many replicas are asked as must answer. The others are asked when that takes long, so that one slow \
-         node delays few requests.",
+        "A request first goes to just a quorum of replicas. It goes to the others too if that takes long, so that \
+         one slow node delays few requests.",
         ("quorum", Some("answers-counted")),
         "Dean and Barroso, The tail at scale, CACM 2013",
     ),
@@ -111,15 +111,15 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "hybrid-clock",
-        "A clock that is close to wall time and never behind what its node has seen, so that the last write is the \
-         one that users call so.",
+        "A clock that stays close to wall time and is never behind any timestamp that its node has seen, so that the \
+         last write is the one that users expect.",
         ("multi-leader", Some("last-by-wall-clock")),
         "Kulkarni et al., Logical physical clocks, OPODIS 2014",
     ),
     part(
         "idempotency-key",
-        "A write carries the name of its client and a number. A write that comes again gets the first reply and has \
-         no second effect.",
+        "A write carries its client's id and a sequence number. A retried write gets the first reply and has no \
+         second effect.",
         ("raft", Some("double-apply")),
         "Ongaro's thesis, 2014, 6.3",
     ),
@@ -139,20 +139,21 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "outbox",
-        "A change and the message that tells of it are one record on disk, and the message is sent from there until \
-         it is answered.",
+        "A change and the message that announces it are one record on disk, and the message is resent from there \
+         until it is acknowledged.",
         ("saga", Some("published-before-commit")),
         "Helland, Life beyond Distributed Transactions, CIDR 2007",
     ),
     part(
         "phi-accrual",
-        "A failure detector that says how surprising a silence is, given the pace before it, instead of alive or dead.",
+        "A failure detector that measures how unlikely a silence is, given the earlier intervals between heartbeats, \
+         instead of just reporting alive or dead.",
         ("primary-sync", None),
         "Hayashibara et al., SRDS 2004",
     ),
     part(
         "range-partitioning",
-        "A node has all keys between two borders, so that one request can read those that follow each other.",
+        "A node owns all keys between two boundaries, so that one request can read consecutive keys.",
         ("txn-3pc", Some("border-of-both")),
         "Chang et al., Bigtable, OSDI 2006",
     ),
@@ -165,21 +166,22 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "swim",
-        "Members ping each other in turn, ask others to try when one is silent, and pass on whom they suspect. A node \
-         that hears that it is dead says so with a later incarnation.",
+        "Members ping each other in turn, ask others to ping a silent node, and gossip their suspicions. A node that \
+         learns that it was declared dead refutes this with a higher incarnation number.",
         ("cache", Some("dead-for-ever")),
         "Das, Gupta and Motivala, DSN 2002",
     ),
     part(
         "three-phase-commit",
-        "Before anybody commits, a majority remembers that the transaction may. So a shard that hears nothing of its \
-         coordinator asks the others, and need not wait.",
+        "Before any shard commits, a majority records that the transaction may commit. So a shard whose coordinator \
+         is silent can ask the other nodes, and need not wait.",
         ("txn-3pc", Some("shard-guesses")),
         "Skeen, 1981 and 1982; Gray and Lamport, TODS 2006",
     ),
     part(
         "vector-clock",
-        "One counter a node. Of two versions it tells whether one has seen the other, or neither has.",
+        "One counter per node. Comparing two vectors shows whether one version descends from the other, or they are \
+         concurrent.",
         ("quorum-sloppy", Some("one-sibling-kept")),
         "Fidge 1988; Mattern 1989",
     ),
