@@ -68,7 +68,7 @@ pub struct Point {
 pub struct Change {
     /// The test.
     pub test: String,
-    /// What changed.
+    /// The kind of change.
     pub kind: ChangeKind,
     /// A human-readable description.
     pub sentence: String,

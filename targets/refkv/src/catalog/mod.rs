@@ -235,7 +235,7 @@ pub struct Bug {
     pub name: &'static str,
     /// The design that the bug belongs to: a name from [`DESIGNS`].
     pub design: &'static str,
-    /// What the broken server does, in one sentence.
+    /// A one-sentence description of the broken behaviour.
     pub breaks: &'static str,
     /// The kinds of anomaly that the bug can cause, the likeliest first. `not-recovered` covers a node or cluster that
     /// never comes back, although none of its answers is wrong.
