@@ -1,8 +1,8 @@
 //! `squall compare`: several systems under one schedule of faults, side by side.
 //!
-//! CAP says that a system gives up answers or consistency while its nodes cannot reach each other, PACELC that it gives
-//! up latency or consistency while they can (Abadi, IEEE Computer 2012). A comparison measures both sides: how many
-//! requests were answered and how fast, and how old reads were, which writes were lost and which models held.
+//! CAP says that a system gives up availability or consistency during a partition; PACELC adds that it otherwise gives
+//! up latency or consistency (Abadi, IEEE Computer 2012). A comparison measures both sides of the trade-off: how many
+//! requests were answered and how fast, and how stale reads were, which writes were lost and which models held.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,13 +23,13 @@ use crate::{Squall, TestSpec};
 /// How long the search for the strongest model of a history may take.
 const PROFILE_MAX: Duration = Duration::from_secs(20);
 
-/// Reads and writes, of which age and order can be told.
+/// The workload of register reads and writes, from which staleness and ordering are measured.
 const REGISTERS: &str = "staleness";
 
-/// Elements that must stay.
+/// The workload that shows whether acknowledged elements of a set are lost.
 const ELEMENTS: &str = "set";
 
-/// The most systems side by side. More systems continue in another table.
+/// The maximum number of systems in one table. Further systems continue in another table.
 const SYSTEMS_MAX: usize = 3;
 
 /// A measured value, or the reason why there is none.
@@ -47,20 +47,20 @@ const NO_SETS: &str = "the system does not support the set workload";
 const NO_WRITES: &str = "no write was ok, or no read after the last recovery shows whether one was kept";
 const UNDECIDED: &str = "the checkers could not decide on a model; `squall check RUN --profile` says why";
 
-/// What a system showed.
+/// The measurements of one system.
 #[derive(Debug, Serialize)]
 struct Measured {
     system: String,
     availability: Vec<Availability>,
-    /// By state, the share of the clients' time in which they were served.
+    /// For each state (normal, or a fault), the share of the clients' time in which they were served.
     time_served: BTreeMap<String, f64>,
-    /// Old reads, and last writes of keys that are gone.
+    /// Stale reads, and keys whose last write was lost.
     losses: Losses,
-    /// The strongest models that its reads and writes satisfy.
+    /// The strongest models that the system's reads and writes satisfy.
     holds: Vec<&'static str>,
-    /// Elements of a set that are gone; none where a system has no sets.
+    /// Lost elements of the set; `None` if the system does not support sets.
     elements: Option<Losses>,
-    /// The runs.
+    /// The ids of the runs.
     runs: Vec<String>,
     /// Time until every node answered after the last healing.
     recovered_s: Option<f64>,
@@ -75,7 +75,7 @@ struct Measured {
 /// Runs every system under the faults and the load of `base`, and prints a table or one JSON document.
 ///
 /// # Errors
-/// A name that there is not, or a run that did not begin.
+/// A system's name is unknown, or a run did not start.
 pub(crate) async fn compare(
     squall: &Squall,
     systems: &[String],
@@ -111,7 +111,7 @@ pub(crate) async fn compare(
             let outcome = child.outcome.map_err(|error| NothingRan(error.to_string()));
             runs.push(store.find(&outcome.with_context(|| format!("{name}, {workload}"))?.id)?.load()?);
         }
-        // On a thread of its own, so that signals are handled during the search for models.
+        // Measure on a separate thread, so that signals are handled during the search for models.
         let name = name.clone();
         measured.push(tokio::task::spawn_blocking(move || measure(&name, &runs[0], runs.get(1))).await?);
     }
@@ -123,7 +123,7 @@ pub(crate) async fn compare(
     Ok(Exit::Valid)
 }
 
-/// The test `base` for a design of the reference KV, a target or a target file.
+/// Adapts the test `base` to a system: a design of the reference KV, a target or a target file.
 fn of_system(squall: &Squall, name: &str, base: &TestSpec) -> Result<TestSpec, BadArgument> {
     let of_target = |target: &str| TestSpec { target: target.to_owned(), ..base.clone() };
     let designs = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
@@ -158,7 +158,7 @@ fn measure(system: &str, registers: &RunData, elements: Option<&RunData>) -> Mea
     }
 }
 
-/// A column for each system. An empty cell has the number of a footnote that says why it is empty.
+/// Formats one column per system. An empty cell shows the number of a footnote that says why it is empty.
 fn table(measured: &[Measured]) -> String {
     let (rows, mut reasons, mut tables) = (rows(measured), Vec::new(), Vec::new());
     let mut shown = |cell: &Cell| {

@@ -1,5 +1,5 @@
-//! `squall client`: tries a client by hand. It is asked one operation of each kind, or what the user types, and each
-//! answer is compared with that of a store that is correct.
+//! `squall client`: tries out a client. It sends the client one operation of each kind, or the operations that the user
+//! types, and compares each answer with that of a correct in-memory store.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _, stdin};
 use std::path::Path;
@@ -31,22 +31,23 @@ pub(crate) struct ClientArgs {
     /// Operations, such as 'write [1,5]'; `-` reads them from standard input. Without any, one of each kind.
     #[arg(value_name = "OPERATION")]
     pub(crate) operations: Vec<String>,
-    /// Workload whose operations to try. By default the first that the client knows.
+    /// Workload whose operations to try. By default the first that the client supports.
     #[arg(long, short, value_name = "NAME")]
     pub(crate) workload: Option<String>,
     /// Option of the target.
     #[arg(long, short = 'o', value_name = "KEY=VALUE")]
     pub(crate) option: Vec<String>,
-    /// Address of a node of a system that runs already. Without it, the system is started on this machine.
+    /// Address of a node of a system that is already running. Without it, the system is started on this machine.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) running: Option<String>,
 }
 
 impl ClientArgs {
-    /// Looks whether it is said which node to ask, where the file is about a cluster that runs already.
+    /// If the target file describes an already running cluster, checks that the system and the node to use are both
+    /// named.
     ///
     /// # Errors
-    /// [`BadArgument`], with what to add.
+    /// [`BadArgument`], with a message that says what to add.
     pub(super) fn check_running(&self) -> Result<()> {
         let text = file_of(&self.target).and_then(|file| std::fs::read_to_string(file).ok());
         let Some(Ok(Some((spec, says_more)))) = text.map(|text| Spec::read(&text)) else { return Ok(()) };
@@ -69,7 +70,7 @@ impl ClientArgs {
 /// Time-out of one operation, as in a run.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Operations that show whether a client works: of each kind one at least, by op set.
+/// Sample operations for each op set, at least one of each kind, that show whether a client works.
 const SAMPLES: &[(&str, &str)] = &[
     (
         "register",
@@ -102,11 +103,11 @@ const SAMPLES: &[(&str, &str)] = &[
     ("echo", "echo 1"),
 ];
 
-/// Op sets whose values the system chooses itself.
+/// Op sets in which the system chooses the returned values, so they cannot be compared with the model's.
 const CHOSEN: [&str; 6] = ["unique-ids", "lock", "log", "watch", "leader", "cached"];
 
-/// Tries the client of a target for an op set. A system that is to be started is started in the cell in which this
-/// runs; its logs go to this folder.
+/// Tries the target's client for an op set. Without `--running`, the system is started in the current cell and writes
+/// its logs to `logs`.
 pub(super) async fn run(
     target: &dyn Target,
     op_set: &str,
@@ -138,7 +139,7 @@ pub(super) async fn run(
         }
         (None, None) => unreachable!("there is a node or a cluster"),
     };
-    // Keys of its own, so that it reads nothing of an earlier one.
+    // Use fresh keys, so that the client reads nothing left by an earlier invocation.
     let name = format!("client-{}", squall_results::Timestamp::now());
     let client = ValidatedClient::of(target.client_of_run(op_set, &name, logs)?, op_set);
     let mut client = TimeoutClient::new(Box::new(client), PATIENCE).open(&node).await?;
@@ -179,11 +180,11 @@ pub(super) async fn run(
 
 struct Trial<'a> {
     op_set: &'a str,
-    /// A correct store.
+    /// A correct store, which supplies the expected answers.
     model: AtomClient,
-    /// Whether the system may hold what others wrote.
+    /// Whether the system was already running, and so may hold data that others wrote.
     runs_already: bool,
-    /// Whether that store knows what the system holds.
+    /// Whether `model` is still known to be in the same state as the system.
     in_step: bool,
     /// Whether a cas has succeeded.
     has_cas: bool,
@@ -207,14 +208,14 @@ impl Trial<'_> {
         for operation in operations {
             let op = parse(operation).map_err(BadArgument)?;
             if !self.try_one(client, &op).await {
-                // It has ended, or says what nobody understands: it would do so again.
+                // The client has exited or its answer cannot be parsed; further operations would fail the same way.
                 break;
             }
         }
         Ok(())
     }
 
-    /// Reads an operation a line.
+    /// Reads operations from standard input, one per line, and tries each.
     async fn converse(&mut self, client: &mut dyn Client) -> Result<()> {
         let asks = stdin().is_terminal() && !self.json;
         loop {
@@ -236,7 +237,7 @@ impl Trial<'_> {
         }
     }
 
-    /// Whether there was an answer at all.
+    /// Tries one operation and records the result. Returns whether the client answered at all.
     async fn try_one(&mut self, client: &mut dyn Client, op: &Op) -> bool {
         let answer = client.invoke(op).await;
         let refusal = answer.as_ref().ok().filter(|answer| answer.kind == Type::Fail && !client.lost_node());
@@ -279,7 +280,7 @@ impl Trial<'_> {
         has_answered
     }
 
-    /// The mistake in an answer, as far as the store of the model knows.
+    /// Describes how `answer` is wrong, as far as a comparison with the model's answer can show.
     fn mistake(
         &self,
         op: &Op,
@@ -339,7 +340,8 @@ impl Trial<'_> {
     }
 }
 
-/// The same for values that say the same: a set has no order, and a list that was never written may be empty.
+/// Normalises a value so that equivalent answers compare equal: sets are unordered, and a list that was never written
+/// may be empty or null.
 fn normal(op: &Op, value: &Value) -> Value {
     match value {
         Value::Array(items) if items.is_empty() => Value::Null,

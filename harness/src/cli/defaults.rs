@@ -1,4 +1,5 @@
-//! Defaults from `squall.toml`: a flag beats an environment variable, which beats this file, which beats the built-in.
+//! Defaults from `squall.toml`. In order of precedence: a flag, an environment variable, this file, the built-in
+//! default.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -13,8 +14,8 @@ use super::args::Cli;
 
 const FILE: &str = "squall.toml";
 
-/// The command with the defaults of `squall.toml` in the current directory, if there is one: a table per sub-command,
-/// a key per long flag.
+/// Applies the defaults from `squall.toml` in the current directory, if it exists. The file has one table per
+/// sub-command and one key per long flag.
 pub(super) fn apply(command: Command) -> Result<Command, clap::Error> {
     match std::fs::read_to_string(Path::new(FILE)) {
         Ok(text) => apply_text(command, &text),
@@ -51,12 +52,12 @@ fn apply_text(mut command: Command, text: &str) -> Result<Command, clap::Error> 
     Ok(command)
 }
 
-/// The ids of the flags of the sub-command that say something else than the built-in default: on the command line, in
-/// the environment or in `squall.toml`.
+/// The ids of the sub-command's flags that the user set: on the command line, in the environment, or in `squall.toml`
+/// to a value other than the built-in default.
 pub(super) fn given(matches: &ArgMatches) -> Vec<String> {
     let Some((name, given)) = matches.subcommand() else { return Vec::new() };
     let mut built_in = Cli::command();
-    // A switch has its default only once the command is built.
+    // A boolean flag gets its default only when the command is built.
     built_in.build();
     let known = built_in.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
     let is_given = |arg: &&Arg| match given.value_source(arg.get_id().as_str()) {
@@ -70,8 +71,8 @@ pub(super) fn given(matches: &ArgMatches) -> Vec<String> {
     known.filter(is_given).map(|arg| arg.get_id().to_string()).collect()
 }
 
-/// The command with the flags of a stored run as defaults of `test`, and with its seed: what its replay begins from.
-/// Neither the environment nor `squall.toml` has a say in it. With it comes the run as it is found again later.
+/// Builds the command line for a replay: the flags and seed of the stored run become the defaults of `test`, and
+/// environment variables and `squall.toml` are ignored. Also returns a stable name for the run: its id or its folder.
 pub(super) fn of_run(store: &Store, wanted: &str) -> Result<(Command, String), clap::Error> {
     let wrong = |message: String| clap::Error::raw(ErrorKind::InvalidValue, format!("{message}\n"));
     let find = || {

@@ -1,4 +1,4 @@
-//! `squall doctor`: what can be done here, on ssh nodes, and with a target.
+//! `squall doctor`: checks which features work on this machine, on ssh nodes, and with a target.
 
 use std::fs;
 use std::path::PathBuf;
@@ -31,35 +31,35 @@ use crate::output::table::{Align, Table, paragraph};
 use crate::signals::Signals;
 use crate::spec::EnvironmentSpec;
 
-/// What `squall demo` needs: what must work if nothing is asked for.
+/// The nemeses of `squall demo`. They must work if the user names no others.
 const DEMO: &str = "partition,kill,pause";
 
-/// Of a swarm, what this seed chooses is tried.
+/// For a swarm, the faults that this seed selects are tried.
 const SEED: u64 = 0;
 
-/// One thing that was tried.
+/// The result of one check.
 #[derive(Clone, Debug, Serialize)]
 struct Check {
-    /// Where: `this machine`, or a node.
+    /// Where the check ran: `this machine`, or a node.
     on: String,
-    /// What.
+    /// The name of the checked feature.
     name: String,
-    /// Whether it works.
+    /// Whether the feature works.
     ok: bool,
-    /// What was seen.
+    /// The observed result or error.
     detail: String,
-    /// What cannot be done without it.
+    /// The functionality that is unavailable without this feature.
     #[serde(skip_serializing_if = "Option::is_none")]
     lost: Option<String>,
-    /// How to get it.
+    /// How to make the feature available.
     #[serde(skip_serializing_if = "Option::is_none")]
     remedy: Option<String>,
-    /// Whether what was asked for needs it.
+    /// Whether the requested test needs this feature.
     needed: bool,
 }
 
 impl Check {
-    /// What came of an attempt; an error that is an [`Unavailable`] brings a remedy.
+    /// Builds a check from the result of an attempt. An [`Unavailable`] error supplies the remedy.
     fn of(on: &str, name: &str, lost: &str, tried: Result<String>, needed: bool) -> Check {
         let (on, name) = (on.to_owned(), name.to_owned());
         match tried {
@@ -74,7 +74,7 @@ impl Check {
     }
 }
 
-/// Tries what a run would need, with the means of a run: the cell, agents, and the nemeses' own probes.
+/// Checks the requirements of a run with the same code that a run uses: the cell, the agents, and the nemeses' probes.
 pub(super) fn doctor(squall: &Squall, args: &DoctorArgs, store: &Store, json: bool) -> Result<Ended> {
     let asked = Asked::new(squall, args)?;
     let environment = Environment::new(&asked.environment)?;
@@ -103,7 +103,7 @@ pub(super) fn doctor(squall: &Squall, args: &DoctorArgs, store: &Store, json: bo
                 Err(exit) => return Ok(Ended::Exit(exit)),
             }
         }
-        // The flags of this command name none.
+        // The flags of this command cannot select a running cluster.
         Environment::Running(_) => {}
     }
     let fine = checks.iter().all(|check| check.ok || !check.needed);
@@ -116,7 +116,7 @@ pub(super) fn doctor(squall: &Squall, args: &DoctorArgs, store: &Store, json: bo
     Ok(Ended::Exit(if fine { Exit::Valid } else { Exit::Environment }))
 }
 
-/// What local clusters are made of.
+/// Checks the kernel features that local clusters need.
 fn this_machine() -> Vec<Check> {
     let probes = local::probe().into_iter().map(|probe| Check {
         on: "this machine".to_owned(),
@@ -130,7 +130,7 @@ fn this_machine() -> Vec<Check> {
     probes.collect()
 }
 
-/// Runs that were killed.
+/// Checks the journals of killed runs for faults that were never healed.
 fn journals(store: &Store) -> Check {
     let open = || -> Result<String> {
         let mut faults = 0;
@@ -150,10 +150,10 @@ fn journals(store: &Store) -> Check {
     Check::of("this machine", "leftovers of killed runs", "nothing", open(), false)
 }
 
-/// What somebody wants to do.
+/// The test setup that the user wants checked.
 struct Asked<'a> {
     squall: &'a Squall,
-    /// With its name.
+    /// The target and its name.
     target: Option<(String, Arc<dyn Target>)>,
     nemeses: Option<String>,
     /// Options of the target.
@@ -190,21 +190,21 @@ impl<'a> Asked<'a> {
             nodes: Environment::new(&environment)?.names().len(),
             environment,
         };
-        // A mistake is found out before anything is tried.
+        // Reject invalid arguments before running any check.
         asked
             .schedule(args.nemesis.as_deref().unwrap_or("none"))
             .map_err(|error| BadArgument(format!("{error:#}")))?;
         Ok(asked)
     }
 
-    /// What these nemeses would do.
+    /// Builds the schedule for a list of nemeses.
     fn schedule(&self, nemeses: &str) -> Result<Schedule> {
         let target = self.target.as_ref().map(|(_, target)| target.as_ref());
         let setting = Setting::of(target, self.nodes, Duration::from_secs(1));
         self.squall.schedule_of_list(nemeses, &setting)
     }
 
-    /// The nemeses to try: those asked for, or all. Whether each is needed.
+    /// The nemeses to try (the requested ones, or else all), each with whether it is required to work.
     fn nemeses(&self) -> Vec<(String, bool)> {
         match &self.nemeses {
             Some(list) => {
@@ -220,7 +220,7 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// Starts the environment, and tries everything there.
+    /// Starts the environment and runs all checks in it.
     async fn on_cluster(&self, environment: &Environment, on: &str) -> Vec<Check> {
         let mut checks = Vec::new();
         let folder = Scratch::new(environment);
@@ -249,7 +249,7 @@ impl<'a> Asked<'a> {
     }
 
     async fn try_nemesis(&self, name: &str, needed: bool, cluster: &Cluster, on: &str) -> Option<Check> {
-        // One that needs what was not given here, such as a parameter, cannot be tried.
+        // Skip a nemesis that needs something that was not given here, such as a parameter.
         let mut schedule = self.schedule(name).ok().filter(|schedule| !schedule.kinds(SEED).is_empty())?;
         let target =
             self.target.as_ref().map(|(_, target)| target.clone()).unwrap_or_else(|| Arc::new(Nothing));
@@ -262,7 +262,7 @@ impl<'a> Asked<'a> {
         Some(Check::of(on, &format!("nemesis {name}"), &lost, tried, needed))
     }
 
-    /// Starts the target as a run does, with what its nemeses need prepared, and waits until it answers.
+    /// Starts the target as a run does, with the nodes prepared for its nemeses, and waits until it answers.
     async fn try_target(&self, environment: &Environment, on: &str) -> Option<Check> {
         let (name, target) = self.target.as_ref()?;
         let tried = async {
@@ -276,7 +276,7 @@ impl<'a> Asked<'a> {
         Some(Check::of(on, &format!("target {name}"), &format!("-t {name}"), tried.await, true))
     }
 
-    /// Each node by itself, then all together.
+    /// Checks each ssh node separately, then all of them together.
     async fn on_nodes(&self, options: &Access) -> Vec<Check> {
         let each = options.nodes.iter().enumerate().map(|(at, address)| async move {
             let one = options.only(at);
@@ -313,7 +313,7 @@ impl<'a> Asked<'a> {
         checks
     }
 
-    /// Whether they are different machines.
+    /// Checks that the nodes are distinct machines.
     async fn together(&self, options: &Access) -> Check {
         let tried = async {
             let folder = Scratch::new(&Environment::Ssh(Box::new(options.clone())))?;
@@ -329,7 +329,7 @@ impl<'a> Asked<'a> {
     fn verdict(&self, fine: bool) -> String {
         let nemeses = match (&self.target, &self.nemeses) {
             (None, None) if !self.environment.ssh && self.environment.via.is_none() => None,
-            // What the nodes were tried for.
+            // The nemeses that were required of the nodes.
             (None, None) => Some(DEMO),
             (_, nemeses) => nemeses.as_deref(),
         };
@@ -349,7 +349,7 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// Tries something that the kernel has or has not, apart from what needs it: a fault may be made in another way, too.
+/// Checks one kernel feature separately from the faults that use it, because a fault may have a fallback mechanism.
 async fn try_means(means: &Means, cluster: &Cluster, on: &str) -> Check {
     let (fault, what) = means.probe;
     let args = if what.is_empty() { Value::Null } else { what.into() };
@@ -357,7 +357,7 @@ async fn try_means(means: &Means, cluster: &Cluster, on: &str) -> Check {
     Check::of(on, means.name, means.lost, tried.map(|()| "works".to_owned()), false)
 }
 
-/// A directory for logs that nobody reads, gone with the value.
+/// A temporary directory for logs, removed on drop.
 struct Scratch {
     id: String,
     path: PathBuf,
@@ -365,12 +365,12 @@ struct Scratch {
 
 impl Scratch {
     fn new(environment: &Environment) -> Result<Scratch> {
-        // Nodes are tried at the same time.
+        // Nodes are checked concurrently, so each needs a distinct id.
         static COUNT: AtomicUsize = AtomicUsize::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let id = format!("doctor-{:x}-{}-{number}", crate::seed::fresh(), std::process::id());
         let parent = match environment {
-            // A cell's own, which vanishes with it, whatever ends it.
+            // The cell has a private `/run`, which disappears with the cell however the cell ends.
             Environment::Local(_) => PathBuf::from("/run"),
             Environment::Ssh(_) | Environment::Running(_) => std::env::temp_dir(),
         };
@@ -386,7 +386,7 @@ impl Drop for Scratch {
     }
 }
 
-/// No target.
+/// A placeholder target for checks that need no system.
 struct Nothing;
 
 #[async_trait]
@@ -408,7 +408,7 @@ impl Target for Nothing {
     }
 }
 
-/// A row for each check. Under a check that failed: why, what is lost, and the remedy.
+/// Formats one row per check. A failed check is followed by the reason, the lost functionality and the remedy.
 fn table(checks: &[Check]) -> String {
     let cells = |check: &Check| {
         let (status, detail) = match (check.ok, check.needed) {

@@ -1,4 +1,4 @@
-//! Every command that the documentation and the help name is one that squall takes, down to the names in it.
+//! Tests that squall accepts every command in the documentation and the help, and that the names in each command exist.
 //!
 //! The reference of commands and flags is generated here:
 //! `SQUALL_DOCS=write cargo test -p squall --lib cli::documented`.
@@ -23,7 +23,7 @@ use crate::controller::environment::Environment;
 use crate::controller::plan::usual_workload;
 use crate::spec::{RECIPE, TestSpec};
 
-/// `FILE`, `RUN` and the like stand for what a reader has.
+/// Whether a word such as `FILE` or `RUN` is a placeholder for the reader's own value.
 fn is_placeholder(word: &str) -> bool {
     !word.is_empty() && word.chars().all(|c| c.is_ascii_uppercase())
 }
@@ -32,7 +32,7 @@ fn is_file(target: &str) -> bool {
     squall_targets::systems::file::file_of(target).is_some()
 }
 
-/// Parses a command as squall does, and looks its names up.
+/// Parses a command as squall does, and checks that the names in it exist.
 fn understand(squall: &Squall, named: &pages::Named) -> Result<()> {
     let is_whole = !named.mentioned && named.words.last().is_none_or(|last| last != "…");
     let words = named.words.iter().map(String::as_str).filter(|word| *word != "…");
@@ -78,13 +78,14 @@ fn bug(name: &str) -> Result<()> {
     if known { Ok(()) } else { bail!("there is no bug {name}") }
 }
 
-/// Looks up the target and its options, the workload as its clients know it, faults, bugs and the model.
+/// Checks that the target, its options, the faults, the bugs and the model exist, and that the target's clients support
+/// the workload.
 fn test(squall: &Squall, spec: &TestSpec) -> Result<()> {
     spec.bugs.iter().try_for_each(|name| bug(name))?;
     if let Some(model) = spec.model.as_ref().filter(|model| !is_placeholder(model)) {
         squall_checkers::Judge::new(Vec::new()).promised(Some(model))?;
     }
-    // Files of the reader's, and systems that they have started.
+    // The reader's own target files and running systems cannot be looked up.
     let target = match is_file(&spec.target) || spec.running.is_some() || is_placeholder(&spec.target) {
         true => None,
         false => Some(squall.make_target(&spec.target, &TargetOptions::parse(&spec.options)?)?.1),
@@ -230,7 +231,7 @@ fn every_example_of_the_help_is_a_command() {
     let mut commands = vec![args::command()];
     while let Some(command) = commands.pop() {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-        // What it does stands behind a gap.
+        // Two or more spaces separate an example from its description.
         let examples = help.lines().filter_map(|line| line.trim().split("  ").next());
         for example in examples.filter(|line| line.starts_with("squall ")) {
             for named in &pages::parts(example, command.get_name()) {

@@ -13,20 +13,20 @@ use super::args::{Cli, Command};
 use crate::runner::{Caller, Runner};
 use crate::{RunError, Squall, TestOutcome, TestSpec};
 
-/// Names the folder for runs.
+/// The environment variable that names the folder for runs.
 const RESULTS: &str = "SQUALL_RESULTS";
 
 impl Squall {
-    /// Parses the command line and does what it says. Call it first thing in `main`, before any thread is started.
+    /// Parses the command line and executes the command. Call this first in `main`, before any thread is started.
     pub fn main(self) -> ExitCode {
         super::main(&self, std::env::args_os().collect())
     }
 
-    /// For the `main` of a test: does what [`main`](Squall::main) does where the command line holds a command of
-    /// squall's, and runs `tests` where it does not. A run needs processes of this program on its nodes, and they begin
-    /// here, too.
+    /// The entry point for a test binary. If the command line holds a squall command, this acts like
+    /// [`main`](Squall::main); otherwise it runs `tests`. A run starts this same program on its nodes, and those
+    /// processes also enter here.
     ///
-    /// Such a test has a `main` of its own, by `harness = false` under its `[[test]]` or `[[example]]` in `Cargo.toml`:
+    /// The test needs its own `main`: set `harness = false` under its `[[test]]` or `[[example]]` in `Cargo.toml`.
     ///
     /// ```no_run
     /// use squall::{Squall, TestSpec};
@@ -61,23 +61,24 @@ impl Squall {
         }
     }
 
-    /// Runs a test in a process of its own. Call it only inside [`tests`](Squall::tests).
+    /// Runs a test in a separate process. Call this only inside [`tests`](Squall::tests).
     ///
-    /// The test is exactly `spec`: `squall.toml` and the variables of flags do not apply. The run is stored beside the
-    /// program, in `squall-runs`, unless `SQUALL_RESULTS` names a folder.
+    /// The test is exactly `spec`: `squall.toml` and the environment variables for flags do not apply. The run is
+    /// stored next to the program, in `squall-runs`, unless `SQUALL_RESULTS` names a folder.
     ///
     /// # Errors
-    /// The test came to no verdict: the spec has a mistake, the machine forbids the run, or the run hung or crashed.
+    /// The test produced no verdict: the spec is invalid, the machine does not permit the run, or the run hung or
+    /// crashed.
     pub fn run_spec(&self, spec: &TestSpec) -> Result<TestOutcome, RunError> {
         self.run_in(&Store::open(results()), spec.clone())
     }
 
-    /// Runs `squall test` with these arguments, in a process of its own, and returns the verdict. Call it only inside
-    /// [`tests`](Squall::tests). The run is stored beside the program, in `squall-runs`, unless `--results` or
+    /// Runs `squall test` with these arguments in a separate process, and returns the verdict. Call this only inside
+    /// [`tests`](Squall::tests). The run is stored next to the program, in `squall-runs`, unless `--results` or
     /// `SQUALL_RESULTS` names a folder.
     ///
     /// # Errors
-    /// There was no run, such as where an argument is wrong or the machine forbids it.
+    /// No run took place, for example because an argument is wrong or the machine does not permit the run.
     pub fn run<S: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Result<Verdict> {
         let cli = parse_test(args).context("there was no run")?;
         match cli.command {
@@ -97,7 +98,7 @@ impl Squall {
     }
 }
 
-/// Parses the arguments of `squall test`, with the folder for the runs of tests as the default of `--results`.
+/// Parses the arguments of `squall test`, with [`results`] as the default of `--results`.
 fn parse_test<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Result<Cli, clap::Error> {
     // A `--results` after the command overrides the one before it.
     let command: [OsString; 4] = ["squall".into(), "--results".into(), results().into(), "test".into()];
@@ -106,7 +107,7 @@ fn parse_test<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Result<Cli,
     )
 }
 
-/// The folder for the runs of tests.
+/// The folder in which runs started from Rust tests are stored.
 fn results() -> PathBuf {
     let beside_program = || std::env::current_exe().unwrap_or_default().with_file_name("squall-runs");
     std::env::var_os(RESULTS).map_or_else(beside_program, PathBuf::from)

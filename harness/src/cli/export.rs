@@ -16,10 +16,10 @@ use super::args::{ExportArgs, Exported};
 use super::check::witness::is_history;
 use crate::exit::{BadArgument, Exit};
 
-/// How long a collector may take for a request.
+/// The time-out of one request to an OpenTelemetry collector.
 const COLLECTOR_MAX: Duration = Duration::from_secs(30);
 
-/// Where collectors take traces, below the address that they are known by.
+/// The path, relative to a collector's base URL, that accepts traces.
 const TRACES: &str = "/v1/traces";
 
 /// Writes a run, or the history in a file, to standard output, to a file or to a collector.
@@ -83,7 +83,7 @@ pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
     }
 }
 
-/// Refuses an output that is the history, or another file of the run, by whatever name.
+/// Rejects an output path that refers to the history or to another file of the run, even under a different name.
 fn protect_input(args: &ExportArgs, run: Option<&Run>, store: &Store) -> Result<()> {
     let Some(output) = &args.output else { return Ok(()) };
     let mut inputs = vec![args.history.clone()];
@@ -101,7 +101,7 @@ fn protect_input(args: &ExportArgs, run: Option<&Run>, store: &Store) -> Result<
     }
 }
 
-/// Warns where the export may get another verdict: only JSON lines have a header for facts about the history.
+/// Warns if the exported history may get a different verdict: only JSON lines have a header for the history's metadata.
 fn warn_of_losses(form: Exported, history: &History) {
     if matches!(form, Exported::Jsonl | Exported::Perfetto | Exported::Otlp) {
         return;
@@ -154,14 +154,14 @@ fn load(args: &ExportArgs, file: &Path, run: Option<&Run>) -> Result<RunData> {
             return Err(BadArgument(format!("--key: {what}")).into());
         }
         data.history = export::only_key(&data.history, &key);
-        // What it says of events is said of others now.
+        // The verdict refers to events by index, and filtering has changed the indices.
         data.verdict = None;
     }
     Ok(data)
 }
 
-/// The wall time of the history's second 0, in nanoseconds since 1970. Runs of earlier versions have only that of their
-/// start-up. A file without a run was written when its history ended.
+/// The wall-clock time of the history's time 0, in nanoseconds since 1970. Runs stored by earlier versions record only
+/// their start-up time. For a file without a run, the modification time is taken as the end of the history.
 fn began_ns(data: &RunData, path: &Path) -> u64 {
     let started_ns = data.config.zero_unix_ns().unwrap_or(data.config.started.unix_ms * 1_000_000);
     let written =
@@ -172,7 +172,7 @@ fn began_ns(data: &RunData, path: &Path) -> u64 {
     }
 }
 
-/// Writes to the file that was named, or to standard output.
+/// Writes to the `--output` file, or to standard output.
 fn to_output(args: &ExportArgs, write: impl FnOnce(&mut dyn Write) -> Result<()>) -> Result<Exit> {
     let written = match &args.output {
         Some(path) => {
@@ -187,7 +187,7 @@ fn to_output(args: &ExportArgs, write: impl FnOnce(&mut dyn Write) -> Result<()>
         }
     };
     match written {
-        // A reader that has seen enough is no failure.
+        // A reader that closes the pipe early, such as `head`, is not an error.
         Err(error) if !is_broken_pipe(&error) => Err(error),
         _ => Ok(Exit::Valid),
     }
@@ -229,7 +229,7 @@ fn keep_logs(args: &ExportArgs, logs: &[(String, String)]) -> Result<Exit> {
     Ok(Exit::Valid)
 }
 
-/// Sends traces to a collector, and says how many spans it took.
+/// Sends traces to a collector, and prints how many spans were accepted.
 async fn post(traces: Otlp, endpoint: &str) -> Result<Exit> {
     let wrong = |why: &dyn std::fmt::Display| {
         BadArgument(format!("--endpoint {endpoint}: {why}; a collector is named as http://127.0.0.1:4318"))
@@ -265,7 +265,7 @@ async fn send(client: &reqwest::Client, url: &reqwest::Url, request: &Value) -> 
         client.post(url.clone()).json(request).send().await.with_context(|| format!("cannot reach {url}"))?;
     let (status, text) = (answer.status(), answer.text().await.unwrap_or_default());
     ensure!(status.is_success(), "{url} answered {status}: {}", text.trim());
-    // Numbers of 64 bits are texts in this JSON, but not every collector writes them so.
+    // OTLP's JSON encodes 64-bit integers as strings, but some collectors write numbers.
     let said: Value = serde_json::from_str(&text).unwrap_or_default();
     let partial = &said["partialSuccess"];
     let rejected =

@@ -1,4 +1,4 @@
-//! `squall heal`: what an interrupted run left behind.
+//! `squall heal`: cleans up after interrupted runs.
 
 use std::fs;
 use std::path::Path;
@@ -21,11 +21,11 @@ use crate::exit::Exit;
 use crate::output::summary::RESULTS;
 use crate::spec::{EnvironmentSpec, TestSpec};
 
-/// Cleans up after runs that were killed. Their keys are removed from clusters that they did not start. Faults that
-/// were never healed are closed in the journals: a local cluster is gone with its controller, and a controller that
-/// still lives is left alone. On ssh nodes, where they are named, all that runs have left is removed.
+/// Cleans up after runs that were killed. Removes their keys from clusters that they did not start. Marks unhealed
+/// faults as closed in the journals, since a local cluster disappears with its controller; a run whose controller is
+/// still alive is left alone. If ssh nodes are given, removes everything that runs have left on them.
 pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Result<Exit> {
-    // Before the first run there is none by default, but whoever names one has runs there.
+    // The default folder does not exist before the first run, but a folder that the user names must exist.
     let dir = store.dir();
     if dir != Path::new(RESULTS) && !dir.is_dir() {
         let what = format!("--results {}: there is no such directory, so no run in it", dir.display());
@@ -34,7 +34,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     // Addresses of nodes that are clean now.
     let mut clean: Vec<String> = Vec::new();
     let mut exit = Exit::Valid;
-    // Names without --env ssh are a mistake, after which nothing was healed.
+    // Node names without --env ssh are an error, and then nothing is healed.
     if let Environment::Ssh(options) = Environment::new(args)? {
         clean = heal_nodes(&options)?;
         if clean.len() < options.nodes.len() {
@@ -61,7 +61,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
                 exit = Exit::Environment;
             }
         }
-        // Before the journal is read: a run that ends in between has healed itself.
+        // Check this before reading the journal: a run that ends between the two steps has healed its own faults.
         let live = RunLog::is_live(&run.log_path());
         if !live && !run.verdict_path().exists() {
             hide_secrets(&run);
@@ -94,7 +94,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     Ok(exit)
 }
 
-/// Hides the secrets in the logs of a run that was killed. They are not stored, so their variables must be set.
+/// Redacts the secrets in the logs of a killed run. Secrets are not stored, so their environment variables must be set.
 fn hide_secrets(run: &Run) {
     let options = run.config().map(|config| config.target_options).unwrap_or_default();
     let options = options.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
@@ -105,7 +105,7 @@ fn hide_secrets(run: &Run) {
     crate::controller::secrets::hide_in_data(&run.dir().join("nodes"), &secrets);
 }
 
-/// Removes the keys that a run has left on a cluster that outlived it, and says so.
+/// Removes the keys that a run left on a cluster that outlived the run. Returns a message about the outcome.
 fn heal_keys(squall: &Squall, run: &Run) -> Result<Option<String>> {
     let Some((keys, file)) = OwnKeys::left_by(run)? else { return Ok(None) };
     let places = keys.clients.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
@@ -128,15 +128,15 @@ fn heal_keys(squall: &Squall, run: &Run) -> Result<Option<String>> {
     }))
 }
 
-/// What became of a run's open faults.
+/// The outcome of healing a run's open faults.
 enum Healed {
-    /// It had none.
+    /// The run had no open faults.
     Nothing,
-    /// It is still running.
+    /// The run is still in progress.
     Lives,
-    /// They were on ssh nodes, which were not looked at: the command that does.
+    /// The faults were on ssh nodes that were not checked. Holds the command that checks them.
     Elsewhere(String),
-    /// So many are gone, and written down as that; and how.
+    /// This many faults are gone and were closed in the journal; the text says how they ended.
     Faults(usize, &'static str),
 }
 
@@ -160,7 +160,7 @@ fn heal_run(run: &Run, live: bool, clean: &[String]) -> Result<Healed> {
     Ok(Healed::Faults(open.len(), how))
 }
 
-/// Whether the nodes of a run are on this machine, and its agents have healed them: they remove the run's folder last.
+/// Whether a run's nodes are on this machine and its agents have healed them. Agents remove the run's folder last.
 fn was_healed_here(run: &Run, environment: &EnvironmentSpec) -> bool {
     let has_run = |folder: fs::DirEntry| {
         folder.file_name().to_string_lossy().starts_with("squall-")
@@ -170,15 +170,16 @@ fn was_healed_here(run: &Run, environment: &EnvironmentSpec) -> bool {
         && fs::read_dir(&environment.ssh_dir).is_ok_and(|folders| !folders.flatten().any(has_run))
 }
 
-/// The run's own ways to reach its nodes.
+/// The settings with which the run reached its nodes.
 fn environment_of(config: &RunConfig) -> EnvironmentSpec {
     let environment = TestSpec::of_run(config).unwrap_or_default().environment;
-    // A cluster that ran already is named by a file, and reached by what that says.
+    // An already running cluster is described by a file, so use the access command that the run recorded from that
+    // file.
     let via = config.extra.get(environment::VIA).and_then(|via| via.as_str()?.parse().ok());
     EnvironmentSpec { ssh: true, via, ..environment }
 }
 
-/// Removes what is left on ssh nodes, and tells which are clean.
+/// Removes leftovers from ssh nodes, and returns the addresses of the nodes that are now clean.
 fn heal_nodes(options: &Access) -> Result<Vec<String>> {
     let found = runtime()?.block_on(options.leftovers(true));
     let mut clean = Vec::new();

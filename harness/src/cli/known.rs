@@ -31,7 +31,7 @@ fn load(squall: &Squall, flag: Option<&Path>) -> Result<KnownFile, BadArgument> 
     let file = KnownFile::load(path).map_err(|error| BadArgument(format!("{error:#}")))?;
     for Known { anomaly, .. } in file.entries.iter().filter(|entry| explain::topic(&entry.anomaly).is_none())
     {
-        // A checker of the user's own may report any name, so only a misspelling is an error.
+        // A custom checker may report any name, so only a likely misspelling is an error.
         let unknown = Unknown::new("anomaly", anomaly, explain::anomalies());
         if explain::anomalies().any(|name| is_misspelling(anomaly, name)) {
             return Err(BadArgument(format!("{}: {unknown}", path.display())));

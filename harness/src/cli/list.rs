@@ -1,4 +1,4 @@
-//! `squall list` and `squall explain`: everything that has a name.
+//! `squall list` and `squall explain`: list and describe targets, workloads, faults, models and other named things.
 
 use anyhow::Result;
 use clap::ValueEnum as _;
@@ -19,10 +19,11 @@ use crate::explain::examples::{self, Example};
 use crate::explain::text::{COLUMNS, fold, wrap};
 use crate::explain::{text, topic, topics};
 
-/// Names that are longer have a line of their own.
+/// A name longer than this is printed on a separate line.
 const NAME_MAX: usize = 24;
 
-/// Prints names of one kind, each with its first sentence; or the kinds. `--json` and `squall explain` have the rest.
+/// Prints the names in one category, each with the first sentence of its description; without a category, prints the
+/// categories. `--json` and `squall explain` give the full descriptions.
 pub(super) fn list(squall: &Squall, what: Option<Listed>, json: bool) -> Result<Exit> {
     if let Some(Listed::Targets) = what {
         return targets(squall, json);
@@ -78,12 +79,12 @@ fn targets(squall: &Squall, json: bool) -> Result<Exit> {
     Ok(Exit::Valid)
 }
 
-/// A line break, and so many blanks.
+/// A line break followed by `columns` spaces.
 fn indent(columns: usize) -> String {
     format!("\n{}", " ".repeat(columns))
 }
 
-/// A kind and what it is, as `--help` says it.
+/// The name of a category and its description from `--help`.
 fn kind(kind: &Listed) -> Option<(String, String)> {
     let value = kind.to_possible_value()?;
     Some((value.get_name().to_owned(), value.get_help().map(ToString::to_string).unwrap_or_default()))
@@ -117,7 +118,7 @@ fn about(model: &ModelEntry) -> String {
     }
 }
 
-/// Prints all that is known under a name, or a history that breaks the model of that name.
+/// Prints the explanation of a name or, with `example`, a history that violates the model of that name.
 pub(super) fn explain(squall: &Squall, name: &str, example: bool) -> Result<Exit> {
     let unknown =
         |kind, names: Vec<&str>| BadArgument(squall_checkers::Unknown::new(kind, name, names).to_string());
@@ -131,7 +132,7 @@ pub(super) fn explain(squall: &Squall, name: &str, example: bool) -> Result<Exit
     Ok(Exit::Valid)
 }
 
-/// All that is known under a name. One name may be several things: a bug and the anomaly that it causes.
+/// Every explanation of a name. One name may have several meanings, such as a bug and the anomaly that it causes.
 pub(super) fn explained(squall: &Squall, name: &str) -> Option<String> {
     if let Some(file) = shipped(name) {
         return Some(file.to_owned());

@@ -57,7 +57,8 @@ fn is_shard(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|it| it == shards::EXTENSION)
 }
 
-/// Refuses a named folder that has results, none of which is among those at the canonical paths `used`.
+/// Fails if one of `folders` holds results but none of them is being merged. `used` lists the merged results by
+/// canonical path.
 fn check_all_used(folders: &[PathBuf], used: &[PathBuf]) -> Result<()> {
     for folder in folders {
         let (canonical, name) = (folder.canonicalize()?, folder.display());
@@ -75,8 +76,8 @@ fn check_all_used(folders: &[PathBuf], used: &[PathBuf]) -> Result<()> {
     Ok(())
 }
 
-/// The hunts to merge: those whose folders are named; else the shards of the newest job; else, without shards, the
-/// newest hunt of each store.
+/// The hunts to merge. If every folder is a hunt's folder, these hunts; otherwise the shards of the newest job; if
+/// there are no shards, the newest hunt of each store.
 fn hunts_in(folders: &[PathBuf]) -> Vec<Hunt> {
     let load = |file: &Path| Hunt::load(file.parent().unwrap_or(file));
     let mut hunts = load_all(folders, &|name| name == Hunt::FILE, load);

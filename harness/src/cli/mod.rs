@@ -40,7 +40,7 @@ use crate::controller::plan::UnsupportedWorkload;
 use crate::exit::{BadArgument, Exit, NothingRan};
 use args::{Cli, Command};
 
-/// Parses the arguments, does what they say, and tells how it ended.
+/// Parses the arguments, executes the command, and returns its exit code.
 fn main(squall: &Squall, args: Vec<OsString>) -> ExitCode {
     let cli = match parse::parse(args) {
         Ok(cli) => cli,
@@ -62,13 +62,13 @@ fn main(squall: &Squall, args: Vec<OsString>) -> ExitCode {
 
 /// How a command ended.
 pub(crate) enum Ended {
-    /// As this.
+    /// With one of squall's exit codes.
     Exit(Exit),
-    /// As the process in the cell did.
+    /// With the exit code of the process that ran in the cell.
     Code(u8),
 }
 
-/// For commands that ask nodes.
+/// A single-threaded runtime for commands that talk to nodes.
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
@@ -95,7 +95,7 @@ fn exit_of(error: &anyhow::Error) -> Exit {
     }
 }
 
-/// Tries a client. A system that is to be started gets a cell of its own.
+/// Implements `squall client`. If the system has to be started, it runs in a new cell.
 fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: bool) -> Result<Ended> {
     let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
     args.check_running()?;
@@ -120,7 +120,8 @@ fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: 
     Ok(Ended::Exit(runtime()?.block_on(tried)?))
 }
 
-/// Enters the namespaces of a local cluster. They have no way out, so the target first gets what it needs.
+/// Enters the namespaces of a local cluster. They have no outside network access, so the target first fetches what it
+/// needs.
 fn enter_cell(target: &dyn squall_targets::Target) -> Result<Place> {
     target.fetch().map_err(|error| match error.is::<squall_targets::Unavailable>() {
         true => error,

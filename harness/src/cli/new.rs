@@ -1,4 +1,4 @@
-//! `squall new client`: a client in a language of the user's, which works at once because its store is a toy.
+//! `squall new client`: generates a client in the user's language. It comes with a toy store, so it works at once.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -9,10 +9,11 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use crate::exit::{BadArgument, Exit};
 
-/// What `squall new` writes.
+/// The sub-commands of `squall new`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NewCommand {
-    /// Write a client that works against a toy store, and a target file for it: replace the toy by your system.
+    /// Generate a client that works against a toy store, and a target file for it; then replace the toy with your
+    /// system.
     #[command(after_help = "Examples:
   squall new client --lang python
   squall new client --lang go -w append")]
@@ -25,7 +26,7 @@ pub(crate) struct NewClientArgs {
     /// Language of the client.
     #[arg(long, short)]
     lang: Language,
-    /// Operations that it can do: see `squall list workloads`.
+    /// Workload whose operations the client supports: see `squall list workloads`.
     #[arg(long, short, value_name = "NAME", default_value = "register")]
     pub(crate) workload: String,
     /// Folder to write to.
@@ -46,20 +47,20 @@ enum Language {
 struct Template {
     file: &'static str,
     text: &'static str,
-    /// A command that is needed before the first run.
+    /// The build command to run before the first test, if any.
     build: Option<&'static str>,
-    /// How a client is started, and on a node the toy.
+    /// The commands that start a client and, on a node, the toy store.
     client: &'static [&'static str],
     toy: &'static [&'static str],
 }
 
-/// Has Java start in half the time.
+/// A JVM flag that halves the start-up time.
 const QUICK: &str = "-XX:TieredStopAtLevel=1";
 
 const TARGET: &str = "system.toml";
 const TARGET_TEXT: &str = include_str!("../../templates/system.toml");
 
-/// Parts of the templates, and the op sets for which each stands.
+/// The named parts of the templates, and the op sets that each implements.
 const PARTS: [(&str, &[&str]); 5] = [
     ("register", &["register"]),
     ("set", &["set"]),
@@ -103,7 +104,7 @@ impl Language {
     }
 }
 
-/// Writes the files for this op set, and says what to do next.
+/// Writes the files for this op set, and prints the next steps.
 pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
     let Some((part, op_sets)) = PARTS.iter().find(|(_, op_sets)| op_sets.contains(&op_set)) else {
         let known: Vec<&str> = PARTS.iter().flat_map(|(_, op_sets)| *op_sets).copied().collect();
@@ -150,7 +151,8 @@ fn write(path: &Path, text: &str) -> Result<()> {
         .with_context(|| format!("writing {}", path.display()))
 }
 
-/// A template with one of its parts. Lines such as `#: set` or `//: set` begin a part, and `end` ends the last.
+/// Returns the template with all parts but `wanted` removed. A line such as `#: set` or `//: set` begins a part, and
+/// the marker `end` closes the last part.
 fn part_of(template: &str, wanted: &str) -> String {
     let mut text = String::new();
     let mut part = None;

@@ -1,4 +1,4 @@
-//! From the words of a command line, the environment and `squall.toml` to arguments.
+//! Parses the command line, with defaults from environment variables and `squall.toml`.
 
 use std::ffi::OsString;
 
@@ -27,7 +27,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
             matches = command.try_get_matches_from(args)?;
             cli = Cli::from_arg_matches(&matches)?;
             if let Command::Test(args) = &mut cli.command {
-                // By its name, for `latest` will be another one.
+                // Keep the run's resolved name, because `latest` will soon mean a different run.
                 args.replay = Some(run);
             }
         }
@@ -65,8 +65,8 @@ pub(super) fn test(flags: &[String]) -> Result<TestSpec, BadArgument> {
     }
 }
 
-/// Which of a list, a schedule and a replay is meant: the one from the command line, else the one from the environment,
-/// else the one from `squall.toml`.
+/// Chooses between `-n`, `--schedule` and `--replay`. The command line takes precedence over the environment, and the
+/// environment over `squall.toml`.
 fn one_of(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), clap::Error> {
     let from = |id| match given.value_source(id) {
         Some(ValueSource::CommandLine) => 3,
@@ -85,8 +85,8 @@ fn one_of(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), clap::Err
     Ok(())
 }
 
-/// `--bin` chooses the target `maelstrom`, so another `-t` on the command line contradicts it. A `bin` from
-/// `squall.toml` gives way to that `-t`.
+/// `--bin` selects the target `maelstrom`, so it conflicts with a different `-t` on the command line. A `bin` from
+/// `squall.toml` is overridden by that `-t` instead.
 fn target_or_bin(test: &mut args::TestArgs, given: &ArgMatches) -> Result<(), clap::Error> {
     let is_typed = |id| given.value_source(id) == Some(ValueSource::CommandLine);
     if is_typed("target") && test.target != maelstrom::NAME {

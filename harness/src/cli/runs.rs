@@ -14,7 +14,7 @@ use crate::exit::{BadArgument, Exit, NothingRan};
 use crate::output::table::Align::{Left, Right};
 use crate::output::table::{Table, paragraph};
 
-/// Results of a test in a line of the trend.
+/// The number of recent results shown per test in the trend.
 const MARKS: usize = 20;
 
 /// Rows of a comparison that repeat `fail` and `info` under the names that older scripts read from the JSON.
@@ -50,7 +50,7 @@ fn list(store: &Store, json: bool) -> Result<Exit> {
     Ok(Exit::Valid)
 }
 
-/// A row for each run, and under it the nemeses, anomalies and labels of the run.
+/// Formats one row per run, followed by the run's nemeses, anomalies and labels.
 fn list_text(runs: &[ListedRun]) -> String {
     let cells = |run: &ListedRun| {
         let (ops, seconds) = run.totals.map_or_else(Default::default, |totals| {

@@ -1,4 +1,4 @@
-//! `squall hunt`, `rerun` and `shrink`, from the arguments to the last line.
+//! The commands `squall hunt`, `rerun` and `shrink`: their arguments and output.
 
 use std::thread::available_parallelism;
 use std::time::Instant;
@@ -23,10 +23,10 @@ use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed, shard};
 
-/// Local runs side by side, for each processor: a cluster under faults mostly waits.
+/// Parallel local runs per processor. A cluster under faults spends most of its time waiting.
 const RUNS_A_PROCESSOR: usize = 3;
 
-/// A hunt makes up to so many times more while the machine has room.
+/// A hunt raises its number of parallel runs by up to this factor while the machine has spare capacity.
 const GROWTH: usize = 4;
 
 /// `squall hunt`.
@@ -52,7 +52,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let grows = jobs.is_none() && matches!(environment, Environment::Local(_));
     let capacity = Capacity::new(least..=if grows { GROWTH * least } else { least });
     let command = hunt_command(&base, &given, &without);
-    // Mistakes are told once, before the first run.
+    // Report invalid arguments once, before the first run.
     let space = Space::new(squall, store, base, given, &without)?;
     let target = space.target_name().to_owned();
     let mut known = known::entries(squall, stored.known.as_deref())?.unwrap_or_default();
@@ -91,14 +91,14 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let is_local = matches!(environment, Environment::Local(_));
     search::remove_abandoned(&tally.stored.hunt, store, is_local);
     let signalled = super::runtime()?.block_on(search::hunt(plan, &mut tally, squall, store, &mut table));
-    // The runs of a killed hunt may still have been healing when this one began.
+    // Clean up again: the runs of a killed hunt may still have been healing when this hunt began.
     search::remove_abandoned(&tally.stored.hunt, store, is_local);
     table.finish();
     let outputs = Outputs { store, known: stored.known.as_deref(), junit, summary, json };
     Ok(Ended::Exit(outputs.report(&tally.stored, Some(tally.behaviour.len()), signalled?)?))
 }
 
-/// The command of a hunt with the flags that decide what it draws, and without secrets.
+/// The hunt's command line, limited to the flags that determine its search space, with secrets redacted.
 fn hunt_command(base: &TestSpec, given: &[String], without: &[String]) -> String {
     let given = Vec::from_iter(given.iter().map(|id| id.replace('_', "-")));
     let named = given.iter().map(String::as_str).chain(["target"]);
@@ -109,7 +109,7 @@ fn hunt_command(base: &TestSpec, given: &[String], without: &[String]) -> String
     format!("squall hunt {}", Vec::from_iter(words.iter().map(|word| shell_quoted(word))).join(" "))
 }
 
-/// The first lines of a hunt.
+/// Prints the first lines of a hunt's output.
 fn introduce(hunt: &Hunt, was_asked_to_resume: bool) {
     let header = &hunt.header;
     if header.resumed > 0 {
@@ -128,23 +128,23 @@ fn introduce(hunt: &Hunt, was_asked_to_resume: bool) {
     }
 }
 
-/// The number of runs side by side, if this many were asked for.
+/// The number of parallel runs: `jobs` if given, otherwise the default for the environment.
 fn side_by_side(jobs: Option<u32>, environment: &Environment) -> usize {
     match (jobs, environment) {
         (Some(jobs), _) => jobs as usize,
         (None, Environment::Local(_)) => RUNS_A_PROCESSOR * available_parallelism().map_or(1, usize::from),
-        // Machines can take part in one run at a time.
+        // A real machine can take part in only one run at a time.
         (None, Environment::Ssh(_) | Environment::Running(_)) => 1,
     }
 }
 
-/// The test of a stored run. A schedule that the seed drew is taken as a file, so that a run with another seed has the
-/// same kinds of fault.
+/// The test spec of a stored run. A schedule that was generated from the seed is written to a file, so that a run with
+/// another seed has the same kinds of fault.
 fn spec_of(run: &Run) -> Result<TestSpec> {
     let config = run.repeatable_config()?;
     let unknown = || format!("{}: its run.toml does not say how it was started", run.id());
     let spec = TestSpec::of_run(&config).with_context(unknown)?;
-    // A secret that is missing would fail every run.
+    // Fail early: a missing secret would make every run fail.
     TargetOptions::parse(&spec.options).map_err(|error| BadArgument(error.to_string()))?;
     if matches!(spec.faults, Faults::Replay(_)) || config.schedule.is_empty() {
         return Ok(spec);
@@ -217,13 +217,13 @@ pub(super) fn shrink(
         }
     };
     let scratch = run.dir().join("shrinking.toml");
-    // Without an option such as `fsync=always` it is another system, with violations of its own.
+    // Keep options such as `fsync=always`: without them the system is a different one, with different violations.
     let target = plan(squall, &before.spec, store, 0, true)?.target;
     let mut kept = before.spec.options.clone();
     let hints = target.hunt_hints();
     kept.retain(|option| !hints.varies(option));
     kept.retain(|option| !target.variations().iter().any(|harmless| harmless.contains(&option.as_str())));
-    // Mistakes are found out before a run is made.
+    // Reject invalid candidates without running them.
     let is_possible = |candidate: &Candidate| {
         let spec = candidate.written_to(&scratch);
         kept.iter().all(|option| candidate.spec.options.contains(option))

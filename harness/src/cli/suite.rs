@@ -1,4 +1,4 @@
-//! `squall suite` and `squall compare`: from their arguments to the tests that they run.
+//! `squall suite` and `squall compare`: turns their arguments into the tests to run.
 
 use anyhow::Result;
 use squall_results::Store;

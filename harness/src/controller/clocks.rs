@@ -1,4 +1,4 @@
-//! Samples the clocks of the nodes through a run, as the target sees them: for the plot in the report.
+//! Samples each node's clock, as the target sees it, throughout a run. The report plots the samples.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -11,10 +11,10 @@ use squall_results::ClockSample;
 use squall_targets::{Cluster, NodeHandle};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often.
+/// The sampling interval.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Samples until it is dropped. What cannot be recorded is told once and never stops a run.
+/// Samples until the future is dropped. An error ends the sampling with one warning, and never stops the run.
 pub(crate) async fn sample(cluster: Cluster, path: std::path::PathBuf, start: Instant) {
     if let Err(error) = record(&cluster, &path, start).await {
         eprintln!("warning  the clocks are not recorded any more: {error:#}");
@@ -37,7 +37,7 @@ async fn record(cluster: &Cluster, path: &Path, start: Instant) -> Result<()> {
     }
 }
 
-/// `None` where nothing runs, or an agent is busy or gone: others tell of that.
+/// Samples one node's clock. `None` if no process runs there, or the agent is busy or gone; other code reports that.
 async fn look(node: &NodeHandle, start: Instant) -> Option<ClockSample> {
     let seen = node.observe("clock").await.ok()?;
     Some(ClockSample {

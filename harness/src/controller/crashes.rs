@@ -1,4 +1,4 @@
-//! Fetches crashes from the nodes while a run goes on, and decides which of them a fault explains.
+//! Collects crashes from the nodes during a run, and decides which of them are explained by a fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,10 +15,10 @@ use tokio::time::sleep;
 
 use super::secrets;
 
-/// How often each node of a small cluster is asked.
+/// The interval at which each node is polled. Large clusters use a multiple of it.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The most findings, and the most excused crashes, that are recorded for one node.
+/// The maximum number of crashes recorded per node, counted separately for findings and for excused crashes.
 const PER_NODE_MAX: usize = 10;
 
 /// Turns the crashes of a run into events of its history.
@@ -28,20 +28,20 @@ pub(super) struct CrashWatch {
     pub(super) journal: PathBuf,
     /// When the run began.
     pub(super) start: Instant,
-    /// Whether a node may refuse to run again after a fault.
+    /// Whether a node is allowed to fail to restart after a fault.
     pub(super) allow_unrecovered: bool,
-    /// Ends the run at a crash without an excuse, if it is to end there.
+    /// If set, used to end the run at the first crash that no fault excuses.
     pub(super) found: Option<watch::Sender<bool>>,
     pub(super) events: mpsc::UnboundedSender<Op>,
 }
 
-/// Has all agents search their logs. An agent that cannot is left out: the run then notices less.
+/// Tells every agent to search its logs for crashes. Errors are ignored: the run then merely detects fewer crashes.
 pub(super) async fn watch_logs(cluster: &Cluster, rules: &CrashRules) {
     join_all(cluster.nodes.iter().map(|node| node.watch_logs(rules))).await;
 }
 
 impl CrashWatch {
-    /// Watches until `end`, looks a last time, and returns warnings.
+    /// Polls for crashes until `end`, polls one last time, and returns warnings.
     pub(super) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
         let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut recorded, mut trimmed) = (BTreeMap::<(String, bool), usize>::new(), BTreeSet::new());

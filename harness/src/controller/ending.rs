@@ -10,7 +10,7 @@ pub(super) struct Ending {
     /// Turns true with `stop`, or at the first violation.
     pub(super) now: watch::Sender<bool>,
     failure: oneshot::Receiver<anyhow::Error>,
-    /// Dropping it ends the task that waits for the signal and the failure.
+    /// The task that waits for the signal and the failure. Dropping this ends the task.
     _waiting: JoinSet<()>,
 }
 

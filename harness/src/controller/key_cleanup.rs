@@ -1,5 +1,6 @@
-//! The keys of a run on a cluster that outlives it. Before the first is written, a file in the folder of the run says
-//! where they are. It goes with them: at the end of the run, or by `squall heal` if squall was killed.
+//! Removes a run's keys from a cluster that outlives the run. Before the first key is written, a file in the run's
+//! folder records where the keys are. The file is deleted together with the keys: at the end of the run, or by `squall
+//! heal` if squall was killed.
 
 use std::fs::{self, File, TryLockError};
 use std::io::Write as _;
@@ -16,7 +17,7 @@ use squall_targets::systems::running::Containers;
 use squall_workloads::{Client, Node};
 use tokio::time::timeout;
 
-/// Name of the file.
+/// The name of the file that records where the keys are.
 const FILE: &str = "keys.toml";
 
 /// How long a node may take to remove the keys of a run.
@@ -28,20 +29,20 @@ const CLEAN_UP_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct OwnKeys {
     /// The name of the target, or the path of its file.
     pub(crate) target: String,
-    /// Its options.
+    /// The target's options.
     pub(crate) options: Vec<String>,
     /// The op set of the run.
     pub(crate) op_set: String,
-    /// Where the nodes answer clients.
+    /// The addresses at which the nodes serve clients.
     pub(crate) clients: Vec<SocketAddr>,
-    /// Their hosts, as the user named them.
+    /// The host names of the nodes, as the user wrote them.
     pub(crate) hosts: Vec<String>,
-    /// Their containers in a compose stack, whose addresses may have changed since.
+    /// The nodes' containers, for a compose stack. Their addresses may have changed since the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) containers: Vec<String>,
 }
 
-/// The file of a run, locked as long as this process lives.
+/// A run's `keys.toml`, locked while this process is alive.
 #[derive(Debug)]
 pub(crate) struct KeysFile {
     path: PathBuf,
@@ -49,14 +50,14 @@ pub(crate) struct KeysFile {
 }
 
 impl OwnKeys {
-    /// Those of a run with this target and these options.
+    /// Describes the keys of a run with this target and these options.
     pub(crate) fn new(
         target: &str,
         options: &[String],
         op_set: &str,
         running: (&[SocketAddr], Vec<String>),
     ) -> OwnKeys {
-        // Another folder may be the current one when they are removed.
+        // Use an absolute path: the keys may be removed from a different working directory.
         let file = file_of(target).and_then(|file| Some(file.canonicalize().ok()?.to_str()?.to_owned()));
         OwnKeys {
             target: file.unwrap_or_else(|| target.to_owned()),
@@ -68,15 +69,15 @@ impl OwnKeys {
         }
     }
 
-    /// Writes it down for a run that is about to write its first key.
+    /// Writes `keys.toml` for a run that is about to write its first key.
     ///
     /// # Errors
-    /// If it cannot be written: such a run must not begin.
+    /// The file cannot be written. The run must then not start.
     pub(crate) fn write(&self, run: &Run) -> Result<KeysFile> {
         let path = run.dir().join(FILE);
         let write = || {
             let mut file = File::create_new(&path)?;
-            // A file that is empty and not locked yet says nothing to others.
+            // Until it is locked the file is empty, and other processes ignore an empty file.
             file.lock()?;
             file.write_all(toml::to_string(self).map_err(std::io::Error::other)?.as_bytes())?;
             file.sync_all()?;
@@ -86,10 +87,10 @@ impl OwnKeys {
         Ok(KeysFile { path, _lock: lock })
     }
 
-    /// Those that a run has left, if squall was killed before it could remove them.
+    /// The keys that a run left behind, if squall was killed before it could remove them.
     ///
     /// # Errors
-    /// A file that makes no sense.
+    /// The file cannot be parsed.
     pub(crate) fn left_by(run: &Run) -> Result<Option<(OwnKeys, KeysFile)>> {
         let path = run.dir().join(FILE);
         let Ok(lock) = File::open(&path) else { return Ok(None) };
@@ -104,7 +105,7 @@ impl OwnKeys {
         Ok(Some((keys, KeysFile { path, _lock: lock })))
     }
 
-    /// Names the runs that have left keys on one of these nodes.
+    /// Prints a warning for each run that left keys on one of these nodes.
     pub(crate) fn warn_of_those_left_on(store: &Store, nodes: &[SocketAddr]) {
         for run in OwnKeys::left_on(store, nodes) {
             eprintln!(
@@ -122,10 +123,11 @@ impl OwnKeys {
         runs.iter().filter(|run| is_there(run)).map(|run| run.id().to_owned()).collect()
     }
 
-    /// Removes those of a run of this name through a target that was made for them. Whether its client can do that.
+    /// Removes the keys of the run named `run`, using a target built from this record. Returns whether the target's
+    /// client supports removing keys.
     ///
     /// # Errors
-    /// Why they are still there.
+    /// The keys could not be removed.
     pub(crate) async fn remove(&self, target: &dyn Target, run: &str, logs: &Path) -> Result<bool> {
         let mut clients = self.clients.clone();
         for (address, container) in clients.iter_mut().zip(&self.containers) {
@@ -144,23 +146,24 @@ impl OwnKeys {
 }
 
 impl KeysFile {
-    /// For keys that are gone.
+    /// Deletes the file. Call this once the keys have been removed.
     pub(crate) fn delete(self) {
         if let Err(error) = fs::remove_file(&self.path) {
             eprintln!("warning  {} cannot be removed: {error}", self.path.display());
         }
     }
 
-    /// Its path.
+    /// The path of the file.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// Removes what clients like this one have written to a cluster of these nodes. Whether they can do that.
+/// Removes from these nodes the keys that clients like `client` wrote. Returns whether the client supports removing
+/// keys.
 ///
 /// # Errors
-/// Why something remains.
+/// The removal failed or timed out on some node.
 pub(crate) async fn remove(client: &dyn Client, nodes: impl Iterator<Item = &Node>) -> Result<bool> {
     let (mut is_clean, mut why) = (false, None);
     for node in nodes {
@@ -176,7 +179,7 @@ pub(crate) async fn remove(client: &dyn Client, nodes: impl Iterator<Item = &Nod
             Err(_) => why = Some(anyhow::anyhow!("{} did not answer", node.name)),
         }
     }
-    // Nodes need not share their keys, so one that is clean says nothing of another.
+    // Nodes need not share their keys, so success on one node does not make up for an error on another.
     why.map_or(Ok(is_clean), Err)
 }
 

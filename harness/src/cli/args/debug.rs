@@ -23,7 +23,7 @@ pub(crate) struct LogsArgs {
 /// `squall ops`.
 #[derive(Debug, Args)]
 pub(crate) struct OpsArgs {
-    /// The run: `latest`, the beginning of its id, or its folder.
+    /// The run: `latest`, a prefix of its id, or its folder.
     #[arg(default_value = "latest")]
     pub(crate) run: String,
     /// Only the time around an anomaly (anomaly-1), or one second before and after a time (0.845s).
@@ -51,7 +51,7 @@ fn parse_around(text: &str) -> Result<Around, String> {
 /// `squall up`.
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
-    /// System to start: a name of `squall list targets`, or a file that describes it.
+    /// System to start: a name from `squall list targets`, or a target file.
     #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = TestSpec::default_of("target"))]
     target: String,
     /// Option of the target: see `squall explain TARGET`.
@@ -63,7 +63,7 @@ pub(crate) struct UpArgs {
     /// Switch on a bug of the reference KV: see `squall list bugs`.
     #[arg(long, env = "SQUALL_BUG", value_name = "NAME,..", value_parser = parse_bug, value_delimiter = ',')]
     bug: Vec<String>,
-    /// Faults to prepare the nodes for, without injecting them. `power`, `disk` and `clock` need that.
+    /// Faults to prepare the nodes for, without injecting them. `power`, `disk` and `clock` need this preparation.
     #[arg(long, short, value_name = "NAME,..", default_value = TestSpec::default_of("nemesis"))]
     nemesis: String,
     #[command(flatten)]
@@ -87,7 +87,7 @@ impl UpArgs {
     }
 }
 
-/// The choice of a held cluster.
+/// Selects a held cluster: one that `squall up` or `squall test --hold` keeps running.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArg {
     /// Folder of the cluster, if several are held.
@@ -120,7 +120,7 @@ pub(crate) struct ExecArgs {
 /// `squall fault`.
 #[derive(Debug, Args)]
 pub(crate) struct FaultArgs {
-    /// Faults as in `squall test -n`, or `heal`. Without any, the faults in force are listed.
+    /// Faults as in `squall test -n`, or `heal`. Without any, the active faults are listed.
     #[arg(value_name = "FAULT|heal")]
     pub(crate) faults: Vec<String>,
     #[command(flatten)]

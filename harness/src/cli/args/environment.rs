@@ -14,7 +14,7 @@ const NODES: &str = "Nodes";
 /// Kinds of environments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Kind {
-    /// Namespaces on this machine, gone with the run.
+    /// Namespaces on this machine, removed when the run ends.
     Local,
     /// Machines reached through ssh.
     Ssh,
@@ -27,8 +27,8 @@ pub(crate) struct EnvironmentArgs {
     #[arg(long, help_heading = NODES, env = "SQUALL_ENV", value_name = "KIND")]
     #[arg(default_value = TestSpec::default_of("env"))]
     env: Kind,
-    /// Number of local nodes (1 to 100, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip], with the ip
-    /// under which the other nodes reach it if that is not ssh's. They are called n1, n2 …
+    /// Number of local nodes (1 to 100, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip]. Give the ip
+    /// if the other nodes reach the node at a different address than ssh does. Nodes are named n1, n2 …
     #[arg(long, help_heading = NODES, env = "SQUALL_NODES", value_name = "N|HOST,..")]
     #[arg(alias = "node-count")]
     nodes: Option<String>,
@@ -49,11 +49,11 @@ pub(crate) struct EnvironmentArgs {
     /// Option for ssh, as in its configuration file: `IdentityFile=key`.
     #[arg(long, help_heading = NODES, value_name = "KEY=VALUE")]
     ssh_option: Vec<String>,
-    /// Folder on ssh nodes in which squall makes its own.
+    /// Folder on ssh nodes in which squall creates its working folder.
     #[arg(long, help_heading = NODES, env = "SQUALL_SSH_DIR", value_name = "DIR")]
     #[arg(default_value = TestSpec::default_of("ssh-dir"))]
     ssh_dir: PathBuf,
-    /// Binary of squall to copy to ssh nodes, if this one does not run there.
+    /// squall binary to copy to ssh nodes, if the running binary does not work there.
     #[arg(long, help_heading = NODES, env = "SQUALL_AGENT", value_name = "FILE")]
     agent: Option<PathBuf>,
     /// Leave the data and logs of the run on the ssh nodes.
@@ -69,8 +69,8 @@ impl EnvironmentArgs {
         EnvironmentSpec { ssh, nodes, network, via, sudo, ssh_config, ssh_options, ssh_dir, agent, keep }
     }
 
-    /// The flags of a command line that only ssh nodes know what to do with, where nodes are local. What the
-    /// environment or `squall.toml` say may be meant for other runs.
+    /// Returns the ssh-only flags that were typed on the command line although the nodes are local. Values from
+    /// environment variables or `squall.toml` are ignored: they may be meant for other runs.
     pub(crate) fn ssh_only_flags(given: &ArgMatches) -> Vec<String> {
         let is_elsewhere = ["via", "running"]
             .iter()

@@ -16,8 +16,7 @@ use crate::spec::values::parse_duration;
 /// `squall check`.
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// History files, runs (`latest`, the beginning of an id, a folder), folders of Jepsen's runs, or `-` for standard
-    /// input.
+    /// History files, runs (`latest`, a prefix of an id, a folder), folders of Jepsen runs, or `-` for standard input.
     #[arg(value_name = "RUN|FILE|-", required = true)]
     pub(crate) histories: Vec<String>,
     /// Checkers to run, separated by commas: see `squall list checkers`. By default those of the run's workload, or the
@@ -30,17 +29,18 @@ pub(crate) struct CheckArgs {
     /// Run the checkers of this workload: see `squall list workloads`.
     #[arg(long, short, value_name = "NAME")]
     pub(crate) workload: Option<String>,
-    /// Check all models that fit the operations, from strong to weak, and say which hold and what refutes the others.
+    /// Check every model that fits the operations, from strong to weak, and report which hold and which anomalies
+    /// refute the others.
     #[arg(long, conflicts_with_all = ["checker", "model", "workload", "witness", "report"])]
     pub(crate) profile: bool,
     /// Format of the files; by default recognised by their content (`squall explain formats`).
     #[arg(long, value_name = "NAME", value_parser = parse_format)]
     pub(crate) format: Option<FileFormat>,
-    /// Take a field of squall from a field of the file, as in `value=payload` or `f=request.op`. The fields are
-    /// process, type, f, key, value, input, output, error, index, time, start and end.
+    /// Map a field of squall to a field of the file, as in `value=payload` or `f=request.op`. The fields are process,
+    /// type, f, key, value, input, output, error, index, time, start and end.
     #[arg(long, value_name = "FIELD=NAME,..", value_delimiter = ',', value_parser = parse_pair)]
     pub(crate) field: Vec<(String, String)>,
-    /// Read a function of the file as one that squall knows, as in `fetch=read`.
+    /// Map a function name in the file to one that squall supports, as in `fetch=read`.
     #[arg(long, value_name = "NAME=FUNCTION,..", value_delimiter = ',', value_parser = parse_pair)]
     pub(crate) function: Vec<(String, String)>,
     /// Unit of the times in the files. By default nanoseconds, unless they are dates in another unit.
@@ -50,10 +50,11 @@ pub(crate) struct CheckArgs {
     /// count the time for which standard input is watched.
     #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) time_cap: Option<Duration>,
-    /// Memory limit of the checkers, such as 512MiB; a history file that needs more than this by itself is unknown.
+    /// Memory limit of the checkers, such as 512MiB; the verdict is unknown if a single history file needs more.
     #[arg(long, env = "SQUALL_MEMORY_CAP", value_name = "SIZE", value_parser = parse_size)]
     pub(crate) memory_cap: Option<usize>,
-    /// Whether values are `[key, value]`, with an independent object for each key. By default the operations decide.
+    /// Whether values are `[key, value]`, with an independent object for each key. By default inferred from the
+    /// operations.
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) key: Option<bool>,
     /// Initial value of registers, keys, counters, banks, queues, stacks, sets or locks, as JSON: 0, '"word"' or '[1,
@@ -81,7 +82,7 @@ pub(crate) enum TimeUnit {
 /// `squall doctor`.
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    /// Where nodes come from.
+    /// The nodes to check.
     #[command(flatten)]
     pub(crate) environment: EnvironmentArgs,
     /// Target to start there: see `squall list targets`.
@@ -98,7 +99,7 @@ pub(crate) struct DoctorArgs {
 /// `squall heal`.
 #[derive(Debug, Args)]
 pub(crate) struct HealArgs {
-    /// Where to look.
+    /// The nodes to clean up.
     #[command(flatten)]
     pub(crate) environment: EnvironmentArgs,
 }
@@ -106,7 +107,7 @@ pub(crate) struct HealArgs {
 /// A command on one run.
 #[derive(Debug, Args)]
 pub(crate) struct RunArg {
-    /// The run: `latest`, the beginning of its id, or its folder.
+    /// The run: `latest`, a prefix of its id, or its folder.
     #[arg(default_value = "latest")]
     pub(crate) run: String,
 }
@@ -114,10 +115,10 @@ pub(crate) struct RunArg {
 /// `squall export`.
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
-    /// A run (`latest`, the beginning of its id, or its folder), or a history file.
+    /// A run (`latest`, a prefix of its id, or its folder), or a history file.
     #[arg(value_name = "RUN|FILE", default_value = "latest")]
     pub(crate) history: String,
-    /// Form to write.
+    /// Output format.
     #[arg(
         long,
         value_name = "FORM",
@@ -136,25 +137,25 @@ pub(crate) struct ExportArgs {
     pub(crate) endpoint: Option<String>,
 }
 
-/// Forms that `squall export` writes.
+/// The output formats of `squall export`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Exported {
-    /// Jepsen's maps, one a line.
+    /// Jepsen's EDN maps, one per line.
     Edn,
     /// One array of JSON objects.
     Json,
-    /// JSON objects, one a line.
+    /// JSON objects, one per line.
     Jsonl,
     /// A table of events, which squall check reads, too.
     Csv,
-    /// For elle-cli: EDN in the form that one of its models takes.
+    /// For elle-cli: EDN in the form that one of its models expects.
     Elle,
     /// For Porcupine: the logs that its tests read.
     Porcupine,
     /// For ui.perfetto.dev: trace events, with a track for each process and each kind of fault.
     #[value(alias = "trace")]
     Perfetto,
-    /// OpenTelemetry's traces in JSON, a line for each request.
+    /// OpenTelemetry traces in JSON, one export request per line.
     Otlp,
     /// The folder of a run as a zip file.
     Zip,
@@ -186,7 +187,7 @@ pub(crate) enum RunsCommand {
   squall runs diff 7f3a latest"
     )]
     Diff(DiffArgs),
-    /// Show how the results of suites and repeated runs develop.
+    /// Show how the results of suites and repeated runs change over time.
     #[command(after_help = "Examples:
   squall runs trend                  what changed since the last time, and the last results of each test
   squall runs trend --html           a page beside the runs")]
@@ -209,12 +210,12 @@ pub(crate) enum RunsCommand {
 /// `squall runs diff`.
 #[derive(Debug, Args)]
 pub(crate) struct DiffArgs {
-    /// One run: the beginning of its id, or its folder.
+    /// The first run: a prefix of its id, or its folder.
     pub(crate) before: String,
-    /// The other one.
+    /// The run to compare it with.
     #[arg(default_value = "latest")]
     pub(crate) after: String,
-    /// Show what is equal, too.
+    /// Also show the values that are equal.
     #[arg(long)]
     pub(crate) all: bool,
 }
@@ -230,11 +231,11 @@ pub(crate) struct TrendArgs {
 /// `squall runs label`.
 #[derive(Debug, Args)]
 pub(crate) struct LabelArgs {
-    /// The run: `latest`, the beginning of its id, or its folder.
+    /// The run: `latest`, a prefix of its id, or its folder.
     pub(crate) run: String,
     /// Labels to add.
     pub(crate) labels: Vec<String>,
-    /// Note, which replaces the one that is there.
+    /// Note to store; it replaces any existing note.
     #[arg(long, value_name = "TEXT")]
     pub(crate) note: Option<String>,
     /// Remove all labels and the note first.
@@ -256,7 +257,7 @@ pub(crate) struct PruneArgs {
     pub(crate) dry_run: bool,
 }
 
-/// What `squall list` lists.
+/// The categories that `squall list` can list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Listed {
     /// Systems that can be tested.

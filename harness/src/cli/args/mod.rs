@@ -1,4 +1,4 @@
-//! The command line, defined once: parsing, help and completions come from here.
+//! The definition of the command line. Parsing, help and completions are all derived from it.
 
 mod debug;
 mod environment;
@@ -25,7 +25,7 @@ use crate::output::summary::RESULTS;
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, after_help = Exit::HELP)]
 pub(crate) struct Cli {
-    /// What to do.
+    /// The sub-command to run.
     #[command(subcommand)]
     pub(crate) command: Command,
     // Without `display_order`, the places of these flags in the help depend on the number of sub-commands.
@@ -66,7 +66,7 @@ pub(crate) enum Command {
 A default for any flag can be set in squall.toml, in a table [test], or by SQUALL_<FLAG>."
     )]
     Test(Box<TestArgs>),
-    /// Search for a violation: short random runs side by side, until one is invalid.
+    /// Search for a violation: run short random tests in parallel until one is invalid.
     #[command(
         mut_args = search::drawn_unless_given,
         after_help = "Examples:
@@ -134,7 +134,7 @@ The shell starts in the node's data directory, and sees its network and its proc
   squall fault                       list the faults in force
   squall fault heal")]
     Fault(FaultArgs),
-    /// List the crash points of a run: the places at which nodes write, sync, rename, delete or send.
+    /// List the crash points of a run: the places in the code where nodes write, sync, rename, delete or send.
     #[command(after_help = "Examples:
   squall test -t etcd -n kill --points     record them
   squall points latest
@@ -158,14 +158,14 @@ A step of a schedule with when = \"point:KEY\" injects its faults exactly there.
   squall compare raft etcd nats -n partition --time-limit 30s
 Each system runs twice: once with reads and writes of registers, once with a set whose elements must stay.")]
     Compare(CompareArgs),
-    /// Write the beginnings of a client of your own.
+    /// Generate starter code for your own client.
     #[command(
         subcommand,
         after_help = "Example:
   squall new client --lang python    a client that works at once, and a target file"
     )]
     New(NewCommand),
-    /// Try a client by hand: ask it one operation of each kind, and say what is wrong with each answer.
+    /// Try out a client: send it one operation of each kind, and report every wrong answer.
     #[command(after_help = "Examples:
   squall client system.toml          starts the system on this machine
   squall client system.toml 'write [1,5]' 'read [1,null]'
@@ -224,10 +224,10 @@ The exit code is that of the worst verdict. See squall list models, squall list 
   squall list workloads
   squall list bugs --json")]
     List {
-        /// What to list.
+        /// The category to list.
         what: Option<Listed>,
     },
-    /// Explain a term: an anomaly, a model, a fault, a bug …; of a built-in system, print the target file.
+    /// Explain a term: an anomaly, a model, a fault, a bug …; for a built-in system, print its target file.
     #[command(after_help = "Examples:
   squall explain stale-read
   squall explain serializable
@@ -245,7 +245,7 @@ The exit code is that of the worst verdict. See squall list models, squall list 
   squall doctor -t refkv -n clock,packets --json
   squall doctor --env ssh --nodes root@db1,root@db2 -n partition")]
     Doctor(DoctorArgs),
-    /// Clean up after runs that were killed, here and on ssh nodes.
+    /// Clean up after runs that were killed, on this machine and on ssh nodes.
     #[command(after_help = "Examples:
   squall heal                        after a crash; more than once does no harm
   squall heal --env ssh --nodes root@db1,root@db2")]
@@ -264,7 +264,7 @@ The exit code is that of the worst verdict. See squall list models, squall list 
         /// Folder to write them to.
         folder: PathBuf,
     },
-    /// A test that the runner starts.
+    /// Runs one test as a child process of the runner.
     #[command(hide = true)]
     Child {
         #[command(flatten)]
@@ -283,7 +283,8 @@ The exit code is that of the worst verdict. See squall list models, squall list 
     Maelstrom(MaelstromArgs),
 }
 
-/// The command line. Flags of all commands are hidden where they change nothing, and are still taken there.
+/// Builds the command line. A global flag is hidden from the help of sub-commands on which it has no effect, but is
+/// still accepted there.
 pub(crate) fn command() -> clap::Command {
     let idle: [(&str, &[&str]); 20] = [
         ("logs", &["quiet"]),
@@ -322,7 +323,7 @@ pub(crate) fn command() -> clap::Command {
     })
 }
 
-/// Leaves the environment variables out of the help: they would be a third of it, and follow one rule.
+/// Hides the environment variables in the help: they would make up a third of it, and their names all follow one rule.
 fn without_variables(command: clap::Command) -> clap::Command {
     command.mut_args(|arg| arg.hide_env(true)).mut_subcommands(without_variables)
 }

@@ -16,7 +16,7 @@ pub(crate) struct HuntArgs {
     /// Time limit of the search.
     #[arg(long = "for", env = "SQUALL_FOR", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
     pub(crate) max: Duration,
-    /// Number of runs side by side; by default 3 to 12 per processor, as the machine has room, and one over ssh.
+    /// Number of parallel runs; by default 3 to 12 per processor, depending on free resources, and one over ssh.
     #[arg(long, short, env = "SQUALL_JOBS", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: Option<u32>,
     /// Keep the folders of runs without a finding as well.
@@ -38,23 +38,24 @@ pub(crate) struct HuntArgs {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Results")]
 pub(crate) struct StoredHuntArgs {
-    /// Keep the folders of at most this many runs of each finding: the shortest. 20 by default.
+    /// Keep the folders of at most this many runs per finding, preferring the shortest runs. 20 by default.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) keep_per_finding: u32,
     /// File of known findings, which neither stop nor fail the hunt; by default squall-known.toml, if it exists.
     #[arg(long, env = "SQUALL_KNOWN", value_name = "FILE")]
     pub(crate) known: Option<PathBuf>,
-    /// Write the findings as JUnit's XML to this file.
+    /// Write the findings as JUnit XML to this file.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
     /// Write the findings as Markdown to this file. "$GITHUB_STEP_SUMMARY" is appended to.
     #[arg(long, value_name = "FILE")]
     pub(crate) summary: Option<PathBuf>,
-    /// Run only this part of N, counted from 1; `squall merge` joins the parts. `auto` reads it from a Slurm array job,
-    /// `auto/N` from a Kubernetes indexed Job.
+    /// Run only shard I of N, counted from 1; `squall merge` joins the shards. `auto` reads the shard from a Slurm
+    /// array job, `auto/N` from a Kubernetes indexed Job.
     #[arg(long, env = "SQUALL_SHARD", value_name = "I/N")]
     pub(crate) shard: Option<String>,
-    /// Continue the last hunt with the same flags until it has run for the time of --for; else begin a new one.
+    /// Continue the last hunt that had the same flags until its total time reaches --for; if there is none, start a new
+    /// one.
     #[arg(long)]
     pub(crate) resume: bool,
 }
@@ -77,7 +78,7 @@ pub(crate) enum KnownCommand {
     List,
     /// Mark a finding of a stored hunt as known.
     Add {
-        /// The id of the finding, or its beginning.
+        /// The id of the finding, or a prefix of it.
         finding: String,
         /// Why the finding is accepted, such as a link to the bug report.
         #[arg(long, value_name = "TEXT")]
@@ -88,13 +89,14 @@ pub(crate) enum KnownCommand {
 /// `squall merge`.
 #[derive(Debug, Args)]
 pub(crate) struct MergeArgs {
-    /// Folders that hold the results of shards at any depth, or folders of single hunts; by default that of --results.
+    /// Folders that hold the results of shards at any depth, or folders of single hunts; by default the --results
+    /// folder.
     #[arg(value_name = "DIR")]
     pub(crate) folders: Vec<PathBuf>,
     /// File of known findings; by default squall-known.toml if it exists, else the entries that the hunts recorded.
     #[arg(long, env = "SQUALL_KNOWN", value_name = "FILE")]
     pub(crate) known: Option<PathBuf>,
-    /// Write the results as JUnit's XML to this file.
+    /// Write the results as JUnit XML to this file.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
     /// Write the results as Markdown to this file. "$GITHUB_STEP_SUMMARY" is appended to.
@@ -105,7 +107,7 @@ pub(crate) struct MergeArgs {
 /// `squall rerun`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RerunArgs {
-    /// The run: `latest`, the beginning of its id, or its folder.
+    /// The run: `latest`, a prefix of its id, or its folder.
     #[arg(default_value = "latest")]
     pub(crate) run: String,
     /// Maximum number of runs.
@@ -114,10 +116,10 @@ pub(crate) struct RerunArgs {
     /// Stop after this many invalid runs.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) hits: u32,
-    /// Number of runs side by side; by default three per processor, and one over ssh.
+    /// Number of parallel runs; by default three per processor, and one over ssh.
     #[arg(long, short, env = "SQUALL_JOBS", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: Option<u32>,
-    /// Decides the seeds of the runs (hexadecimal).
+    /// Seed from which the seeds of the runs are derived (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
 }
@@ -125,16 +127,16 @@ pub(crate) struct RerunArgs {
 /// `squall shrink`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ShrinkArgs {
-    /// The run: `latest`, the beginning of its id, or its folder.
+    /// The run: `latest`, a prefix of its id, or its folder.
     #[arg(default_value = "latest")]
     pub(crate) run: String,
     /// Time limit of the search for smaller runs.
     #[arg(long = "for", value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
     pub(crate) max: Duration,
-    /// Number of runs side by side; by default three per processor, and one over ssh.
+    /// Number of parallel runs; by default three per processor, and one over ssh.
     #[arg(long, short, env = "SQUALL_JOBS", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: Option<u32>,
-    /// Decides the seeds of the runs (hexadecimal).
+    /// Seed from which the seeds of the runs are derived (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
 }
@@ -143,19 +145,19 @@ pub(crate) struct ShrinkArgs {
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct SuiteArgs {
-    /// Another table than that of the reference KV.
+    /// A built-in suite to run instead of the suite of the reference KV.
     #[command(subcommand)]
     pub(crate) table: Option<SuiteTable>,
-    /// Suite of your own: see `squall explain suites`. By default that of the reference KV.
+    /// Your own suite file: see `squall explain suites`. By default the suite of the reference KV.
     #[arg(value_name = "FILE", conflicts_with_all = ["only", "quick", "tries", "time_limit"])]
     pub(crate) file: Option<PathBuf>,
     /// Run a part of the matrix only.
     #[arg(long)]
     pub(crate) only: Option<SuitePart>,
-    /// Make short runs, of each correct design one.
+    /// Use short runs, and only one for each correct design.
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Tests to run side by side; always one if a test uses ssh nodes or a running cluster.
+    /// Tests to run in parallel; always one if a test uses ssh nodes or a running cluster.
     #[arg(long, short, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: u32,
     /// Attempts to find each bug.
@@ -164,27 +166,27 @@ pub(crate) struct SuiteArgs {
     /// Run time of the clients in each test.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     pub(crate) time_limit: Duration,
-    /// Decides every random choice (hexadecimal).
+    /// Seed for all random choices (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
     #[command(flatten)]
     pub(crate) outputs: SuiteOutputs,
 }
 
-/// What all suites have in common.
+/// The flags that all suites share.
 #[derive(Debug, Args)]
 pub(crate) struct SuiteOutputs {
-    /// Write the results as JUnit's XML to this file.
+    /// Write the results as JUnit XML to this file.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
-    /// Write the results as Markdown to this file. To "$GITHUB_STEP_SUMMARY" they are added.
+    /// Write the results as Markdown to this file. "$GITHUB_STEP_SUMMARY" is appended to.
     #[arg(long, value_name = "FILE")]
     pub(crate) summary: Option<PathBuf>,
-    /// Run only this part of N, counted from 1; `squall merge` joins the parts. `auto` reads it from a Slurm array job,
-    /// `auto/N` from a Kubernetes indexed Job.
+    /// Run only shard I of N, counted from 1; `squall merge` joins the shards. `auto` reads the shard from a Slurm
+    /// array job, `auto/N` from a Kubernetes indexed Job.
     #[arg(long, env = "SQUALL_SHARD", value_name = "I/N")]
     pub(crate) shard: Option<String>,
-    /// Go on where the same suite was interrupted.
+    /// Continue an interrupted run of the same suite.
     #[arg(long)]
     pub(crate) resume: bool,
     /// Print the commands and run nothing.
@@ -192,10 +194,10 @@ pub(crate) struct SuiteOutputs {
     pub(crate) dry_run: bool,
 }
 
-/// Tables besides that of the reference KV.
+/// The built-in suites other than that of the reference KV.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SuiteTable {
-    /// Run again what is known of real systems, such as which lose acknowledged writes, and compare.
+    /// Repeat the recorded tests of real systems, such as which lose acknowledged writes, and compare the results.
     #[command(after_help = "Examples:
   squall suite track-record --only redis
   squall suite track-record --markdown > systems.md")]
@@ -222,7 +224,7 @@ pub(crate) struct KnownBugsArgs {
     /// Do not hunt in the fixed versions.
     #[arg(long)]
     pub(crate) no_controls: bool,
-    /// Decides every random choice (hexadecimal).
+    /// Seed for all random choices (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
     #[command(flatten)]
@@ -232,19 +234,19 @@ pub(crate) struct KnownBugsArgs {
 /// `squall suite track-record`.
 #[derive(Debug, Args)]
 pub(crate) struct TrackRecordArgs {
-    /// Targets whose rows to run, separated by commas: `redis` stands for redis-sentinel and redis-cluster, too.
+    /// Targets whose rows to run, separated by commas: `redis` also selects redis-sentinel and redis-cluster.
     #[arg(long, value_name = "TARGET,..", value_delimiter = ',')]
     pub(crate) only: Vec<String>,
     /// Runs of each row.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) runs: u32,
-    /// Rows to run side by side.
+    /// Rows to run in parallel.
     #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: u32,
     /// Print a page in Markdown.
     #[arg(long)]
     pub(crate) markdown: bool,
-    /// Decides every random choice (hexadecimal).
+    /// Seed for all random choices (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
     #[command(flatten)]
@@ -257,7 +259,7 @@ pub(crate) struct CompareArgs {
     /// Designs of the reference KV, targets of `squall list targets`, or target files.
     #[arg(value_name = "NAME", required = true)]
     pub(crate) systems: Vec<String>,
-    /// Faults to inject, the same for all: see `squall list nemeses`.
+    /// Faults to inject, the same for every system: see `squall list nemeses`.
     #[arg(long, short, value_name = "NAME[:SPEC],..", default_value = "partition,kill")]
     pub(crate) nemesis: String,
     /// Number of nodes.
@@ -272,7 +274,7 @@ pub(crate) struct CompareArgs {
     /// Mean time between a fault and its healing, and from there to the next fault.
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_duration)]
     pub(crate) interval: Duration,
-    /// Decides every random choice (hexadecimal).
+    /// Seed for all random choices (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
 }
@@ -286,7 +288,8 @@ pub(crate) enum SuitePart {
     Bugs,
 }
 
-/// Hides the defaults of `squall test` where they do not count, and its flags that a hunt refuses.
+/// Adapts the help of `squall test` to `squall hunt`: hides the defaults that a hunt replaces with random values, and
+/// the flags that a hunt rejects.
 pub(super) fn drawn_unless_given(arg: Arg) -> Arg {
     if ["replay", "dry_run"].contains(&arg.get_id().as_str()) {
         return arg.hide(true);

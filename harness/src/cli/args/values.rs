@@ -1,4 +1,4 @@
-//! How values of flags are written.
+//! Parsers for the values of flags.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -25,7 +25,7 @@ pub(super) fn parse_value(text: &str) -> Result<Value, String> {
     serde_json::from_str(text).map_err(how)
 }
 
-/// A port alone is one that only this machine reaches.
+/// Parses an address to listen on. A port without an address means localhost.
 pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     let port =
         || text.trim_start_matches(':').parse().ok().map(|port: u16| (Ipv4Addr::LOCALHOST, port).into());
@@ -35,7 +35,7 @@ pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
         .ok_or_else(|| "give a port, or an address with a port: 127.0.0.1:8089".to_owned())
 }
 
-/// Two names with `=` between them. The second may be empty.
+/// Parses two names separated by `=`. The second may be empty.
 pub(super) fn parse_pair(text: &str) -> Result<(String, String), String> {
     let pair = text.split_once('=').filter(|(first, _)| !first.is_empty());
     let (first, second) = pair.ok_or("write two names with = between them")?;

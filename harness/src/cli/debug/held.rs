@@ -26,7 +26,7 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     let schedule = squall.schedule_of_list(spec.faults.list().unwrap_or_default(), &setting);
     let prepared = schedule.map_err(|error| BadArgument(format!("{error:#}")))?.preparations(0);
     create_results_dir(store)?;
-    // Every controller has the same pid in its cell.
+    // Name the folder before entering the cell: inside their cells, all controllers have the same pid.
     let folder = store.dir().join(controller::up::FOLDER).join(format!(
         "{}-{}",
         Timestamp::now().compact(),
@@ -45,7 +45,7 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     Ok(Ended::Exit(Exit::Valid))
 }
 
-/// Sends a request to the cluster that was named, or to the only one that is held.
+/// Sends a request to the cluster named by `--cluster`, or else to the only held cluster.
 fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Option<i32>)> {
     let below =
         |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
@@ -80,7 +80,7 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
     })
 }
 
-/// `squall exec`, and without a command `squall shell`.
+/// Implements `squall exec`, and `squall shell` if `command` is empty.
 pub(in crate::cli) fn exec(
     held: &ClusterArg,
     node: &str,
@@ -100,7 +100,7 @@ pub(in crate::cli) fn exec(
         std::env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
     let (program, arguments) = command.split_first().unwrap_or((&shell, &[]));
     let code = local::run_in_node(controller, node, program, arguments).or_else(|error| {
-        // The exit codes of a shell.
+        // Use the exit codes that a shell would.
         let code = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
             Some(ErrorKind::NotFound) => 127,
             Some(ErrorKind::PermissionDenied) => 126,

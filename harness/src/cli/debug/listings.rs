@@ -9,7 +9,7 @@ use squall_results::{Entry, Listing, Run, RunData, Selection, Store, target_logs
 use crate::cli::args::{LogsArgs, OpsArgs};
 use crate::exit::{BadArgument, Exit, NothingRan};
 
-/// Lines that are written at once.
+/// The number of lines printed in one write.
 const BATCH: usize = 1_000;
 
 pub(in crate::cli) fn logs(args: &LogsArgs, store: &Store, json: bool) -> Result<Exit> {

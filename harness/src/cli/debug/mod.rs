@@ -1,4 +1,4 @@
-//! The commands that lead from a verdict to its cause.
+//! The commands for investigating the cause of a verdict.
 
 pub(super) mod held;
 pub(super) mod listings;

@@ -1,4 +1,4 @@
-//! Where nodes come from.
+//! Environments, which provide the nodes of a run: local namespaces, ssh machines, or an already running cluster.
 
 use std::fs::File;
 use std::path::Path;
@@ -18,15 +18,15 @@ mod running;
 pub(crate) use running::{Running, is_here, resolved};
 
 impl EnvironmentSpec {
-    /// The number of nodes, or 0 if the flags do not fit each other.
+    /// The number of nodes, or 0 if the flags conflict.
     pub(crate) fn node_count(&self) -> usize {
         Environment::new(self).map_or(0, |environment| environment.names().len())
     }
 
-    /// With the number of local nodes that the target takes, where nobody asked for another.
+    /// Returns this spec with the number of local nodes that the target requires, if the user gave no number.
     ///
     /// # Errors
-    /// [`BadArgument`], if another number was asked for, or the flags do not fit each other.
+    /// [`BadArgument`], if the user asked for a different number, or the flags conflict.
     pub(crate) fn suited_to(&self, target: &dyn Target) -> Result<EnvironmentSpec> {
         let count = Environment::new(self)?.names().len();
         match target.nodes().filter(|&nodes| nodes != count) {
@@ -44,9 +44,9 @@ impl EnvironmentSpec {
 pub(crate) enum Environment {
     /// Namespaces on this machine.
     Local(Local),
-    /// Machines.
+    /// Machines reached through ssh or `--via`.
     Ssh(Box<Access>),
-    /// A cluster that runs already.
+    /// A cluster that is already running.
     Running(Box<Running>),
 }
 
@@ -78,10 +78,10 @@ fn refuse_switch(args: &EnvironmentSpec) -> Result<()> {
 }
 
 impl Environment {
-    /// What the flags choose.
+    /// The environment that the flags select.
     ///
     /// # Errors
-    /// [`BadArgument`], if they do not fit each other.
+    /// [`BadArgument`], if the flags conflict.
     pub(crate) fn new(args: &EnvironmentSpec) -> Result<Environment> {
         let given = args.nodes.as_deref();
         if args.ssh || args.via.is_some() {
@@ -105,7 +105,7 @@ impl Environment {
     /// The environment of a test, which may be a cluster that is already running.
     ///
     /// # Errors
-    /// [`BadArgument`], if the flags do not fit each other.
+    /// [`BadArgument`], if the flags conflict.
     pub(crate) fn of(spec: &TestSpec) -> Result<Environment> {
         match Running::of(spec)? {
             Some(running) => {
@@ -125,7 +125,7 @@ impl Environment {
         (1..=count).map(|at| format!("n{at}")).collect()
     }
 
-    /// What is written down about it with a run, besides the command line; nothing about a local one.
+    /// The facts about the environment that are stored with a run, besides the command line. Empty for local nodes.
     pub(crate) fn table(&self) -> toml::Table {
         let mut table = toml::Table::new();
         let access: Option<&Access> = match self {
@@ -142,7 +142,7 @@ impl Environment {
         table
     }
 
-    /// The names of the phases in which a run gets its nodes, gets its target, and leaves both.
+    /// The display names of three phases of a run: setting up the nodes, setting up the target, and tearing both down.
     pub(crate) fn phases(&self) -> [&'static str; 3] {
         match self {
             Environment::Running(_) => ["connecting to the cluster", "probing the target", "disconnecting"],
@@ -150,7 +150,8 @@ impl Environment {
         }
     }
 
-    /// Brings the nodes up for a run with this id, with these kinds of faults prepared. Logs go to `<logs>/<node>`.
+    /// Starts the nodes for the run with id `run`, prepared for the kinds of fault in `prepare`. Logs go to
+    /// `<logs>/<node>`.
     pub(crate) async fn start(&self, run: &str, logs: &Path, prepare: &[String]) -> Result<Cluster> {
         match self {
             Environment::Local(local) => local.start(logs, prepare).await,
@@ -160,10 +161,10 @@ impl Environment {
     }
 }
 
-/// Where a run keeps what reached its nodes instead of ssh.
+/// The key under which a run stores its `--via` command.
 pub(crate) const VIA: &str = "via";
 
-/// The addresses of the ssh nodes of a run, in order; none if it was local.
+/// The addresses of a run's ssh nodes, in order. Empty for a local run.
 pub(crate) fn ssh_nodes(config: &RunConfig) -> Vec<String> {
     let table = config.extra.get("ssh").and_then(toml::Value::as_table);
     let address = |name: &String| table?.get(name)?.as_str().map(str::to_owned);

@@ -1,4 +1,4 @@
-//! The faults that a user injects into a held cluster. Each kind has a journal of its own in `manual-faults/`.
+//! The faults that a user injects into a held cluster. Each kind has a separate journal in `manual-faults/`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -20,14 +20,14 @@ pub(super) struct ManualFaults<'a> {
 
 impl<'a> ManualFaults<'a> {
     pub(super) fn new(held: &'a Held<'a>) -> ManualFaults<'a> {
-        // The journals count from the run's second 0, like the history and the logs.
+        // Times in the journals are relative to the run's time 0, as in the history and the logs.
         let zero_ns = held.run.config().ok().and_then(|config| config.zero_unix_ns());
         let since = zero_ns.and_then(|ns| (UNIX_EPOCH + Duration::from_nanos(ns)).elapsed().ok());
         let start = since.and_then(|since| Instant::now().checked_sub(since)).unwrap_or_else(Instant::now);
         ManualFaults { held, start, kinds: BTreeMap::new() }
     }
 
-    /// The faults in force, the run's included.
+    /// The active faults, including those of the run.
     pub(super) async fn in_force(&self) -> Vec<String> {
         let mut faults = Vec::new();
         for chaos in self.held.of_run.into_iter().chain(self.kinds.values()) {
@@ -38,7 +38,7 @@ impl<'a> ManualFaults<'a> {
         faults
     }
 
-    /// Injects a fault that is written as in `-n`, and returns its receipt.
+    /// Injects a fault given in the syntax of `-n`, and returns its receipt.
     pub(super) async fn inject(&mut self, item: &str) -> Result<String> {
         let Held { cluster, target, run, nemeses, prepared, of_run, .. } = *self.held;
         let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
@@ -51,7 +51,8 @@ impl<'a> ManualFaults<'a> {
         nemesis.probe(&Scene { cluster, target: target.as_ref() }).await?;
         let (ops, seed) = (nemesis.ops(), seed::fresh());
         if let Some(of_run) = of_run.filter(|_| !nemesis.stacks()) {
-            // The new fault replaces one of its kind. The run may have no such nemesis.
+            // The new fault replaces the run's fault of the same kind. Ignore the result: the run may have no such
+            // nemesis.
             of_run.perform(&Op::new(ops.heal)).await;
         }
         if !self.kinds.contains_key(&name) {
@@ -74,7 +75,7 @@ impl<'a> ManualFaults<'a> {
         Ok(format!("injected {name} {what} (receipt: {receipt})"))
     }
 
-    /// Heals the manual faults, and those of the run if asked to. Returns the receipts.
+    /// Heals the manual faults and, with `also_of_run`, the run's faults. Returns the receipts.
     pub(super) async fn heal(&self, also_of_run: bool) -> Result<Vec<String>> {
         let (mut healed, mut errors) = (Vec::new(), Vec::new());
         for chaos in self.kinds.values().chain(self.held.of_run.filter(|_| also_of_run)) {

@@ -21,12 +21,12 @@ pub(crate) struct Held<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) target: &'a Arc<dyn Target>,
     pub(crate) environment: &'a Environment,
-    /// The folder of the socket and of the journals.
+    /// The folder that holds the socket and the journals.
     pub(crate) run: &'a Run,
     pub(crate) nemeses: &'a [Entry],
     /// The kinds of faults that were prepared on the nodes.
     pub(crate) prepared: &'a [String],
-    /// The faults of the run, if the cluster had one.
+    /// The faults of the run, if a test ran on this cluster.
     pub(crate) of_run: Option<&'a Chaos>,
 }
 
@@ -76,10 +76,10 @@ impl Held<'_> {
     }
 }
 
-/// Starts the switch of a local cluster that is to be held, because any network fault may be asked for later.
+/// Starts the switch of a local cluster that will be held, because the user may later request any network fault.
 pub(super) async fn prepare(cluster: &Cluster, environment: &Environment) {
     if let Environment::Local(_) = environment {
-        // Where the switch cannot run, the kernel makes the faults.
+        // If the switch cannot run, network faults fall back to the kernel.
         let _ = squall_nemeses::network::use_switch(cluster).await;
     }
 }

@@ -15,18 +15,19 @@ use tokio::time::timeout;
 
 const NAME: &str = "control.sock";
 
-/// A connection that is slower than this would keep the others waiting.
+/// The time-out for reading a request or writing a reply. Connections are served one at a time, so a slow one blocks
+/// the rest.
 const TRANSFER_MAX: Duration = Duration::from_secs(5);
 const REQUEST_BYTES_MAX: u64 = 1 << 16;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Request {
-    /// Lists the faults in force.
+    /// Lists the active faults.
     Describe,
-    /// The same, and announces a command on a node.
+    /// Like `Describe`, but also announces that a command will run on a node.
     Enter,
-    /// Injects a fault that is written as in `-n`.
+    /// Injects a fault given in the syntax of `-n`.
     Inject(String),
     Heal,
 }
@@ -44,7 +45,7 @@ fn address(folder: &File) -> String {
     format!("/proc/self/fd/{}/{NAME}", folder.as_raw_fd())
 }
 
-/// Dropping it removes the socket.
+/// The listening socket. Dropping it removes the socket file.
 pub(super) struct Listener(UnixListener, PathBuf);
 
 pub(super) struct Connection(UnixStream);
@@ -77,7 +78,7 @@ impl Drop for Listener {
 
 impl Connection {
     pub(super) async fn answer(mut self, reply: &Reply) {
-        // The other side may have gone.
+        // The peer may have disconnected.
         let _ = timeout(TRANSFER_MAX, self.0.write_all(&serde_json::to_vec(reply).unwrap_or_default())).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The acts of faults on the nodes of a cluster that runs already, in words and commands.
+//! Describes, in words and as commands, what each fault does to the nodes of an already running cluster.
 
 use std::fmt;
 
@@ -8,19 +8,20 @@ use squall_targets::cluster::ssh::Access;
 
 use super::Running;
 
-/// What a kind of fault does there.
+/// The description of one kind of fault on a running cluster.
 #[derive(Debug)]
 pub(super) struct Act {
-    /// Its name.
+    /// The name of the fault.
     pub(super) kind: &'static str,
-    /// In a few words.
+    /// A summary in a few words.
     brief: &'static str,
-    /// Whether it acts on the processes of the system, and whether it ends them.
+    /// Whether the fault affects the system's processes, and (`ends`) whether it terminates them.
     pub(super) on_processes: bool,
     pub(super) ends: bool,
-    /// Whether Chaos Mesh can do it.
+    /// Whether Chaos Mesh can inject the fault.
     pub(super) by_mesh: bool,
-    /// How it is done and how undone. `{pids}`, `{start}` and `{stop}` are the commands of the system.
+    /// How the fault is injected and how it is healed. `{pids}`, `{start}` and `{stop}` are placeholders for the
+    /// system's commands.
     done: &'static str,
     undone: &'static str,
 }
@@ -94,27 +95,27 @@ pub(super) fn names() -> Vec<&'static str> {
     ACTS.iter().map(|act| act.kind).collect()
 }
 
-/// Those that need nothing but the processes of a node.
+/// The names of the faults that need access only to a node's processes.
 pub(super) fn names_on_processes() -> Vec<&'static str> {
     ACTS.iter().filter(|act| act.on_processes).map(|act| act.kind).collect()
 }
 
-/// What a run is going to do to a cluster that runs already.
+/// The actions that a run will perform on an already running cluster.
 pub(crate) struct Acts<'a> {
     pub(super) running: &'a Running,
     pub(super) service: Service,
 }
 
-/// What is done on one node, for `--dry-run`.
+/// The actions on one node, for `--dry-run`.
 #[derive(Debug, Serialize)]
 pub(crate) struct OnNode {
     node: String,
-    /// Each fault: its name, what it does, and what undoes it.
+    /// For each fault: its name, how it is injected, and how it is healed.
     does: Vec<[String; 3]>,
 }
 
 impl Acts<'_> {
-    /// A node as it is named to the user.
+    /// The display name of a node.
     fn node(&self, at: usize) -> String {
         let Running { spec, access, shares_network, .. } = self.running;
         let reached = access.as_ref().filter(|_| !shares_network).map(|access| &access.nodes[at].destination);
@@ -125,18 +126,18 @@ impl Acts<'_> {
         format!("n{} ({name})", at + 1)
     }
 
-    /// The number of nodes that are not spared.
+    /// The number of nodes that are not exempt from faults.
     fn exposed(&self) -> usize {
         self.running.addresses.len() - self.running.roles.spared
     }
 
-    /// The nodes on which faults act, or without faults all.
+    /// The nodes that faults can affect, or all nodes if the run has no faults.
     fn all(&self) -> Vec<String> {
         let count = if self.running.acts.is_empty() { self.running.addresses.len() } else { self.exposed() };
         (0..count).map(|at| self.node(at)).collect()
     }
 
-    /// What is done on each node, with its commands.
+    /// The actions on each node, with their commands.
     pub(crate) fn on_nodes(&self) -> Vec<OnNode> {
         let on_node = |at: usize| {
             let agent = self.running.access().map(|access| agent(access, at));
@@ -147,7 +148,7 @@ impl Acts<'_> {
         (0..self.running.addresses.len()).map(on_node).collect()
     }
 
-    /// The name of a fault, how it is done on a node, and how undone.
+    /// The name of a fault, and the commands that inject and heal it on one node.
     fn fault(&self, act: &Act, at: usize) -> [String; 3] {
         let name = self.running.access().map_or("", |access| &access.nodes[at].destination);
         let filled = |text: &str| {
@@ -165,20 +166,20 @@ impl Acts<'_> {
                 format!("docker kill {0} (or podman kill {0})", container.unwrap_or_default()),
                 filled(act.undone),
             ],
-            // No manager ends it.
+            // There is no stop command, so the processes get a signal.
             done if done.is_empty() => [filled("kill -TERM $({pids})"), filled(act.undone)],
             done => [done, filled(act.undone)],
         };
         [act.kind.to_owned(), done, undone]
     }
 
-    /// The resources of a partition, as an example, where Chaos Mesh makes them.
+    /// Example resources for a partition, if the run uses Chaos Mesh.
     pub(crate) fn resources(&self) -> Option<serde_json::Value> {
         Some(self.running.mesh()?.example())
     }
 }
 
-/// How the agent comes to a node.
+/// Describes how the agent is installed on a node and removed again.
 fn agent(access: &Access, at: usize) -> [String; 3] {
     let name = &access.nodes[at].destination;
     let ssh = || format!("ssh {name}");
@@ -190,7 +191,7 @@ fn agent(access: &Access, at: usize) -> [String; 3] {
     ]
 }
 
-/// One line for the beginning of a run.
+/// A one-line summary, printed at the start of a run.
 impl fmt::Display for Acts<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut briefs: Vec<&str> = self.running.acts.iter().map(|act| act.brief).collect();

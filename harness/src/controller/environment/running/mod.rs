@@ -1,4 +1,4 @@
-//! A cluster that runs already: where it is, how its nodes are reached, and what may be done there.
+//! An already running cluster: its addresses, how its nodes are reached, and which faults are allowed on it.
 
 mod acts;
 mod chaos_mesh;
@@ -21,13 +21,13 @@ use self::chaos_mesh::ChaosMesh;
 use crate::exit::BadArgument;
 use crate::spec::{EnvironmentSpec, TestSpec};
 
-/// Reaches containers and processes on this machine: a command that does nothing but run another.
+/// The `--via` command for containers and processes on this machine. It only runs the command that follows it.
 const HERE: &str = "env NODE={node}";
 
-/// Where agents of nodes that share this machine's network are told to be: they need addresses that differ.
+/// The prefix of the addresses given to agents whose nodes share this machine's network: each needs a distinct address.
 const SHARED: [u8; 3] = [127, 94, 0];
 
-/// The error for `user:password@host`, which must not repeat the address.
+/// The error for `user:password@host`. It must not repeat the address, which contains the password.
 const LOGIN_IN_ADDRESS: &str =
     "--running takes HOST:PORT without a login: give -o user=NAME and -o password-env=VARIABLE instead";
 
@@ -36,17 +36,17 @@ const LOGIN_IN_ADDRESS: &str =
 pub(crate) struct Running {
     spec: Spec,
     addresses: Vec<SocketAddr>,
-    /// How its nodes are reached for faults; nothing if only clients reach it.
+    /// How the nodes are reached to inject faults; `None` if only clients can reach the cluster.
     access: Option<Access>,
-    /// Whether the nodes are processes of this machine with one network for all.
+    /// Whether the nodes are processes on this machine that all share one network.
     shares_network: bool,
     /// The faults that may be injected.
     allow: Vec<String>,
-    /// The file that says so, if one does.
+    /// The file that describes the cluster, if any.
     file: Option<String>,
-    /// Whether that file says no more, so that `-t` tells which system it is.
+    /// Whether `-t` must name the system, because no file does.
     needs_target: bool,
-    /// The acts of the run there.
+    /// The faults that the run injects into the cluster.
     acts: Vec<&'static Act>,
     roles: Roles,
     containers: Containers,
@@ -56,7 +56,7 @@ impl Running {
     /// The running cluster of a test, if it has one. `--running` may also name a compose file or a compose project.
     ///
     /// # Errors
-    /// [`BadArgument`], if it makes no sense.
+    /// [`BadArgument`], if the description of the cluster is invalid.
     pub(crate) fn of(test: &TestSpec) -> Result<Option<Running>> {
         let is_project = |name: &str| {
             !name.is_empty()
@@ -84,10 +84,10 @@ impl Running {
         Ok(Some(Running { roles: stack.roles, ..running }))
     }
 
-    /// That of `--running`, or of the target file; nothing if there is none.
+    /// The cluster described by `--running` or by the target file; `None` if neither describes one.
     ///
     /// # Errors
-    /// [`BadArgument`], if it makes no sense.
+    /// [`BadArgument`], if the description is invalid.
     fn new(
         given: Option<&str>,
         target: &str,
@@ -105,7 +105,7 @@ impl Running {
                 };
                 (spec, Some(name.to_owned()), !says_more)
             }
-            // A password may hold a comma.
+            // Check before splitting at commas, because a password may contain one.
             Some(addresses) if addresses.contains('@') => bail!(BadArgument(LOGIN_IN_ADDRESS.to_owned())),
             Some(addresses) => {
                 let clients = addresses.split(',').map(|address| address.trim().to_owned()).collect();
@@ -154,23 +154,23 @@ impl Running {
         })
     }
 
-    /// The target as it runs there.
+    /// Wraps a target so that it uses this cluster instead of starting its own.
     pub(crate) fn wrap(&self, target: Box<dyn Target>) -> running::Running {
         let target = running::Running::new(target, self.addresses.clone()).named(&self.hosts());
         target.in_containers(self.containers.clone(), self.roles.clone())
     }
 
-    /// Where its nodes answer clients.
+    /// The addresses at which the nodes serve clients.
     pub(crate) fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Whether its agents record the output of containers.
+    /// Whether the agents record the output of the cluster's containers.
     pub(crate) fn has_logs(&self) -> bool {
         self.access().is_some() && self.spec.managed_container(1, "").is_some()
     }
 
-    /// The names of its containers, if it is a compose stack.
+    /// The names of the cluster's containers, if it is a compose stack.
     pub(crate) fn stack(&self) -> &[String] {
         &self.roles.containers
     }
@@ -180,32 +180,32 @@ impl Running {
         self.spec.proxy
     }
 
-    /// Their hosts, as the user names them.
+    /// The host names of the nodes, as the user wrote them.
     pub(crate) fn hosts(&self) -> Vec<String> {
         let host = |client: &String| client.rsplit_once(':').map_or("", |(host, _)| host).to_owned();
         self.spec.clients.iter().map(host).collect()
     }
 
-    /// How its nodes are reached for what the run does there.
+    /// How the nodes are reached, if any fault of the run needs an agent.
     pub(crate) fn access(&self) -> Option<&Access> {
         self.access.as_ref().filter(|_| self.acts.iter().any(|act| !self.is_by_mesh(act)))
     }
 
-    /// Whether Chaos Mesh does it.
+    /// Whether Chaos Mesh injects this fault.
     fn is_by_mesh(&self, act: &Act) -> bool {
         act.by_mesh && self.spec.chaos_mesh.is_some()
     }
 
-    /// Its pods, if Chaos Mesh does something to them.
+    /// The cluster's pods, if any fault of the run uses Chaos Mesh.
     fn mesh(&self) -> Option<ChaosMesh> {
         let namespace = self.spec.chaos_mesh.clone().filter(|_| self.acts.iter().any(|act| act.by_mesh))?;
         Some(ChaosMesh { namespace, pods: self.spec.nodes.clone() })
     }
 
-    /// The target whose clients it takes: its own file, or what `-t` says.
+    /// The target that provides the clients: the cluster's own file, or `named`, the value of `-t`.
     ///
     /// # Errors
-    /// [`BadArgument`], if both say something, or none.
+    /// [`BadArgument`], if both name a system, or neither does.
     pub(crate) fn target_of(&self, named: &str) -> Result<String> {
         let described = self.file.as_deref().filter(|_| !self.needs_target);
         Ok(match (described, named) {
@@ -222,10 +222,10 @@ impl Running {
         })
     }
 
-    /// The same for a run that injects faults of these kinds.
+    /// Returns this cluster set up for a run that injects these kinds of fault.
     ///
     /// # Errors
-    /// [`BadArgument`], if one is not allowed or cannot be injected there.
+    /// [`BadArgument`], if a fault is not allowed or cannot be injected into this cluster.
     pub(crate) fn for_faults(&self, kinds: &[String]) -> Result<Running> {
         let mut acts = Vec::new();
         for kind in kinds {
@@ -262,7 +262,7 @@ impl Running {
         }
         let Service { pids, start, .. } = self.spec.service();
         if self.shares_network && self.addresses.len() > 1 {
-            // `pidof db` would name the processes of all.
+            // `pidof db` would list the processes of all nodes.
             let tells = |command: &String| ["{id}", "{node}"].iter().any(|place| command.contains(place));
             if !tells(&pids) || (act.ends && !tells(&start)) {
                 return Err(format!(
@@ -286,15 +286,15 @@ impl Running {
         Ok(act)
     }
 
-    /// The acts of the run on the cluster, in one line, and on each node with its commands.
+    /// Describes what the run will do to the cluster: as a one-line summary, and per node with the commands.
     pub(crate) fn acts(&self) -> Acts<'_> {
         Acts { running: self, service: self.spec.service() }
     }
 
-    /// Brings agents to the nodes, if the run injects faults. Logs go to `<logs>/<node>`.
+    /// Starts agents on the nodes, if the run injects faults. Logs go to `<logs>/<node>`.
     ///
     /// # Errors
-    /// [`Unavailable`](squall_targets::Unavailable), if a node cannot be reached, or a fault cannot act there.
+    /// [`Unavailable`](squall_targets::Unavailable), if a node cannot be reached, or a fault cannot be injected there.
     pub(super) async fn start(&self, run: &str, logs: &Path) -> Result<Cluster> {
         let cluster = self.start_agents(run, logs).await?;
         Ok(match self.mesh() {
@@ -325,7 +325,7 @@ impl Running {
         adopted
     }
 
-    /// Checks that killed nodes can be started again, and tells the agents their containers.
+    /// Checks that killed nodes can be restarted, and assigns each agent its container.
     async fn adopt(&self, cluster: &Cluster, access: &Access) -> Result<Cluster> {
         for node in cluster.nodes.iter().filter(|_| self.acts.iter().any(|act| act.ends)) {
             node.probe("kill", serde_json::Value::Null).await?;
@@ -344,17 +344,17 @@ pub(crate) fn is_here(via: &Via) -> bool {
     via.to_string() == HERE
 }
 
-/// The table `[running]` of a file, and whether there is more in it.
+/// Reads the `[running]` table of a file. Also returns whether the file contains anything else.
 fn read(name: &str) -> Result<Option<(Spec, bool)>> {
     let text =
         std::fs::read_to_string(name).map_err(|error| BadArgument(format!("cannot read {name}: {error}")))?;
     Ok(Spec::read(&text).map_err(|error| BadArgument(format!("{name}: {error:#}")))?)
 }
 
-/// The address of a node that answers clients at `host:port`.
+/// Resolves a node's client address, given as `host:port`.
 ///
 /// # Errors
-/// [`BadArgument`], if there is none.
+/// [`BadArgument`], if the address is malformed or does not resolve.
 pub(crate) fn resolved(client: &str) -> Result<SocketAddr> {
     if client.contains('@') {
         bail!(BadArgument(LOGIN_IN_ADDRESS.to_owned()));
@@ -369,7 +369,8 @@ pub(crate) fn resolved(client: &str) -> Result<SocketAddr> {
     Ok(first.ok_or_else(|| wrong("this name has no address".to_owned()))?)
 }
 
-/// Whether clients reach all nodes on loopback, and nobody says another way to them: then they are processes here.
+/// Whether the nodes are processes on this machine: all client addresses are loopback, and no other route to the nodes
+/// is configured.
 fn are_processes_here(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> bool {
     let via = args.via.as_ref().map(ToString::to_string).or(spec.via.clone());
     let is_here = |host: &str| host == "localhost" || host.starts_with("127.");
@@ -384,7 +385,7 @@ fn are_processes_here(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentS
                 && (ways.is_empty() || (ways.len() > 1 && ways.iter().all(|way| is_here(way))))))
 }
 
-/// The way to nodes that are processes of this machine.
+/// The access settings for nodes that are processes on this machine.
 fn access_here(count: usize, args: &EnvironmentSpec) -> Result<Access> {
     let names: Vec<String> = (1..=count).map(|id| format!("n{id}")).collect();
     let via = Some(HERE.parse().map_err(BadArgument)?);
@@ -396,8 +397,8 @@ fn access_here(count: usize, args: &EnvironmentSpec) -> Result<Access> {
     Ok(access)
 }
 
-/// How the nodes are reached: as flags say, or else as the file does. `--via` alone goes to the hosts that clients talk
-/// to.
+/// How the nodes are reached. Flags take precedence over the file. `--via` without node names uses the hosts of the
+/// client addresses.
 fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> Result<Option<Access>> {
     let via = spec.via.as_ref().map(|via| via.parse()).transpose();
     let via = args.via.clone().or(via.map_err(|error| BadArgument(format!("running.via: {error}")))?);
@@ -433,7 +434,7 @@ fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> Resu
         )));
     }
     for (node, address) in access.ssh.nodes.iter_mut().zip(addresses) {
-        // Other nodes do not reach it by the address of a port that is passed on to it.
+        // A loopback address is a forwarded port, at which the other nodes cannot reach this node.
         if node.ips.is_empty() && !address.ip().is_loopback() && spec.service().address.is_empty() {
             node.ips = vec![address.ip()];
         }
@@ -441,7 +442,8 @@ fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> Resu
     Ok(Some(access))
 }
 
-/// The faults that may be injected: those of the file, whose owner knows best, or else of the flag.
+/// The faults that may be injected. If the file has an `allow` list, `--allow` can only narrow it; otherwise `--allow`
+/// decides.
 fn allowed(spec: &Spec, flag: &[String], file: Option<&str>) -> Result<Vec<String>> {
     let known = acts::names();
     if let Some(name) =

@@ -22,11 +22,11 @@ use squall_targets::{Cluster, NodeHandle, Unavailable};
 use squall_workloads::Node;
 use tokio::process::Command;
 
-/// The faults that it makes, by their kind on a node.
+/// The kinds of node-level fault that Chaos Mesh injects.
 const KINDS: [&str; 2] = ["cut", "packets"];
-/// A fault ends by itself after so long, in case squall is killed.
+/// A fault expires after this time, in case squall is killed.
 const LASTS: Duration = Duration::from_secs(120);
-/// How long Chaos Mesh may take for one.
+/// The time-out for Chaos Mesh to inject or heal one fault.
 const WITHIN: &str = "--timeout=20s";
 
 /// The pods of a cluster, in the order of its nodes.
@@ -40,13 +40,13 @@ pub(super) struct ChaosMesh {
 type Flows = Vec<(BTreeSet<usize>, BTreeSet<usize>, Value)>;
 
 impl ChaosMesh {
-    /// An address that stands for a pod: pods may be reached through one that they share, and this one is nobody's (RFC
-    /// 5737).
+    /// A placeholder address for a pod, from a range that is never assigned (RFC 5737). Real addresses cannot identify
+    /// pods, because several pods may be reached through the same one.
     pub(super) fn address(at: usize) -> IpAddr {
         Ipv4Addr::new(192, 0, 2, u8::try_from(at + 1).unwrap_or(u8::MAX)).into()
     }
 
-    /// The same cluster with the network between its nodes in the hands of Chaos Mesh. Files go below `folder`.
+    /// Returns the cluster with its network faults delegated to Chaos Mesh. Resource files are written below `folder`.
     pub(super) fn take_over(&self, cluster: Cluster, run: &str, folder: &Path) -> Cluster {
         let mesh = Arc::new(Mesh {
             pods: self.clone(),
@@ -65,7 +65,7 @@ impl ChaosMesh {
         Cluster { nodes, switch: Some(NodeHandle::new(switch, line(None, 0))) }
     }
 
-    /// The resources of one fault, as `kubectl apply` takes them.
+    /// The resources of one fault, as input for `kubectl apply`.
     pub(super) fn resources(&self, name: &str, flows: &Flows) -> Value {
         let pods = |at: &BTreeSet<usize>| {
             let names: Vec<&String> = at.iter().filter_map(|&at| self.pods.get(at)).collect();
@@ -96,7 +96,7 @@ impl ChaosMesh {
         json!({ "apiVersion": "v1", "kind": "List", "items": items })
     }
 
-    /// What a partition of the first node from the others looks like.
+    /// The resources that partition the first node from the others.
     pub(super) fn example(&self) -> Value {
         let others: BTreeSet<usize> = (1..self.pods.len()).collect();
         let cut = json!({ "action": "partition" });
@@ -105,7 +105,7 @@ impl ChaosMesh {
     }
 }
 
-/// What happens to packets, in the words of Chaos Mesh.
+/// Translates a packet profile into a `netem` action of Chaos Mesh.
 fn netem(profile: &Profile) -> Result<Value, Unavailable> {
     let known = Profile {
         delay_ms: profile.delay_ms,
@@ -139,16 +139,16 @@ fn netem(profile: &Profile) -> Result<Value, Unavailable> {
     Ok(spec)
 }
 
-/// Chaos Mesh during a run.
+/// The state of the Chaos Mesh faults during a run.
 struct Mesh {
     pods: ChaosMesh,
-    /// Those of each node.
+    /// The addresses of each node.
     addresses: Vec<Vec<IpAddr>>,
     run: String,
     folder: PathBuf,
     /// The number of injections so far, which names their files.
     injections: AtomicUsize,
-    /// The faults in force, by their kind and node.
+    /// The active faults, by kind and node.
     injected: Mutex<BTreeMap<(String, usize), Injected>>,
 }
 
@@ -160,7 +160,8 @@ struct Injected {
     is_confirmed: bool,
 }
 
-/// The line to a node, or to the network between all if it has no agent.
+/// A link that passes network faults to Chaos Mesh and all other requests to a node's agent. Without an agent, it
+/// represents the network between all nodes.
 struct Line {
     agent: Option<Arc<dyn AgentLink>>,
     at: usize,
@@ -268,7 +269,8 @@ impl Mesh {
         self.injected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a fault with these arguments does, and to how many directions between two nodes. `at` receives packets.
+    /// The flows that a fault affects, and the number of directed node pairs in them. For a packet fault, `at` is the
+    /// receiving node.
     fn flows(&self, fault: &str, at: usize, args: &Value) -> Result<(Flows, usize)> {
         let node = |ip: IpAddr| {
             self.addresses.iter().position(|ips| ips.contains(&ip)).context("an unknown address")
@@ -291,7 +293,7 @@ impl Mesh {
         }
         ensure!(!pairs.is_empty(), "no packets go between these nodes");
         let directions = pairs.len();
-        // One resource for all senders to the same receivers.
+        // Senders with the same receivers and the same action share one resource.
         let mut receivers: BTreeMap<(usize, String), (BTreeSet<usize>, Value)> = BTreeMap::new();
         for (from, to, action) in pairs {
             receivers.entry((from, action.to_string())).or_insert((BTreeSet::new(), action)).0.insert(to);
@@ -307,8 +309,8 @@ impl Mesh {
     }
 }
 
-/// The pods that these resources name and that have no record in their status, as `namespace/pod`. Chaos Mesh skips a
-/// pod that does not exist, and `AllInjected` speaks only of the others.
+/// The pods, as `namespace/pod`, that these resources select but that have no record in the resources' status. Chaos
+/// Mesh skips a pod that does not exist, and `AllInjected` covers only the remaining pods.
 fn missing_pods(resources: &Value) -> BTreeSet<String> {
     // `kubectl get` prints a single resource without a list around it.
     let items = resources["items"].as_array().map_or(std::slice::from_ref(resources), Vec::as_slice);
@@ -326,7 +328,7 @@ fn missing_pods(resources: &Value) -> BTreeSet<String> {
     missing
 }
 
-/// What `kubectl` prints, if it succeeds.
+/// Runs `kubectl`, and returns its standard output if it succeeds.
 async fn kubectl(words: &[&str]) -> Result<String> {
     let output = Command::new("kubectl").args(words).stdin(Stdio::null()).kill_on_drop(true).output().await;
     let output = output.context("kubectl cannot be started")?;
