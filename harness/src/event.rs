@@ -1,28 +1,29 @@
-//! The event stream of a run and what listens to it.
+//! The event stream of a run, and the sinks that receive it.
 
 use squall_checkers::Op;
 
-/// What happens in a run, in order.
+/// An event in a run. Events are delivered in order.
 #[derive(Clone, Copy, Debug)]
 pub enum Event<'a> {
-    /// A phase of the run begins, named for a person.
+    /// A phase of the run begins. The name is for display.
     Phase(&'a str),
     /// An event of the history.
     Op(&'a Op),
-    /// Time passes and nothing else did: at least ten times a second.
+    /// Reports the time even if nothing else happens, at least ten times a second.
     Tick {
         /// Nanoseconds since the start of the run.
         time_ns: u64,
     },
 }
 
-/// Listens to a run: the recorder, the display, a test. Called on the scheduler's own thread, so it must not block.
+/// Receives the events of a run; examples are the recorder, the display and tests. It is called on the scheduler's
+/// thread, so it must not block.
 pub trait Sink {
-    /// Takes note of an event.
+    /// Handles an event.
     fn event(&mut self, event: Event<'_>);
 }
 
-/// Several sinks as one, in order.
+/// Passes each event to several sinks, in order.
 pub struct All<'a>(pub Vec<&'a mut dyn Sink>);
 
 impl Sink for All<'_> {

@@ -1,15 +1,15 @@
-//! Exit codes, and the errors that have their own.
+//! Exit codes, and the error types that map to a specific code.
 
 use std::fmt;
 use std::process::ExitCode;
 
 use squall_checkers::Valid;
 
-/// How the program ends, as CI sees it. The codes are Jepsen's.
+/// The exit code of the program. The codes follow Jepsen's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Everything that was asked is valid.
+    /// Everything that was checked is valid.
     Valid = 0,
     /// An anomaly was found.
     Invalid = 1,
@@ -19,9 +19,9 @@ pub enum Exit {
     Environment = 3,
     /// Nothing ran: no operation was performed, no run matched.
     NothingRan = 4,
-    /// Ctrl-C: healed, the partial run is kept.
+    /// Ended by Ctrl-C. Faults were healed, and the partial run is kept.
     Interrupted = 130,
-    /// SIGTERM, or a terminal that was closed: healed, the partial run is kept.
+    /// Ended by SIGTERM or a closed terminal. Faults were healed, and the partial run is kept.
     Terminated = 143,
     /// A flag or an argument is wrong.
     BadArguments = 254,
@@ -69,7 +69,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// An argument that parses but makes no sense: exit code 254.
+/// An argument that parses but is invalid. Exit code 254.
 #[derive(Debug)]
 pub(crate) struct BadArgument(pub(crate) String);
 

@@ -18,7 +18,7 @@ pub struct TestOutcome {
     pub seed: Option<String>,
     /// The shell command that repeats the run. `None` for a history that squall did not record.
     pub again: Option<String>,
-    /// The version of the system under test, if its target could tell.
+    /// The version of the system under test, if the target reports one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<String>,
     /// The path of the HTML report, if one was written.
@@ -29,14 +29,14 @@ pub struct TestOutcome {
     pub seconds: f64,
     /// The faults that were active during the worst anomaly.
     pub during: Vec<String>,
-    /// The fault between a write and its loss that can destroy data; or else the fault nearest in time to the worst
-    /// anomaly, if none was active.
+    /// A fault that can destroy data and occurred between a write and its loss. Otherwise, if no fault was active
+    /// during the worst anomaly, the fault nearest to it in time.
     pub near: Option<String>,
     /// The crash points at which faults were injected before the worst anomaly, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
-    /// The answers of all nodes for the keys of the worst anomaly after all faults were healed, such as
-    /// `lost for good: no node has element 7`. Only the run itself can tell.
+    /// The result of reading the worst anomaly's keys from every node after all faults were healed, such as `lost for
+    /// good: no node has element 7`. Only a live run can provide this; a stored history cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_healing: Option<String>,
     /// How the cluster recovered after the last fault.

@@ -1,5 +1,5 @@
-//! `print!` and its like for this crate, in place of those of the standard library, which panic where nobody reads any
-//! more: under `| head` a run must still end as it would have ended.
+//! Replacements for `print!`, `println!` and `eprintln!`. The standard macros panic on a closed pipe, but a run piped
+//! into `head` must still end normally.
 
 use std::fmt;
 use std::io::{ErrorKind, Write};
@@ -18,10 +18,10 @@ macro_rules! eprintln {
     ($($text:tt)*) => { $crate::print::to(std::io::stderr(), format_args!("{}\n", format_args!($($text)*))) };
 }
 
-/// Writes a text, with control characters escaped: nodes, clients and labels must not command the terminal.
-/// Where it cannot be written, all but a reader that went away is told, if it can be.
+/// Writes a text with its control characters escaped, so that nodes, clients and labels cannot control the terminal.
+/// Any write error other than a broken pipe is reported on standard error, if possible.
 pub(crate) fn to(mut out: impl Write, text: fmt::Arguments<'_>) {
-    // Lines must not be torn by those of other processes, so each goes out in one piece.
+    // Write the text in one call, so that it does not interleave with the output of other processes.
     match out.write_all(printable(&text.to_string()).as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             let _ = writeln!(std::io::stderr(), "warning  cannot write output: {error}");

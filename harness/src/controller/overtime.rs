@@ -1,4 +1,5 @@
-//! Lets a replay run past its time limit until its last act is done, because acts can be later than they were.
+//! Lets a replay run past its time limit until its last nemesis operation is done, because operations can happen later
+//! than in the original run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -8,11 +9,11 @@ use squall_checkers::Op;
 use squall_workloads::generator::{GeneratorExt as _, Threads};
 use squall_workloads::{Context, Generator, Next};
 
-/// How soon the clients look again whether the schedule is over.
+/// How often the clients check whether the schedule has finished.
 const LOOK_EVERY_NS: u64 = 10_000_000;
 
-/// The generators of the clients and of the nemesis with their time limit. With `overtime`, both go on until the
-/// nemesis has nothing more to do, so its schedule must be finite.
+/// Applies the time limit to the generators of the clients and of the nemesis. With `overtime`, both continue until the
+/// nemesis has no operations left, so its schedule must be finite.
 pub(super) fn limited(
     clients: Box<dyn Generator>,
     nemesis: Box<dyn Generator>,
@@ -30,7 +31,7 @@ pub(super) fn limited(
 struct Overtime {
     generator: Box<dyn Generator>,
     is_nemesis: bool,
-    /// Whether the nemesis has done its last act.
+    /// Whether the nemesis has finished its last operation.
     is_over: Arc<AtomicBool>,
     limit_ns: u64,
     end_ns: Option<u64>,

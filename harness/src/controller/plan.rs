@@ -1,4 +1,4 @@
-//! From a [`TestSpec`] to the plan of a run. Every mistake that shows without a cluster is found here.
+//! Turns a [`TestSpec`] into the plan of a run. Every error that can be detected without a cluster is reported here.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::exit::BadArgument;
 use crate::spec::values::parse_concurrency;
 use crate::spec::{Faults, RECIPE, SWARM, TestSpec};
 
-/// How long the history of a run is judged, as `squall check` does: it may take longer.
+/// The time limit for checking a run's history. It equals the default of `squall check`, which can be given longer.
 pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
 
 /// Time for the steps of a run that neither the spec nor the target limits: copying the agent to ssh nodes, starting
@@ -42,7 +42,7 @@ impl fmt::Display for UnsupportedWorkload {
 impl std::error::Error for UnsupportedWorkload {}
 
 impl Plan {
-    /// The acts of the schedule in a run with this time limit, including those of a replay that come after it.
+    /// The scheduled nemesis operations of a run with this time limit. For a replay, includes those after the limit.
     pub(crate) fn forecast(&self, limit: Duration) -> Forecast {
         if !self.overtime {
             return self.schedule.forecast(self.config.seed, limit);
@@ -54,18 +54,19 @@ impl Plan {
 
     /// The time after which a run counts as hung. It exceeds the sum of all waits that the run is allowed.
     pub(crate) fn duration_max(&self) -> Duration {
-        // Twice the time of the clients, because storing and reporting a history takes longer the longer it is.
+        // Allow twice the clients' run time, because the time to store and report a history grows with its length.
         let clients = 2.0 * self.config.time_limit_s + 10.0 * self.op_timeout.as_secs_f64();
-        // Nodes are awaited one by one at the start, and all together while they unite, heal and recover.
+        // Nodes are awaited one by one at the start, and then all together while they form a cluster, heal and recover.
         let nodes = (self.config.nodes.len() + 4) as f64 * self.target.ready_within().as_secs_f64();
-        // The last healing, the answers of the nodes and their settling each have that long.
+        // The final healing, the wait for the nodes to answer and the wait for them to settle may each take
+        // `recover_within`.
         let recovery = 3.0 * self.recover_within.as_secs_f64();
         let seconds = clients + nodes + recovery + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
 }
 
-/// The schedule that was asked for, and the text of its file if it has one.
+/// The requested schedule, and the text of its file if it has one.
 fn schedule(
     squall: &Squall,
     spec: &TestSpec,
@@ -83,7 +84,8 @@ fn schedule(
             let recorded = store.find(run)?;
             let journal = journal::read(&recorded.faults_path())?;
             let play = |remainder| Schedule::of_journal_and(&journal, remainder, setting, &squall.nemeses);
-            // Another target or fewer nodes may suit the journal, and not the rest of the schedule.
+            // With another target or fewer nodes, the journal may still apply although the rest of the schedule does
+            // not.
             let remainder = remainder(squall, &recorded, target, setting, store);
             let schedule = play(remainder.as_ref()).or_else(|_| play(None));
             Ok((schedule.map_err(|error| bad(error.context(format!("--replay {run}"))))?, String::new()))
@@ -108,7 +110,8 @@ fn schedule(
     }
 }
 
-/// The rest of the plan of a run that ended early. `None` for a complete run, and if its schedule cannot be made again.
+/// The unplayed rest of the schedule of a run that ended early. `None` if the run was complete or its schedule cannot
+/// be rebuilt.
 fn remainder(
     squall: &Squall,
     run: &Run,
@@ -161,10 +164,10 @@ impl System {
 /// The system that a test names.
 ///
 /// # Errors
-/// Mistakes in the target, its options or its nodes.
+/// The target, its options or its nodes are invalid.
 pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
-    // Mistakes in it are told first.
+    // Report errors in the environment first.
     let running = match Environment::of(spec)? {
         Environment::Running(running) => Some(running),
         Environment::Local(_) | Environment::Ssh(_) => None,
@@ -208,10 +211,10 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     Ok(System { name: target_name, target, environment, options: target_options, spec })
 }
 
-/// Everything that a run of this test is made of.
+/// Builds the plan for one run of this test.
 ///
 /// # Errors
-/// Mistakes in the spec, as far as they can be known before a cluster is there.
+/// The spec is invalid, as far as can be determined without a cluster.
 pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, quiet: bool) -> Result<Plan> {
     let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
     let system = system(squall, spec)?;
@@ -317,7 +320,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         target,
         workload,
         judge,
-        // A crash point may never be reached again.
+        // No overtime if the schedule waits for triggers: a crash point may never be reached again.
         overtime: replays_whole_run(spec, store) && schedule.triggers().is_empty(),
         schedule,
         op_timeout: spec.op_timeout,
@@ -338,7 +341,8 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
 /// The workload of runs that do not name one.
 const USUAL: &str = "register";
 
-/// The workload that shows the bug, or the usual one, or the first that clients with these op sets know.
+/// The default workload: the one that exposes the bug; else [`USUAL`] if the op sets support it; else the first that
+/// they support.
 pub(crate) fn usual_workload(squall: &Squall, bugs: &[String], op_sets: &[&str]) -> String {
     let bug = BUGS.iter().find(|bug| bugs.iter().any(|name| name == bug.name)).map(|bug| bug.workload);
     let usual = || squall.find_workload_for(USUAL, op_sets).ok();
@@ -347,7 +351,7 @@ pub(crate) fn usual_workload(squall: &Squall, bugs: &[String], op_sets: &[&str])
     bug.or_else(served).unwrap_or(USUAL).to_owned()
 }
 
-/// Looks whether there is such a design of the reference KV, and whether the bugs are its own.
+/// Checks that the chosen design of the reference KV exists, and that the bugs belong to that design.
 fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> {
     let Some(design) = options.last("design") else { return Ok(()) };
     let names = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
@@ -361,7 +365,7 @@ fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> 
     }
 }
 
-/// What `run.toml` holds besides: the environment, and what the run is judged by.
+/// The extra entries of `run.toml`: the environment, and the consistency model that the run is checked against.
 fn recorded(environment: &Environment, promise: Option<String>) -> toml::Table {
     let mut table = environment.table();
     table.extend(promise.map(|promise| (RunConfig::MODEL.to_owned(), promise.into())));

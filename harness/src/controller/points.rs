@@ -20,10 +20,10 @@ use super::secrets::hidden;
 /// How often the agent of a node with armed points is asked for held calls.
 const ARMED_EVERY: Duration = Duration::from_millis(5);
 
-/// How often any other agent is asked whether its node restarts, and how often such a node is probed.
+/// How often the other agents are asked whether their node is restarting, and how often a restarting node is probed.
 const IDLE_EVERY: Duration = Duration::from_millis(25);
 
-/// The time-out of that probe.
+/// The time-out of the probe of a restarting node.
 const READY_MAX: Duration = Duration::from_secs(1);
 
 /// The controller's side of the crash points of a run.
@@ -35,7 +35,7 @@ pub(super) struct Points {
 }
 
 impl Points {
-    /// Ends the nodes' start-up, and arms the points that the first operation of a client may reach.
+    /// Marks the end of the nodes' start-up, and arms the points that a client's first operation may reach.
     pub(super) async fn begin(&self) -> Result<()> {
         let arm = async |node: &NodeHandle| {
             node.points::<Status>(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await
@@ -43,7 +43,7 @@ impl Points {
         try_join_all(self.cluster.nodes.iter().map(arm)).await.map(drop).context("arming crash points")
     }
 
-    /// Runs until it is dropped. It disarms all points when the time limit has passed, before the final healing.
+    /// Polls the agents until the future is dropped. Disarms all points at the time limit, before the final healing.
     pub(super) async fn watch(self, start: Instant, time_limit: Duration) {
         let nodes = self.cluster.nodes.iter().map(async |node| {
             let is_restarting = AtomicBool::new(false);
@@ -56,7 +56,8 @@ impl Points {
         tokio::join!(join_all(nodes.collect::<Vec<_>>()), disarm);
     }
 
-    /// An agent that fails to answer is reported by the faults and by [`store`](Points::store).
+    /// Polls one agent. Errors are ignored here: the faults and [`store`](Points::store) report an agent that does not
+    /// answer.
     async fn poll(&self, node: &NodeHandle, start: Instant, is_restarting: &AtomicBool) {
         let scale = self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut sent, mut sent_at): (Vec<Arm>, _) = (Vec::new(), Instant::now());
@@ -91,7 +92,8 @@ impl Points {
         join_all(self.cluster.nodes.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
     }
 
-    /// Writes `points.json`. Returns a warning for each node whose points are missing, and if the file is.
+    /// Writes `points.json`. Returns a warning for each node whose points are missing, and one if the file cannot be
+    /// written.
     pub(super) async fn store(&self, run: &Run, faults: &[FaultEvent]) -> Vec<String> {
         let nodes = &self.cluster.nodes;
         let lists =
@@ -112,7 +114,7 @@ impl Points {
                 point.at_restart += count.at_restart;
             }
         }
-        // The faults of one step share their call.
+        // All faults of one step are triggered by the same call, so count that call once.
         let arm = |event: &FaultEvent| event.receipt.as_ref()?.measured["point"]["arm"].as_u64();
         let hits: BTreeSet<_> =
             faults.iter().filter_map(|it| Some((PointHit::of(it)?.key, arm(it)))).collect();

@@ -1,4 +1,5 @@
-//! Whether faults would strike what answers the clients: a system that squall did not start is none of its processes.
+//! Checks that process faults would hit the server that answers the clients. A server that squall did not start is not
+//! among the processes that it faults.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -11,18 +12,18 @@ use tokio::time::sleep;
 use super::environment::Environment;
 use crate::exit::NothingRan;
 
-/// Nemeses that act on nodes, whoever started what runs there.
+/// Nemeses that affect a whole node, regardless of who started the processes on it.
 const ON_NODES: [&str; 4] = ["none", "partition", "regions", "packets"];
 
-/// How long a target may take to wait for connections, once its clients are ready.
+/// How long the target may take to start listening once its clients are ready.
 const LISTENS_WITHIN: Duration = Duration::from_secs(5);
 
-/// Refuses faults on processes of which none waits for connections, on nodes where others do: a receipt for the death
-/// of such a process says nothing of the system under test. On a running cluster, also if another process owns the
-/// clients' address.
+/// Rejects process faults if, on some node, none of the target's processes listens for connections but other processes
+/// do. Killing such a process would yield a receipt that says nothing about the system under test. On a running
+/// cluster, also rejects them if another process owns the address that clients connect to.
 ///
 /// # Errors
-/// [`NothingRan`], with what to do.
+/// [`NothingRan`], with a message that says how to fix the setup.
 pub(crate) async fn refuse(
     cluster: &Cluster,
     nemeses: &[String],
@@ -75,8 +76,8 @@ pub(crate) async fn refuse(
     Ok(())
 }
 
-/// Whether only other processes listen at an address. If none does on the node, the port is mapped, and its owner is
-/// unknown.
+/// Whether only processes other than the target's listen at an address. If no process on the node listens there, the
+/// port is forwarded and its owner is unknown.
 fn belongs_to_others(seen: &Value, address: SocketAddr) -> bool {
     let serves = |list: &str| {
         let bound: Vec<SocketAddr> = serde_json::from_value(seen[list].clone()).unwrap_or_default();
@@ -88,7 +89,7 @@ fn belongs_to_others(seen: &Value, address: SocketAddr) -> bool {
 }
 
 async fn is_foreign(node: &NodeHandle) -> Result<bool> {
-    // Agents of others need not know.
+    // Other agent implementations may omit these fields.
     let seen = node.observe("signal").await?;
     Ok(seen["listens"] == false && seen["others_listen"] == true)
 }

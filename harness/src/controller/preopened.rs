@@ -1,4 +1,4 @@
-//! Clients that are open before the clock of a run starts: some need seconds to load.
+//! Opens clients before the run's clock starts, because some take seconds to load.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -12,20 +12,20 @@ use tokio::task::JoinSet;
 
 use crate::exit::NothingRan;
 
-/// Clients that load for less are not worth a line.
+/// Loading times below this are not reported.
 const LONG: Duration = Duration::from_secs(1);
 
-/// Opens clients, first those that are open already.
+/// A client factory that hands out the preopened clients before it opens new ones.
 pub(crate) struct PreopenedClients {
     client: Arc<dyn Client>,
     open: Mutex<Vec<(String, Box<dyn Client>)>>,
 }
 
 impl PreopenedClients {
-    /// Opens the first client of each of so many threads, and waits until it is ready.
+    /// Opens the first client for each of `concurrency` threads, and waits until the clients are ready.
     ///
     /// # Errors
-    /// If none is. Where only some are, the run shows what becomes of the others.
+    /// No client becomes ready. If only some fail, the run goes ahead and records their errors.
     pub(crate) async fn open(
         client: Arc<dyn Client>,
         nodes: &[Node],
@@ -40,10 +40,10 @@ impl PreopenedClients {
         Ok(early)
     }
 
-    /// Opens a client for each thread at the node that it begins with, and waits until it is ready.
+    /// Opens a client for each thread at that thread's initial node, and waits until the clients are ready.
     ///
     /// # Errors
-    /// If none is.
+    /// No client becomes ready.
     pub(crate) async fn refill(&self, nodes: &[Node], concurrency: u32) -> Result<()> {
         let mut opening = JoinSet::new();
         for process in 0..concurrency {

@@ -1,4 +1,4 @@
-//! Getting a target to answer: at the start of a run, and again after everything was healed.
+//! Waits for a target to become ready: at the start of a run, and again after all faults are healed.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -31,11 +31,11 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 /// The shortest time between two such checks.
 const SETTLED_EVERY: Duration = Duration::from_millis(20);
 
-/// After so long without an answer the user is told which nodes are waited for.
+/// After this long without an answer, squall prints which nodes it is waiting for.
 const LONG: Duration = Duration::from_secs(3);
 
-/// A node that had ended and was started again must stay up for so long: one that cannot read its own data ends at
-/// once, perhaps after its first answer.
+/// A node that had exited and was restarted must stay up this long. A node that cannot read its own data exits at once,
+/// but possibly only after its first answer.
 const STAYS_UP: Duration = Duration::from_secs(1);
 
 /// How long an interrupted start waits to learn why nodes are not ready.
@@ -44,13 +44,13 @@ const LAST_PROBE_MAX: Duration = Duration::from_secs(2);
 /// How long a start that has timed out waits for the reason. A built-in client tries to log in for 4 s.
 const REASON_MAX: Duration = Duration::from_secs(6);
 
-/// How often healing is tried at least.
+/// The minimum number of attempts to heal.
 const HEAL_TRIES: usize = 4;
 
 /// Starts the target on all nodes and waits until each answers. Logs of nodes are in `<logs>/<node>`.
 ///
 /// # Errors
-/// If one does not answer, or something answers already.
+/// A node does not answer, or another server answers there before the target is started.
 pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Result<()> {
     for node in &cluster.nodes {
         if let Some(what) = target.occupied(node).await {
@@ -110,7 +110,7 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
     Ok(())
 }
 
-/// Says after a while which nodes do not answer, and why: a port or an address may be wrong.
+/// After [`LONG`], prints which nodes do not answer and why, since a port or an address may be wrong.
 async fn tell_whom_it_awaits(target: &dyn Target, cluster: &Cluster) -> Infallible {
     sleep(LONG).await;
     for awaited in node_names::first_texts(unready(target, cluster).await, str::to_owned) {
@@ -119,7 +119,7 @@ async fn tell_whom_it_awaits(target: &dyn Target, cluster: &Cluster) -> Infallib
     pending().await
 }
 
-/// The nodes that are not ready, each with its name and the reason as one text.
+/// The nodes that are not ready: each node's name, and a message made of that name and the reason.
 async fn unready<'a>(target: &dyn Target, cluster: &'a Cluster) -> Vec<(&'a str, String)> {
     let asked = cluster.nodes.iter().map(|node| async move { (node.name(), target.ready(node).await) });
     let answers = join_all(asked).await.into_iter();
@@ -138,10 +138,10 @@ pub(super) async fn why_not_started(target: &dyn Target, cluster: &Cluster) -> O
     })
 }
 
-/// Nothing was done to the target yet: it must still run.
+/// Checks that the target is still running. No fault has been injected yet, so it must be.
 ///
 /// # Errors
-/// If it has ended on a node.
+/// The target has exited on some node.
 pub(crate) async fn still_runs(cluster: &Cluster, logs: &Path) -> Result<()> {
     for node in &cluster.nodes {
         if node.has_ended().await? {
@@ -152,7 +152,7 @@ pub(crate) async fn still_runs(cluster: &Cluster, logs: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Where the output of the target on a node is, and its last line.
+/// A message that gives the location of the target's output on a node, and its last line.
 async fn output(node: &NodeHandle, logs: &Path) -> String {
     let logs = logs.join(node.name());
     if let Err(error) = node.fetch_logs().await {
@@ -177,18 +177,18 @@ pub(crate) struct RecoveryWait {
     pub(crate) target: Arc<dyn Target>,
     pub(crate) cluster: Cluster,
     pub(crate) stop: watch::Receiver<bool>,
-    /// Where the logs of nodes are.
+    /// The folder of the nodes' logs.
     pub(crate) logs: PathBuf,
-    /// How long nodes may take to answer again after the last healing. The final reads then go ahead all the same.
+    /// How long nodes may take to answer again after the last healing. After that, the final reads run regardless.
     pub(crate) within: Duration,
-    /// Whether a cluster that does not recover is worth no more than a warning.
+    /// Whether a failure to recover is only a warning.
     pub(crate) allow_unrecovered: bool,
-    /// The nodes that had ended by themselves and run again, each with a warning.
+    /// The nodes that exited by themselves and were restarted, each with a warning.
     pub(crate) restarted: Vec<(String, String)>,
 }
 
 impl RecoveryWait {
-    /// Waits until every node answers, at most this long; `None` if the run is told to stop.
+    /// Waits up to `within` for every node to answer. `None` if the run is told to stop.
     pub(crate) async fn recovery(&mut self, within: Duration) -> Option<Recovery> {
         tokio::select! {
             recovery = recovery(self.target.as_ref(), &self.cluster, within) => Some(recovery),
@@ -196,8 +196,8 @@ impl RecoveryWait {
         }
     }
 
-    /// Heals every fault, and tells which could not be healed. A node that has ended may be in the way, or another
-    /// fault: so a run that has the time (`patient`) tries again for as long as a cluster may take to recover.
+    /// Heals every fault, and returns those that could not be healed. An exited node or another fault can block
+    /// healing, so with `patient` this retries for as long as the cluster is allowed to take to recover.
     pub(crate) async fn heal(&mut self, chaos: &Chaos, patient: bool) -> Vec<(String, Error)> {
         let began = Instant::now();
         for tried in 1.. {
@@ -209,15 +209,15 @@ impl RecoveryWait {
                 return failed;
             }
             for node in self.cluster.nodes.clone() {
-                // It is tried again in the end, and told then.
+                // Ignore errors: the start is retried after the last healing, and a failure is reported then.
                 let _ = self.start(&node).await;
             }
         }
         unreachable!("it tries until it returns")
     }
 
-    /// After the last healing: starts the target wherever it does not run, waits until every node answers and something
-    /// can be written, and says what was expected. `None` if the run is told to stop.
+    /// After the last healing: starts the target wherever it is not running, and waits until every node answers and a
+    /// write succeeds. The result also records what was expected of each node. `None` if the run is told to stop.
     pub(crate) async fn last(
         &mut self,
         operations: &Operations,
@@ -236,7 +236,7 @@ impl RecoveryWait {
             let name = node.name().to_owned();
             let started = self.start(&node).await;
             node.let_run_for_all();
-            // What held it down could not be healed.
+            // A fault that could not be healed held the node down. The hold has just been lifted, so try again.
             let started =
                 if let Ok(BroughtUp::HeldDown(_)) = started { self.start(&node).await } else { started };
             match started {
@@ -250,7 +250,8 @@ impl RecoveryWait {
                 }
             }
         }
-        // Members that do not come back are the system's fault; all other faults are ours to heal.
+        // A member that does not rejoin is the system's failure. Any other unhealed fault is squall's, and excuses
+        // every node.
         if let Some((fault, _)) = unhealed.iter().find(|(fault, _)| !OF_THE_SYSTEM.contains(&fault.as_str()))
         {
             let why = format!("the {fault} fault could not be healed");
@@ -267,7 +268,8 @@ impl RecoveryWait {
         if recovery.silent.is_empty()
             && let Some(why) = self.settle(self.within, true).await
         {
-            // A node that has ended meanwhile is the reason, and may have an excuse such as damaged files.
+            // If a node has exited meanwhile, that is the real cause, and the node may have an excuse such as damaged
+            // files.
             self.bury(&mut recovery).await;
             if recovery.silent.is_empty() {
                 let first = self.cluster.nodes[0].name();
@@ -278,8 +280,9 @@ impl RecoveryWait {
         Some(FinalRecovery { recovery, expected: Some(expected) })
     }
 
-    /// Waits until the target has settled and, if it `must_stay` so, for its quiet time. Nodes answer while a failover
-    /// is still to come, and what that loses would be read before. Returns what is still under way after `within`.
+    /// Waits until the target has settled and, with `must_stay`, has stayed settled for its quiet time. Nodes can
+    /// answer while a failover is still pending, and reads made then would miss the writes that the failover loses. If
+    /// the target has not settled after `within`, returns the reason.
     async fn settle(&mut self, within: Duration, must_stay: bool) -> Option<String> {
         let target = self.target.clone();
         let settling = target.settling()?;
@@ -300,7 +303,7 @@ impl RecoveryWait {
         }
     }
 
-    /// Takes nodes that answered and have ended since for silent.
+    /// Reclassifies as silent the nodes that answered but have exited since.
     async fn bury(&self, recovery: &mut Recovery) {
         for node in &self.cluster.nodes {
             let is_gone = node.pids().await.is_ok_and(|pids| pids.is_empty());
@@ -310,7 +313,7 @@ impl RecoveryWait {
         }
     }
 
-    /// Starts the target on a node where it should run and does not. One that had ended by itself is worth a warning.
+    /// Starts the target on a node where it should be running but is not. Records a warning if it had exited by itself.
     async fn start(&mut self, node: &NodeHandle) -> Result<BroughtUp> {
         let had_ended = !node.was_killed() && node.pids().await?.is_empty();
         let output = if had_ended { Some(output(node, &self.logs).await) } else { None };
@@ -324,7 +327,8 @@ impl RecoveryWait {
         Ok(done)
     }
 
-    /// Which nodes do not answer, and why, a sentence each. The verdict says it of those that should.
+    /// Warnings about nodes that were restarted or do not answer, one sentence each. The verdict separately reports
+    /// silent nodes that have no excuse.
     pub(crate) async fn notes(&self, last: &FinalRecovery) -> Vec<String> {
         let restarted = self.restarted.iter().map(|(name, warning)| (name.as_str(), warning.clone()));
         let restarted = node_names::first_texts(restarted.collect(), |rest| {
@@ -355,13 +359,13 @@ impl RecoveryWait {
     }
 }
 
-/// Faults that are healed by asking the system itself.
+/// Faults whose healing depends on the cooperation of the system under test.
 const OF_THE_SYSTEM: [&str; 3] = ["replace", "membership", "leader"];
 
-/// What happened last to a node that was started.
+/// The description of the last event on a node that was restarted.
 const STARTED: &str = "it was started again";
 
-/// What happened last to each node that a fault touched.
+/// Describes the last event on each node that a fault affected.
 fn since(faults: &[FaultEvent]) -> BTreeMap<String, String> {
     let mut since = BTreeMap::new();
     for event in faults.iter().filter(|event| event.phase == Phase::Healed) {
@@ -378,7 +382,8 @@ fn since(faults: &[FaultEvent]) -> BTreeMap<String, String> {
     since
 }
 
-/// What performs the nemesis' operations: faults, and waits for recovery. Those keep no fault from being healed.
+/// The client that performs the nemesis' operations: faults, and waits for recovery. A wait never blocks the healing of
+/// a fault.
 #[derive(Clone)]
 pub(crate) struct NemesisClient {
     pub(crate) chaos: Chaos,
@@ -390,7 +395,7 @@ pub(crate) struct NemesisClient {
 }
 
 impl NemesisClient {
-    /// Waits until a write has succeeded and the target calls itself settled, or until the run is told to stop.
+    /// Waits until a write has succeeded and the target reports that it has settled, or until the run is told to stop.
     async fn until_settled(&mut self) {
         let writes = self.operations.writes();
         // A workload that has never written may never do so.

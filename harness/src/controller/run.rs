@@ -1,4 +1,4 @@
-//! The life of a run: cluster up, clients and nemesis at work, heal, recover, final reads, judge, report.
+//! The phases of a run: start the cluster, run clients and nemesis, heal, recover, do the final reads, check, report.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,25 +42,25 @@ use crate::output::progress::Display;
 /// How long final reads may take altogether.
 const FINAL_MAX: Duration = Duration::from_secs(30);
 
-/// Everything that a run is made of.
+/// Everything needed to perform one run.
 pub(crate) struct Plan {
-    /// What is written down to repeat it.
+    /// The configuration that is stored so that the run can be repeated.
     pub(crate) config: RunConfig,
-    /// Where its nodes come from.
+    /// The environment that provides the nodes.
     pub(crate) environment: Environment,
     /// The system under test.
     pub(crate) target: Arc<dyn Target>,
-    /// Where its keys are, on a cluster that outlives it.
+    /// Where the run's keys are, if the cluster outlives the run.
     pub(crate) own_keys: Option<OwnKeys>,
     /// The values of options that must not be stored.
     pub(crate) secrets: Vec<String>,
-    /// What clients do, and who judges.
+    /// The operations that the clients perform.
     pub(crate) workload: Workload,
-    /// What breaks, and when.
+    /// The faults and their timing.
     pub(crate) schedule: Schedule,
     /// Whether the run goes past its time limit until the schedule is over, as a replay does.
     pub(crate) overtime: bool,
-    /// When an operation is given up.
+    /// The time-out of one operation.
     pub(crate) op_timeout: Duration,
     /// Whether each client thread stays at its node.
     pub(crate) sticky: bool,
@@ -68,48 +68,48 @@ pub(crate) struct Plan {
     pub(crate) quiet: bool,
     /// The checkers of the workload, adapted to the model that the target promises.
     pub(crate) judge: Arc<Judge>,
-    /// Whether it runs to its end, whatever it finds.
+    /// Whether the run continues to its time limit after a violation.
     pub(crate) keep_going: bool,
     /// How long the cluster may take to recover after the last fault.
     pub(crate) recover_within: Duration,
-    /// Whether a cluster that does not recover is worth no more than a warning.
+    /// Whether a failure to recover is only a warning.
     pub(crate) allow_unrecovered: bool,
     /// The share of operations that must succeed.
     pub(crate) availability: Option<f64>,
-    /// Whether the faults stay in force at a violation.
+    /// Whether the faults stay active after a violation.
     pub(crate) hold: bool,
     /// Whether a crash that is a finding ends the run, as a violation does.
     pub(crate) ends_at_crash: bool,
     /// Whether the packets between nodes are captured.
     pub(crate) pcap: bool,
-    /// The most bytes of the nodes' data that an invalid run keeps.
+    /// The maximum number of bytes of the nodes' data that an invalid run keeps.
     pub(crate) data_cap: u64,
     /// The target file and the program of a Maelstrom node, of which the run keeps copies.
     pub(crate) target_file: Option<PathBuf>,
     pub(crate) program: Option<PathBuf>,
 }
 
-/// What came of a run, before it is judged.
+/// The result of a run, before its history is checked.
 pub(crate) struct Ran {
     /// The whole history.
     pub(crate) history: History,
     /// The fault journal.
     pub(crate) faults: Vec<FaultEvent>,
-    /// What is worth a warning.
+    /// Warnings for the user.
     pub(crate) notes: Vec<String>,
-    /// The nemeses that never acted because a machine lacks something, and what that is.
+    /// The nemeses that never injected a fault because a machine lacks a feature, each with the missing feature.
     pub(crate) lacking: Vec<(String, Unavailable)>,
     /// Whether a signal or a failure ended the run.
     pub(crate) is_interrupted: bool,
-    /// Why the controller stopped early, if it did. What was recorded until then is judged all the same.
+    /// Why the controller stopped early, if it did. The history recorded until then is still checked.
     pub(crate) broken: Option<anyhow::Error>,
 }
 
-/// Runs a plan, a local one in a cell that was entered before, until it ends or `stop` turns true. The caller closes
-/// the cluster.
+/// Runs a plan until it ends or `stop` turns true. For a local plan, the caller must already have entered the cell. The
+/// caller also closes the cluster.
 ///
 /// # Errors
-/// If it could not begin. What breaks later is in [`Ran::broken`], with all that was recorded until then.
+/// The run could not start. A later failure is returned in [`Ran::broken`], along with everything recorded until then.
 pub(crate) async fn run(
     mut plan: Plan,
     run: &Run,
@@ -160,7 +160,7 @@ pub(crate) async fn run(
     let client = match begun.await {
         Ok(client) => client,
         Err(error) => {
-            // The error says what happened, without further phases before it.
+            // Turn off the progress display, so that no further phases are printed before the error.
             open.end_progress();
             open.display = Display::new(Duration::ZERO, true);
             open.close().await.iter().for_each(|warning| eprintln!("warning  {warning}"));
@@ -189,14 +189,15 @@ pub(crate) async fn run(
         stage.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
     }
     let recorded = recorder.finish(is_cut_off)?;
-    // A verdict on what nobody can look at again is worth little.
+    // A failure to store the history also breaks the run: a verdict that cannot be rechecked is of little use.
     let broken = failure.or(ended.err()).or(recorded.on_disk.err());
     let Stage { faults, notes, lacking, unhealed } = stage;
     open.unhealed = unhealed;
     Ok((Ran { history: recorded.history, faults, notes, lacking, is_interrupted, broken }, open))
 }
 
-/// If a target did not come up on local nodes and lacks a file of its `needs`, says so and how to get the file.
+/// If the target failed to start on local nodes and a file from its `needs` is missing, adds that file and how to
+/// install it to the error.
 fn with_missing_file(error: anyhow::Error, plan: &Plan) -> anyhow::Error {
     let applies = error.is::<NothingRan>() && matches!(plan.environment, Environment::Local(_));
     match plan.target.missing_files().first().filter(|_| applies) {
@@ -208,8 +209,8 @@ fn with_missing_file(error: anyhow::Error, plan: &Plan) -> anyhow::Error {
     }
 }
 
-/// Makes room for the pipes to the agents and the connections of the clients: the usual soft limit of 1,024 open files
-/// is too low for 100 nodes. The limit is raised no further than needed, because the nodes inherit it.
+/// Raises the limit on open files for the pipes to the agents and the clients' connections: the usual soft limit of
+/// 1,024 is too low for 100 nodes. The limit is raised no further than needed, because the nodes inherit it.
 fn allow_open_files(config: &RunConfig) -> Result<()> {
     let (nodes, clients) = (config.nodes.len() as u64, u64::from(config.concurrency));
     let wanted = 256 + 16 * nodes + 6 * clients;
@@ -268,7 +269,7 @@ async fn begin(
     Ok(Arc::new(early))
 }
 
-/// What becomes of the clients of a workload during a run.
+/// Whether a workload's clients stay at their node, leave it or move between nodes during a run.
 fn clients_of(workload: &Workload) -> Clients {
     OpSet::find(&workload.op_set).map_or(Clients::Leave, |op_set| op_set.clients)
 }
@@ -293,13 +294,13 @@ async fn set_up(client: &dyn Client, node: &Node) -> Result<()> {
     Ok(())
 }
 
-/// What is learned on the way, whether or not the run comes to its end.
+/// The results collected during a run, which are kept even if the run does not finish.
 #[derive(Default)]
 struct Stage {
     faults: Vec<FaultEvent>,
     notes: Vec<String>,
     lacking: Vec<(String, Unavailable)>,
-    /// The faults that stay in force, because the cluster is to be held.
+    /// The faults that stay active because the cluster will be held.
     unhealed: Option<(Chaos, RecoveryWait)>,
 }
 
@@ -359,7 +360,7 @@ impl Stage {
             restarted: Vec::new(),
         };
         let time_limit = Duration::from_secs_f64(config.time_limit_s);
-        // The operations of such a client depend on its earlier ones.
+        // A client that must stay at its node has operations that depend on its earlier ones.
         let stays = clients_of(&workload) == Clients::Stay;
         let operations = Operations::new(workload.generator);
         let hands = NemesisClient {
@@ -381,7 +382,7 @@ impl Stage {
         let (events, observed) = mpsc::unbounded_channel();
         let mut interpreter = interpreter.healed(healed).observing(observed);
         if let Some(share) = availability {
-            // First in the history, so that a run which is killed has it, too.
+            // Record this first in the history, so that a run that is killed has it too.
             let _ = events.send(Judge::availability_event(share));
             interpreter.record_observed(sink);
         }
@@ -415,7 +416,7 @@ impl Stage {
             events: events.clone(),
             found: ends_at_crash.then(|| ending.now.clone()),
         };
-        // It also ends when the sender is dropped.
+        // The task also ends when the sender is dropped.
         let crash_watch = tokio::spawn(crash_watch.watch(watch_ends));
 
         let mut point_watcher = JoinSet::new();
@@ -426,7 +427,7 @@ impl Stage {
         let [main, faults] = overtime::limited(main, faults, time_limit, overtime && has_nemesis);
         sink.event(Event::Phase("running"));
         let outcome = if has_nemesis {
-            // Operations under way may last as long as the faults do, so healing does not wait for them.
+            // In-flight operations may block for as long as the faults last, so healing does not wait for them.
             let faults = seq([faults, heal]);
             interpreter.run(&mut clients_and_nemesis(main, faults), sink).await
         } else {
@@ -490,7 +491,7 @@ impl Stage {
                 interpreter.return_to_nodes()?;
                 if !stays {
                     interpreter.renew_clients()?;
-                    // Where no client is ready, the reads say why.
+                    // Ignore the error: if no client is ready, the final reads report the reason.
                     let _ = client.refill(&nodes, config.concurrency).await;
                 }
                 interpreter.run(&mut clients(generator.time_limit(FINAL_MAX)), sink).await?;
@@ -511,9 +512,9 @@ impl Stage {
     }
 }
 
-/// Heals as soon as the run ends before its time: operations under way may last as long as the faults do. What cannot
-/// be healed is tried again, and told, when they have ended. A run that is to be held has its stop in `held`, and is
-/// healed here only if that is the reason.
+/// Heals as soon as the run ends early, because in-flight operations may block for as long as the faults last. Faults
+/// that cannot be healed here are retried and reported once those operations have ended. For a run that will be held,
+/// `held` is its stop signal, and the run is healed here only if that signal ended it.
 async fn heal_at_the_end(
     chaos: Chaos,
     points: Option<Points>,

@@ -1,4 +1,4 @@
-//! `squall.log`: what the controller did, for a person.
+//! `squall.log`: a human-readable log of what the controller did.
 
 use std::fs::{File, TryLockError};
 use std::io::Write as _;
@@ -22,7 +22,8 @@ impl RunLog {
         Ok(RunLog { file, time_ns: 0 })
     }
 
-    /// Whether the controller that writes this log still lives: it holds a lock on it, which the kernel takes away.
+    /// Whether the controller that writes this log is alive. It holds a lock on the log, which the kernel releases on
+    /// exit.
     pub(crate) fn is_live(path: &Path) -> bool {
         File::open(path).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
     }

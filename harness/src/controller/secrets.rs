@@ -1,4 +1,5 @@
-//! Keeps the values of secret options out of what a run stores and prints. A process makes one run, so they are global.
+//! Redacts the values of secret options from everything that a run stores and prints. A process performs only one run,
+//! so the secrets are global.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -13,12 +14,12 @@ use std::time::Duration;
 /// How often the new lines of the logs are searched during a run.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The shortest part of a secret that is hidden where a line was cut, in bytes.
+/// The minimum length, in bytes, of a partial secret that is redacted where a line was truncated.
 const PART_MIN: usize = 2;
 
 static SECRETS: OnceLock<Vec<String>> = OnceLock::new();
 
-/// Names the secrets of this process's run.
+/// Registers the secrets of this process's run.
 pub(super) fn register(secrets: &[String]) {
     SECRETS.get_or_init(|| secrets.to_vec());
 }
@@ -27,7 +28,8 @@ pub(super) fn all() -> &'static [String] {
     SECRETS.get().map_or(&[], Vec::as_slice)
 }
 
-/// A message of a node or a client, with stars for each secret, and for a part of one next to the `…` of a cut line.
+/// Replaces each secret in a message with asterisks. Also replaces a partial secret next to the `…` of a truncated
+/// line.
 pub(super) fn hidden(text: String) -> String {
     all().iter().fold(text, |text, secret| without(&text, secret))
 }
@@ -47,8 +49,8 @@ fn without(text: &str, secret: &str) -> String {
     text
 }
 
-/// Overwrites the secrets in the logs while they grow, so that a run that is killed does not leave them. Servers may
-/// log their settings. When it is dropped it searches the logs once more from their beginning.
+/// Overwrites secrets in the logs as they grow, so that none remain if the run is killed. Servers may log their
+/// settings. On drop, searches the logs once more from the beginning.
 pub(super) struct LogWatch(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
 
 impl LogWatch {
@@ -117,7 +119,7 @@ fn logs(nodes: &Path) -> impl Iterator<Item = PathBuf> {
     let paths =
         files.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())).map(|entry| entry.path());
     let capture = Some(nodes.with_file_name("packets.pcapng")).filter(|capture| capture.is_file());
-    // Stamps are squall's own digits, among which a short secret would be found by chance.
+    // Skip the timestamp files: they hold only squall's own digits, in which a short secret could match by chance.
     paths.filter(|path| path.extension().is_none_or(|extension| extension != "times")).chain(capture)
 }
 
@@ -128,7 +130,7 @@ fn hide_in(log: &Path, searched: u64, secrets: &[String]) -> io::Result<u64> {
         return Ok(length);
     }
     let longest = secrets.iter().map(String::len).max().unwrap_or(0) as u64;
-    // A log that has shrunk has lost its middle, and its offsets have changed.
+    // If the log has shrunk, its middle was trimmed and its offsets have changed, so start again.
     let from = if length < searched { 0 } else { searched.saturating_sub(longest) };
     let mut text = vec![0; (length - from) as usize];
     let file = File::options().read(true).write(true).open(log)?;

@@ -1,4 +1,4 @@
-//! `squall up`: a cluster without a workload. Its folder is that of a run without a history.
+//! `squall up`: a cluster without a workload. Its folder is laid out like that of a run, but has no history.
 
 use std::time::SystemTime;
 
@@ -13,7 +13,7 @@ use super::plan::System;
 use super::readiness::start_target;
 use super::secrets;
 
-/// The folder of the results that holds the logs of such clusters.
+/// The subfolder of the results folder that holds the logs of these clusters.
 pub(crate) const FOLDER: &str = "up";
 
 /// Starts the system with these kinds of faults prepared, and holds it until `stop` turns true.

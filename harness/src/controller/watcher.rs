@@ -15,16 +15,15 @@ use squall_results::{Leadership, RoleChange, Run, target_logs};
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::{sleep, timeout};
 
-/// How long it takes at least from one look at a node to the next. Some bugs need a fault within some milliseconds of
-/// an event.
+/// The minimum interval between two polls of a node. Some bugs need a fault within a few milliseconds of an event.
 const LEAST: Duration = Duration::from_millis(5);
-/// And at most, where a look takes long.
+/// The maximum interval between two polls of a node, reached when a poll is slow.
 const MOST: Duration = Duration::from_millis(100);
-/// How often a node is asked whether it leads, where no step waits for that and the answer is only recorded.
+/// How often a node is asked whether it is the leader, if no step waits for a leader and the answer is only recorded.
 const RECORD_EVERY: Duration = Duration::from_millis(200);
-/// A node that takes longer to say whether it leads is taken not to.
+/// The time-out of the leader probe. A node that exceeds it counts as not being the leader.
 const ROLE_MAX: Duration = Duration::from_millis(250);
-/// A node that takes longer to answer is taken to be down.
+/// The time-out of the readiness probe. A node that exceeds it counts as down.
 const READY_MAX: Duration = Duration::from_secs(1);
 /// How much of a log is read at a time.
 const READ_MAX: u64 = 1 << 20;
@@ -34,16 +33,16 @@ pub(crate) struct Watcher {
     pub(crate) triggers: Triggers,
     pub(crate) target: Arc<dyn Target>,
     pub(crate) cluster: Cluster,
-    /// Where the logs of nodes are.
+    /// The folder of the nodes' logs.
     pub(crate) logs: PathBuf,
-    /// The run in which leaders are recorded, if the target is to be asked for them.
+    /// The run in which to record leaders; `None` if they are not recorded.
     pub(crate) leaders: Option<Run>,
     /// When the run began.
     pub(crate) start: Instant,
 }
 
 impl Watcher {
-    /// Watches until it is dropped. A node that is slow to reply keeps no other from being watched.
+    /// Watches until the future is dropped. A slow node does not delay the polling of the others.
     pub(crate) async fn watch(self) {
         let leaders = Mutex::new(Leaders::default());
         let nodes = self.cluster.nodes.iter();
@@ -53,8 +52,8 @@ impl Watcher {
         .await;
     }
 
-    /// Waits until the next look at a node, of which the last one began then. A large cluster gets no more looks a
-    /// second than one of a few nodes.
+    /// Sleeps until the next poll of a node; the previous poll started at `began`. The interval grows with the number
+    /// of nodes, so that a large cluster gets no more polls per second than a small one.
     async fn pause(&self, began: Instant) {
         let least = LEAST * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         sleep((5 * began.elapsed()).clamp(least, MOST.max(least))).await;
@@ -84,7 +83,7 @@ impl Watcher {
             }
             if let Some(run) = &self.leaders {
                 let (time_ns, node) = (self.now_ns(), || node.name().to_owned());
-                // A record that is missing changes no verdict.
+                // Ignore write errors: a missing record does not affect the verdict.
                 if is_first || is_new {
                     let _ = append(&run.leaders_path(), &Leadership { time_ns, node: node() });
                 }
@@ -121,7 +120,7 @@ impl Watcher {
         let mut logs = Logs::from_their_ends(self.logs.join(node.name()));
         loop {
             let began = Instant::now();
-            // Logs of a remote node have to be brought here. What goes wrong with that is told at the end of the run.
+            // The logs of a remote node must be fetched first. Errors in fetching are reported at the end of the run.
             let _ = node.fetch_logs().await;
             for line in logs.new_lines() {
                 self.triggers.logged(self.now_ns(), node.name(), &line);
@@ -136,18 +135,18 @@ fn append(path: &Path, record: &impl serde::Serialize) -> anyhow::Result<()> {
     Ok(File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?)
 }
 
-/// The nodes that lead, each by its own word.
+/// The nodes that report themselves as leader.
 #[derive(Default)]
 struct Leaders {
     now: BTreeSet<String>,
-    /// The last one elected.
+    /// The most recently elected leader.
     last: Option<String>,
-    /// Those that led before it.
+    /// All earlier leaders.
     before: BTreeSet<String>,
 }
 
 impl Leaders {
-    /// Notes whether a node says that it leads, and returns whether it is another leader than the last.
+    /// Records whether a node reports itself as leader. Returns whether this is a change of leader.
     fn note(&mut self, node: &str, leads: bool) -> bool {
         if !leads {
             self.now.remove(node);
@@ -158,7 +157,8 @@ impl Leaders {
             self.last = Some(node.to_owned());
             return false;
         };
-        // One that led before, and says so again beside its successor, was paused or cut off and does not know it yet.
+        // A former leader that claims leadership alongside its successor was paused or cut off, and has not yet learned
+        // that it was deposed.
         let is_deposed = self.before.contains(node) && self.now.contains(last);
         if last == node || is_deposed {
             return false;
@@ -175,7 +175,7 @@ struct Logs {
 }
 
 impl Logs {
-    /// Only lines that come from now on count.
+    /// Starts at the current end of each log, so that only new lines count.
     fn from_their_ends(dir: PathBuf) -> Logs {
         let ends = target_logs(&dir).into_iter().filter_map(|path| {
             let length = path.metadata().ok()?.len();
@@ -192,7 +192,7 @@ impl Logs {
             let Ok(bytes) = read_from(&path, from) else { continue };
             let whole = match bytes.iter().rposition(|&byte| byte == b'\n') {
                 Some(end) => end + 1,
-                // A line that is longer than this is none that anybody waits for.
+                // Do not wait for the end of a line longer than `READ_MAX`: no trigger looks for such a line.
                 None if bytes.len() as u64 == READ_MAX => bytes.len(),
                 None => continue,
             };
@@ -203,7 +203,7 @@ impl Logs {
     }
 }
 
-/// What follows this place of a file; its beginning if the file has become shorter.
+/// Reads a file from offset `from`, or from its beginning if the file has shrunk below that offset.
 fn read_from(path: &Path, from: &mut u64) -> std::io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
     if file.metadata()?.len() < *from {

@@ -1,4 +1,4 @@
-//! Whether a cluster takes writes again once all faults are healed: the clients go on for a moment to find out.
+//! Checks whether a cluster accepts writes again after all faults are healed, by letting the clients continue briefly.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -7,13 +7,13 @@ use squall_checkers::{Op, Type, Value};
 use squall_workloads::generator::{GeneratorExt as _, clients};
 use squall_workloads::{Context, Generator, Next};
 
-/// Operations a second: enough to learn it soon, and few if it takes the whole time.
+/// Operations per second: enough to detect recovery quickly, but few in total if the probe runs until its time-out.
 const RATE_HZ: f64 = 100.0;
 
-/// The error of an `acquire` of a lock that somebody else has.
+/// The error of an `acquire` on a lock that another client holds.
 const HELD: &str = "held";
 
-/// A workload's operations, first in the main phase and then in the [probe](Operations::probe). Clones share them.
+/// A workload's generator, used first in the main phase and then in the [probe](Operations::probe). Clones share it.
 #[derive(Clone)]
 pub(crate) struct Operations(Arc<Mutex<State>>);
 
@@ -21,11 +21,11 @@ struct State {
     generator: Box<dyn Generator>,
     /// The number of operations that have changed data.
     writes: u64,
-    /// What the probe knows, once there is one.
+    /// The state of the probe, once it has started.
     probe: Option<Probed>,
 }
 
-/// What came of operations that change data.
+/// The outcome of the probe's writes so far.
 #[derive(Clone, Debug, Default)]
 struct Probed {
     over: bool,
@@ -37,8 +37,8 @@ impl Operations {
         Operations(Arc::new(Mutex::new(State { generator, writes: 0, probe: None })))
     }
 
-    /// Goes on with the workload until an operation that changes data succeeds, at most this long. Nothing to do for a
-    /// workload without such operations, or if none of them ever succeeded.
+    /// Continues the workload for up to `within`, until a write succeeds. Does nothing if the workload has no writes,
+    /// or if none of them ever succeeded.
     pub(crate) fn probe(&self, within: Duration) -> impl Generator + use<> {
         let mut state = self.state();
         state.probe = Some(Probed { over: state.writes == 0, error: None });
@@ -51,7 +51,7 @@ impl Operations {
         self.state().writes
     }
 
-    /// Ends the probe: nobody is there who could answer.
+    /// Ends the probe because no node is left to answer.
     pub(crate) fn give_up(&self) {
         self.state().probe.iter_mut().for_each(|probe| probe.over = true);
     }
@@ -61,7 +61,7 @@ impl Operations {
         self.state().probe.as_ref().and_then(|probe| probe.error.clone())
     }
 
-    /// Nothing panics while it holds the lock but the generator, and that ends the run.
+    /// Ignores poisoning: only the generator can panic while the lock is held, and that ends the run.
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -84,7 +84,7 @@ impl Generator for Operations {
         }
         state.writes += u64::from(event.kind == Type::Ok);
         let Some(probe) = &mut state.probe else { return };
-        // Who refuses a lock since another client has it, works.
+        // A node that refuses a lock because another client holds it is working.
         if event.kind == Type::Ok || event.error.as_deref() == Some(HELD) {
             *probe = Probed { over: true, error: None };
         } else if !probe.over {
@@ -93,7 +93,7 @@ impl Generator for Operations {
     }
 }
 
-/// Whether an operation is more than a read.
+/// Whether an operation may change data.
 fn changes_data(op: &Op) -> bool {
     match (&*op.f, &op.value) {
         ("read", _) => false,

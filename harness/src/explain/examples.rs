@@ -1,4 +1,4 @@
-//! Short histories that break a model, and tests that show the like on a running system.
+//! Short histories that violate a model, and commands that show a similar violation on a running system.
 
 use std::sync::LazyLock;
 
@@ -12,11 +12,11 @@ use squall_checkers::registry::find_model;
 pub(crate) struct Example {
     /// The models, as `squall list models` or a profile names them.
     pub(crate) models: Vec<String>,
-    /// What happens in it.
+    /// A description of what happens in the history.
     pub(crate) about: String,
-    /// A command that finds the like in a running system; `MODEL` stands for the model.
+    /// A command that finds a similar violation in a running system; `MODEL` is a placeholder for the model.
     live: Option<String>,
-    /// Its lines, in Jepsen's notation: process, type, function, value.
+    /// The lines of the history, in Jepsen's notation: process, type, function, value.
     history: String,
 }
 
@@ -26,13 +26,13 @@ impl Example {
         self.history.clone()
     }
 
-    /// A command that finds a running system breaking this model.
+    /// A command that finds a violation of this model in a running system.
     pub(crate) fn live(&self, model: &str) -> Option<String> {
         self.live.as_ref().map(|command| command.replace("MODEL", model))
     }
 }
 
-/// The history that breaks a model, by any of its names.
+/// The example history that violates a model. `model` may be an alias.
 pub(crate) fn of(model: &str) -> Option<&'static Example> {
     let find = |name: &str| EXAMPLES.iter().find(|example| example.models.iter().any(|model| model == name));
     find(model).or_else(|| find(find_model(model).ok()?.name))
@@ -43,7 +43,7 @@ pub(crate) fn models() -> impl Iterator<Item = &'static str> {
     EXAMPLES.iter().flat_map(|example| example.models.iter().map(String::as_str))
 }
 
-/// The next stronger and the next weaker models, of each kind of object that has a model of this name.
+/// For each kind of object that has a model of this name: the next stronger and the next weaker models.
 pub(crate) fn neighbours(model: &str) -> Vec<(&'static str, Vec<&'static str>, Vec<&'static str>)> {
     let beside = |(ladder, rungs): (&'static str, &'static [Rung])| {
         let weaker = rungs.iter().find(|rung| rung.name == model)?.implies.to_vec();

@@ -16,15 +16,15 @@ use serde::de::DeserializeOwned;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Topic {
-    /// Its name in the field.
+    /// The established name of the term.
     pub(crate) name: String,
     /// `model`, `anomaly`, `guide` or `word`.
     pub(crate) kind: String,
-    /// Its meaning, in one sentence.
+    /// The definition, in one sentence.
     pub(crate) about: String,
-    /// How it comes about, an example, and what to do.
+    /// The cause, an example, and advice.
     pub(crate) text: String,
-    /// Where it is defined.
+    /// The source that defines the term.
     pub(crate) source: String,
 }
 
@@ -51,9 +51,9 @@ fn entries<T: DeserializeOwned>(text: &str) -> Vec<T> {
     toml::from_str::<File<T>>(text).expect("the tests parse every built-in text").entry
 }
 
-/// The topic of that name. Names that checkers put together have that of their kind: `G-single-realtime` is `G-single`
-/// in a cycle that real time closes, `int-poll-skip` a `poll-skip` within one operation, `duplicate-pop` is
-/// `duplicate-dequeue` of a stack.
+/// Looks up a topic by name. A compound name from a checker maps to its general topic: `G-single-realtime` is
+/// `G-single` in a cycle closed by a real-time edge, `int-poll-skip` is a `poll-skip` within one operation, and
+/// `duplicate-pop` is `duplicate-dequeue` on a stack.
 pub(crate) fn topic(name: &str) -> Option<&'static Topic> {
     let find = |name: &str| topics().find(|topic| topic.name == name);
     let base = name.trim_start_matches("int-").trim_end_matches("-realtime").trim_end_matches("-process");

@@ -1,6 +1,7 @@
-//! Tables and pictures of the manual that are made from what `squall explain` knows.
+//! The tables and pictures of the manual that are generated from the data of `squall explain`.
 //!
-//! A test compares them. `SQUALL_DOCS=write cargo test -p squall --lib explain::pages` writes them anew.
+//! Tests check that they are up to date. `SQUALL_DOCS=write cargo test -p squall --lib explain::pages` regenerates
+//! them.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -11,8 +12,8 @@ use squall_checkers::registry::{self, MODELS, find_model};
 
 use super::{examples, picture, topic, topics};
 
-/// Holds a file in `harness/docs` against what it should be: a picture as a whole, in a page the table with the same
-/// head.
+/// Compares a file in `harness/docs` with the generated text: the whole file for a picture, or for a page the table
+/// that has the same header line.
 fn hold(file: &str, made: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(file);
     let text = fs::read_to_string(&path).unwrap_or_default();
@@ -39,7 +40,7 @@ fn about(name: &str) -> &'static str {
     topic.or_else(|| find_model(name).ok().map(|model| model.about)).or_else(checker).expect("a known model")
 }
 
-/// The cell of a command, if there is one.
+/// The table cell for a command; empty if there is none.
 fn live(command: Option<String>) -> String {
     command.map(|command| format!("`{command}`")).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
-//! The models of a ladder as an SVG picture: an arrow leads from a model to the next weaker ones.
+//! Draws a hierarchy of models as an SVG picture, with arrows from each model to the next weaker ones.
 //!
-//! A layered drawing after Sugiyama: models stand in rows, arrows over several rows pass them through empty places, and
-//! each row is sorted by the mean position of its neighbours until no order with fewer crossings is found.
+//! This is a layered (Sugiyama) drawing: models are arranged in rows, an arrow that spans several rows passes through a
+//! dummy node in each, and rows are repeatedly sorted by the mean position of their neighbours to reduce crossings.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,15 +10,15 @@ use squall_checkers::profile::Rung;
 
 const WIDTH: usize = 148;
 const HEIGHT: usize = 40;
-/// Between two boxes of a row, and between two rows.
+/// The gap between two boxes in a row, and between two rows.
 const GAP: (usize, usize) = (14, 34);
-/// Width of the place through which an arrow passes a row.
+/// The width of a dummy node, through which an arrow crosses a row.
 const PASSAGE: usize = 16;
 /// Longer names are written in two lines.
 const LINE_MAX: usize = 20;
 const SWEEPS: usize = 8;
 
-/// A model, or the place of an arrow from one model to another in a row that it passes.
+/// A node of the drawing: a model, or the dummy node at which an arrow between two models crosses a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Model(&'static str),
@@ -33,14 +33,14 @@ impl Place {
 
 struct Drawing {
     rows: Vec<Vec<Place>>,
-    /// Parts of arrows, each from a row to the next.
+    /// Segments of arrows, each from one row to the next.
     parts: Vec<(Place, Place)>,
 }
 
 impl Drawing {
     fn new(ladder: &[Rung]) -> Drawing {
         let mut row_of: BTreeMap<&str, usize> = ladder.iter().map(|rung| (rung.name, 0)).collect();
-        // Stronger models come first in a ladder.
+        // `ladder` lists stronger models first.
         for rung in ladder {
             for &weaker in rung.implies {
                 let below = row_of[rung.name] + 1;
@@ -86,7 +86,7 @@ impl Drawing {
         self.rows = best.1;
     }
 
-    /// The mean position of the neighbours in a row, in thousandths of its length.
+    /// The mean position of a node's neighbours in `row`, in thousandths of the row's length.
     fn mean(&self, place: Place, row: usize) -> usize {
         let row = &self.rows[row];
         let neighbour = |&(from, to): &(Place, Place)| match place {
@@ -123,13 +123,13 @@ impl Drawing {
     }
 }
 
-/// The picture. Its colours are readable on a light and on a dark page.
+/// Renders the picture. Its colours are readable on both light and dark pages.
 pub(super) fn svg(title: &str, ladder: &[Rung]) -> String {
     let Drawing { rows, parts } = Drawing::new(ladder);
     let width_of = |row: &Vec<Place>| row.iter().map(|place| place.width() + GAP.0).sum::<usize>() - GAP.0;
     let width = rows.iter().map(width_of).max().unwrap_or(0) + 2;
     let height = rows.len() * (HEIGHT + GAP.1) - GAP.1 + 2;
-    // The middle of each place, and its upper edge.
+    // The horizontal centre and the upper edge of each node.
     let mut spots = BTreeMap::new();
     for (n, row) in rows.iter().enumerate() {
         let mut x = (width - width_of(row)) / 2;
@@ -152,7 +152,7 @@ role="img" aria-label="{title}">
         let passes = |place| matches!(place, Place::Passage(..));
         let y1 = y1 + HEIGHT;
         let half = (y2 - y1) / 2;
-        // A passage goes on straight down to the next row.
+        // At a dummy node, the arrow continues straight down to the next row.
         let (down, head) = match passes(to) {
             true => (format!("V{}", y2 + HEIGHT), ""),
             false => (String::new(), r#" marker-end="url(#head)""#),
@@ -182,7 +182,7 @@ role="img" aria-label="{title}">
     svg + "</g>\n</svg>\n"
 }
 
-/// A long name in two lines, as even as its hyphens allow.
+/// Splits a long name into two lines, at the hyphen that balances them best.
 fn lines(name: &str) -> Vec<&str> {
     let longer = |at: usize| (at + 1).max(name.len() - at - 1);
     let hyphens = name.match_indices('-').map(|(at, _)| at);

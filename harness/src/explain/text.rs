@@ -1,4 +1,4 @@
-//! What `squall explain` prints of each kind of thing.
+//! Formats the output of `squall explain` for each kind of entry.
 
 use squall_checkers::registry::{ModelEntry, find_model};
 use squall_nemeses::registry::Entry as NemesisEntry;
@@ -7,7 +7,7 @@ use squall_refkv::catalog::{BUGS, Bug, Design};
 
 use super::{Topic, examples};
 
-/// Columns of a terminal of the usual width.
+/// The width of a standard terminal.
 pub(crate) const COLUMNS: usize = 80;
 
 pub(crate) fn topic(topic: &Topic) -> String {
@@ -21,15 +21,15 @@ pub(crate) fn topic(topic: &Topic) -> String {
     )
 }
 
-/// A model by one of its names.
+/// Describes a model under the name or alias that the user gave.
 pub(crate) fn model(name: &str, model: &ModelEntry) -> String {
     format!("{name} (model)\n  {}\n\n  decided by {}\n", wrap(model.about), model.checkers.join(" or "))
 }
 
-/// Which models are next to a model, and how to see it broken.
+/// Lists a model's stronger and weaker neighbours, and the commands that show a violation of it.
 pub(crate) fn place(name: &str) -> Option<String> {
     let example = examples::of(name)?;
-    // By its own name, for `SI` is snapshot-isolation.
+    // Resolve aliases: `SI` is snapshot-isolation.
     let name = find_model(name).map_or(name, |model| model.name);
     let mut text = format!("{name} (among the models)\n");
     for (ladder, stronger, weaker) in examples::neighbours(name) {
@@ -113,7 +113,7 @@ pub(crate) fn wrap(text: &str) -> String {
     fold(text, COLUMNS - 2).join("\n  ")
 }
 
-/// Breaks a text into lines of at most so many characters.
+/// Breaks a text into lines of at most `width` characters.
 pub(crate) fn fold(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {

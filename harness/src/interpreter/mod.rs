@@ -1,11 +1,11 @@
 //! The interpreter: asks the generator for operations, hands them to workers, and puts completions into the stream.
 //!
-//! One scheduler, one task per worker with a queue of one. Completions are taken before new operations are asked for:
-//! an operation that waits in a queue would look concurrent with more than it really was, and false concurrency hides
-//! anomalies (Jepsen's interpreter does the same).
+//! There is one scheduler, and one task per worker with a queue of capacity one. Completions are processed before new
+//! operations are requested: an operation left waiting in a queue would appear concurrent with more operations than it
+//! really was, and false concurrency hides anomalies. Jepsen's interpreter does the same.
 //!
-//! A process is one client at one node. When it ends, its thread goes on as the next process, at the next node
-//! ([`client_node`](squall_results::client_node)), so that clients leave a node that does not answer.
+//! A process is one client at one node. When a process ends, its thread continues as the next process, at the next node
+//! ([`client_node`](squall_results::client_node)), so that clients move away from a node that does not answer.
 
 mod worker;
 
@@ -24,23 +24,23 @@ use tokio::task::JoinSet;
 use crate::event::{Event, Sink};
 use crate::interpreter::worker::{Clients, Done, Worker};
 
-/// How often a run that only waits still gives its sinks a tick.
+/// The interval between the ticks that sinks receive even while the run is idle.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Time that open operations get after a stop, once everything is healed.
+/// After a stop, how long in-flight operations may still take once all faults are healed.
 const LAST_OPS_MAX: Duration = Duration::from_secs(1);
 
-/// Workers, processes and the clock of a run. Generators are run on it one after the other, phase by phase.
+/// The workers, processes and clock of a run. It runs one generator per phase, one after the other.
 pub struct Interpreter {
     start: Instant,
     rng: ChaCha8Rng,
     stop: watch::Receiver<bool>,
     healed: Option<watch::Receiver<bool>>,
-    /// When a stopped run no longer waits for open operations.
+    /// The time at which a stopped run gives up on in-flight operations.
     abandon_at: Option<Instant>,
     threads: Threads,
     free: Threads,
-    /// The process that each client worker plays.
+    /// The current process id of each client worker.
     processes: Vec<u32>,
     /// Number of nodes.
     nodes: u32,
@@ -50,7 +50,7 @@ pub struct Interpreter {
     /// Queues of the workers, by thread.
     queues: Vec<Option<mpsc::Sender<Op>>>,
     done: mpsc::Receiver<Done>,
-    /// Events that nobody invoked, such as crashes.
+    /// Events that have no invocation, such as crashes.
     observed: Option<mpsc::UnboundedReceiver<Op>>,
     /// Rewrites the error of a completion before it is recorded.
     error_as: fn(String) -> String,
@@ -58,20 +58,20 @@ pub struct Interpreter {
     _workers: JoinSet<()>,
 }
 
-/// Who performs the operations.
+/// The clients and the nemesis that perform the operations.
 pub struct Crew {
-    /// How many client workers.
+    /// The number of client workers.
     pub concurrency: usize,
-    /// What every client is opened from.
+    /// The prototype from which every client is opened.
     pub client: Arc<dyn Client>,
-    /// The nodes, given to the clients in turn.
+    /// The nodes, assigned to the clients round-robin.
     pub nodes: Vec<Node>,
-    /// What performs the nemesis' operations, if there is a nemesis.
+    /// The client that performs the nemesis' operations, if there is a nemesis.
     pub nemesis: Option<Box<dyn Client>>,
 }
 
 impl Interpreter {
-    /// Starts the workers. `stop` turns true when the run should end early: nothing more is then asked of a generator.
+    /// Starts the workers. When `stop` turns true the run ends early: no more operations are taken from the generator.
     pub fn new(crew: Crew, start: Instant, seed: u64, stop: watch::Receiver<bool>) -> Result<Interpreter> {
         let concurrency = crew.concurrency;
         ensure!(
@@ -127,19 +127,19 @@ impl Interpreter {
         })
     }
 
-    /// Keeps each thread at its node: its next process talks to the same one, and an operation that was refused there
+    /// Keeps each thread at its node: the thread's next process uses the same node, and a failure to reach the node
     /// does not end the process.
     pub fn sticky(self) -> Interpreter {
         Interpreter { sticky: true, ..self }
     }
 
-    /// After a stop, gives open operations their last second from when `healed` turns true. Without it, that second
-    /// begins with the stop.
+    /// After a stop, starts the one-second grace period for in-flight operations only when `healed` turns true. By
+    /// default it starts at the stop.
     pub fn healed(self, healed: watch::Receiver<bool>) -> Interpreter {
         Interpreter { healed: Some(healed), ..self }
     }
 
-    /// Records each error as this function rewrites it.
+    /// Passes each error through `error_as` before it is recorded.
     pub(crate) fn with_errors_as(self, error_as: fn(String) -> String) -> Interpreter {
         Interpreter { error_as, ..self }
     }
@@ -169,8 +169,8 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Gives every thread a new process at the same node, and so a new connection: an old one may lead to a server that
-    /// has lost its role since.
+    /// Gives every thread a new process at the same node, and so a new connection: an old connection may lead to a
+    /// server whose role has since changed.
     ///
     /// # Errors
     /// If the process ids run out.
@@ -179,8 +179,9 @@ impl Interpreter {
         threads.into_iter().try_for_each(|thread| self.advance(thread, self.nodes))
     }
 
-    /// Runs a generator to its end and waits for all operations to complete. When the run is told to stop, nothing more
-    /// is asked of the generator, and operations that do not complete soon stay open: nobody knows their outcome.
+    /// Runs a generator to its end and waits for all operations to complete. When the run is told to stop, no more
+    /// operations are taken from the generator, and operations that do not complete soon stay open, with unknown
+    /// outcome.
     pub async fn run(&mut self, generator: &mut dyn Generator, sink: &mut dyn Sink) -> Result<()> {
         let mut tick = tokio::time::interval(TICK);
         loop {
@@ -219,7 +220,7 @@ impl Interpreter {
         self.start.elapsed().as_nanos() as u64
     }
 
-    /// Whether a stopped run waits no longer for its open operations.
+    /// Whether a stopped run should now give up on its in-flight operations.
     fn abandons(&mut self) -> bool {
         let healed = self.healed.as_ref().is_none_or(|healed| *healed.borrow());
         if !*self.stop.borrow() || !healed {
@@ -273,7 +274,7 @@ impl Interpreter {
         }
     }
 
-    /// Gives a thread the process that is so many generations ahead.
+    /// Advances a thread's process id by `generations` generations.
     fn advance(&mut self, thread: usize, generations: u32) -> Result<()> {
         let ahead = generations.checked_mul(self.processes.len() as u32);
         let process = &mut self.processes[thread - 1];

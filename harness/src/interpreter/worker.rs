@@ -1,4 +1,4 @@
-//! Workers: each performs one operation at a time with a client of its own.
+//! Workers. Each has its own client and performs one operation at a time.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -15,16 +15,17 @@ use tokio::time::Instant;
 /// Time limit for closing a client.
 const CLOSE_MAX: Duration = Duration::from_secs(1);
 
-/// Shortest duration of an operation that found no node. It doubles while the worker finds none, [`DOUBLINGS`] times at
-/// most: without a pause, the refusals would use up most of a limited rate while the whole cluster is down.
+/// The minimum duration of an operation that could not reach a node. It doubles with each consecutive failure, at most
+/// [`DOUBLINGS`] times. Without this backoff, such failures would use up most of a limited rate while the whole cluster
+/// is down.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 const DOUBLINGS: u32 = 3;
 
 /// One worker: a thread of the run.
 pub(crate) struct Worker {
-    /// Its thread in the generator's context.
+    /// The worker's thread number in the generator's context.
     pub(crate) thread: usize,
-    /// Its queue of one.
+    /// The worker's queue, of capacity one.
     pub(crate) ops: mpsc::Receiver<Op>,
     /// The channel to the interpreter.
     pub(crate) done: mpsc::Sender<Done>,
@@ -45,7 +46,7 @@ pub(crate) struct Done {
 pub(crate) struct Clients {
     /// Opens a client for each process.
     pub(crate) prototype: Arc<dyn Client>,
-    /// The nodes that they talk to.
+    /// The nodes that the clients connect to.
     pub(crate) nodes: Arc<[Node]>,
     /// Number of client workers.
     pub(crate) concurrency: u32,
@@ -71,7 +72,7 @@ impl Worker {
             }
             let begun = Instant::now();
             if client.is_none() {
-                // Where no client opens, nothing was sent, so nothing happened.
+                // If the client cannot be opened, nothing was sent, so the operation definitely failed.
                 client = match clients.open(op.process).await {
                     Ok(opened) => Some(opened),
                     Err(error) => {
@@ -95,7 +96,7 @@ impl Worker {
         }
     }
 
-    /// Performs the operations of the nemesis, which is one process for ever and whose completions are all `info`.
+    /// Performs the operations of the nemesis. It stays one process throughout, and all its completions are `info`.
     pub(crate) async fn serve_nemesis(mut self, mut nemesis: Box<dyn Client>) {
         while let Some(op) = self.ops.recv().await {
             let completion = guarded(nemesis.invoke(&op)).await.unwrap_or_else(Completion::info);
@@ -108,7 +109,7 @@ impl Worker {
     }
 }
 
-/// Waits until the operation has taken as long as one that found no node must.
+/// Backs off after an operation that could not reach a node: see [`REFUSED_PAUSE`].
 async fn pause(begun: Instant, refusals: &mut u32) {
     tokio::time::sleep_until(begun + REFUSED_PAUSE * 2u32.pow(*refusals)).await;
     *refusals = (*refusals + 1).min(DOUBLINGS);
@@ -123,7 +124,7 @@ async fn guarded<T>(future: impl Future<Output = anyhow::Result<T>>) -> Result<T
     }
 }
 
-/// Closes a client beside the next operation: a node that hangs may hang here too.
+/// Closes a client in the background, because closing may hang if the node does.
 fn close(client: Option<Box<dyn Client>>) {
     if let Some(mut client) = client {
         tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! The files and messages that CI servers read, for suites and hunts: JUnit's XML, job summaries and annotations.
+//! The files and messages that CI servers read, for suites and hunts: JUnit XML, job summaries and annotations.
 
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -72,7 +72,7 @@ pub(crate) fn check_writable(junit: Option<&Path>, summary: Option<&Path>) -> Re
 /// Writes a summary in Markdown. The summary of a GitHub step is appended to; any other file is replaced.
 ///
 /// # Errors
-/// [`BadArgument`], where the file cannot be written.
+/// [`BadArgument`], if the file cannot be written.
 pub(crate) fn write_summary(path: &Path, text: &str) -> Result<()> {
     let adds = std::env::var_os(GITHUB_SUMMARY).is_some_and(|summary| Path::new(&summary) == path);
     let file = OpenOptions::new().create(true).write(true).append(adds).truncate(!adds).open(path);
@@ -80,10 +80,10 @@ pub(crate) fn write_summary(path: &Path, text: &str) -> Result<()> {
     Ok(written.map_err(|error| BadArgument(format!("--summary {}: {error}", path.display())))?)
 }
 
-/// Writes the results as JUnit's XML, which CI servers show.
+/// Writes the results as JUnit XML, which CI servers display.
 ///
 /// # Errors
-/// [`BadArgument`], where the file cannot be written.
+/// [`BadArgument`], if the file cannot be written.
 pub(crate) fn write_junit(path: &Path, title: &str, tests: &[Test]) -> Result<()> {
     let text = junit(title, tests);
     Ok(std::fs::write(path, text)
@@ -120,7 +120,7 @@ pub(crate) fn junit(title: &str, tests: &[Test]) -> String {
     text + "</testsuite>\n</testsuites>\n"
 }
 
-/// Text as XML shows it, without the control characters that it cannot hold.
+/// Escapes text for XML, and replaces the control characters that XML cannot hold.
 fn xml(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {

@@ -9,14 +9,15 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-/// Whether a file can be written, or made. A pipe or a device is not opened: that may wait, or be heard.
+/// Checks that a file can be written or created. Pipes and devices are not opened, because that may block or be noticed
+/// by the reader.
 pub(crate) fn try_to_write(path: &Path) -> io::Result<()> {
     match fs::metadata(path) {
         Ok(file) if file.is_file() => OpenOptions::new().write(true).open(path).map(drop),
         Ok(_) => Ok(()),
         Err(_) => match OpenOptions::new().write(true).create_new(true).open(path) {
             Ok(_) => fs::remove_file(path),
-            // A link to a file that is not there yet.
+            // A symbolic link to a file that does not exist yet.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
             Err(error) => Err(error),
         },

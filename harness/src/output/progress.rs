@@ -1,4 +1,4 @@
-//! The live line: elapsed and total time, outcomes, p99 and the active fault.
+//! The progress line: elapsed and total time, outcomes, p99 latency and the active faults.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -9,13 +9,13 @@ use squall_checkers::{Op, Process, Type, Value};
 
 use crate::event::{Event, Sink};
 
-/// Redrawing is bounded by the progress bar; composing the text is bounded by this.
+/// The minimum interval between updates of the line's text. The progress bar limits redrawing separately.
 const REFRESH_NS: u64 = 100_000_000;
 
-/// Latencies of this long ago no longer count in the p99.
+/// The length of one generation of latencies. The p99 covers the current and the previous generation.
 const WINDOW_NS: u64 = 5_000_000_000;
 
-/// Shows a run on a terminal; on anything else it prints a line per phase and none per operation.
+/// Shows a run's progress on a terminal. On any other output it prints one line per phase and none per operation.
 pub(crate) struct Display {
     bar: ProgressBar,
     total: Duration,
@@ -25,7 +25,7 @@ pub(crate) struct Display {
     info: u64,
     open: HashMap<u32, u64>,
     latencies: Latencies,
-    /// What is in force, by fault.
+    /// Descriptions of the active faults, by fault id.
     faults: BTreeMap<u64, String>,
     phase: String,
     drawn_ns: u64,
@@ -53,7 +53,7 @@ impl Display {
         }
     }
 
-    /// Removes the live line.
+    /// Removes the progress line.
     pub(crate) fn finish(&self) {
         self.bar.finish_and_clear();
     }
@@ -79,7 +79,8 @@ impl Display {
         self.draw(op.time_ns);
     }
 
-    /// An injection tells the fault's number and what it does; a healing the numbers of what is over.
+    /// Updates the active faults. An injection carries the fault's id and description; a healing carries the healed
+    /// ids.
     fn nemesis(&mut self, value: &Value) {
         value["faults"].as_array().into_iter().flatten().for_each(|fault| self.nemesis(fault));
         if let (Some(id), Some(what)) = (value["fault"].as_u64(), value["what"].as_str()) {
@@ -134,7 +135,7 @@ fn millis(ns: u64) -> String {
     format!("{:.1} ms", ns as f64 / 1e6)
 }
 
-/// Latencies of the last seconds, in two generations of logarithmic buckets (8 an octave: within 9 %).
+/// Recent latencies, in two generations of logarithmic buckets (8 per doubling, so accurate to 9 %).
 #[derive(Default)]
 struct Latencies {
     current: Vec<u32>,

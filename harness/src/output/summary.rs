@@ -1,4 +1,4 @@
-//! The last lines of a run.
+//! The summary printed at the end of a run.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -13,17 +13,17 @@ use squall_results::RunData;
 use crate::explain;
 use crate::outcome::{Document, TestOutcome};
 
-/// Where runs are kept, unless something else is said.
+/// The default folder for runs.
 pub(crate) const RESULTS: &str = "results/runs";
 
-/// Faults that are spelled out; the report has them all.
+/// The maximum number of faults listed in the summary; the report has them all.
 const FAULTS_MAX: usize = 2;
 
-/// The crash points that are named, and the frames that are shown of each.
+/// The maximum numbers of crash points listed, and of stack frames shown for each.
 const POINTS_MAX: usize = 2;
 const FRAMES_MAX: usize = 8;
 
-/// Prints what there is to say of a judged run: text, or one JSON document.
+/// Prints the summary of a judged run, as text or as one JSON document.
 pub(crate) fn tell(
     data: &RunData,
     report: Option<String>,
@@ -39,7 +39,7 @@ pub(crate) fn tell(
     Ok(())
 }
 
-/// How a run in this folder is called in a command: by its id where runs usually are.
+/// The name to use for a run in a suggested command: its id if it is in the default folder, otherwise its path.
 pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
     let folder = match folder.parent() {
         Some(store) if store == Path::new(RESULTS) => Path::new(folder.file_name().unwrap_or_default()),
@@ -48,7 +48,7 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
     folder.to_string_lossy()
 }
 
-/// What there is to say of a judged run, for a person.
+/// The summary of a judged run, as text.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
     Ok(TestOutcome::of(data, report)?.text(&sentences(data)))
 }
@@ -58,8 +58,8 @@ fn sentences(data: &RunData) -> Sentences {
 }
 
 impl TestOutcome {
-    /// Verdict word first; one sentence; the faults meanwhile; what was covered; the report; the command to repeat it;
-    /// one next step.
+    /// The summary, in this order: the verdict, one sentence on the anomaly, the faults active at the time, the
+    /// coverage, the report, the command that repeats the run, and a suggested next step.
     fn text(&self, sentences: &Sentences) -> String {
         let verdict = &self.verdict;
         let anomalies = verdict.all_anomalies();
@@ -99,7 +99,7 @@ impl TestOutcome {
         text
     }
 
-    /// The messages per operation and the stable latencies, of a run whose target counts messages.
+    /// Appends the messages per operation and the stable latencies, if the run's target counts messages.
     fn figures(&self, text: &mut String) {
         let part = |stat: &str| self.verdict.parts.iter().find(|part| part.stats.contains_key(stat));
         let Some(messages) = part("per_op") else { return };

@@ -4,16 +4,16 @@ use squall_checkers::history::text::printable;
 
 use crate::explain::text::{COLUMNS, fold};
 
-/// Blanks between two columns.
+/// The number of spaces between two columns.
 const GAP: usize = 2;
 
 /// Programs that messages tell the user to run.
 const PROGRAMS: [&str; 7] = ["squall", "sudo", "apt-get", "pip", "python3", "micromamba", "ssh-keygen"];
 
-/// Replaces the blanks of a command while a text is wrapped. A printable text does not contain this character.
+/// Replaces the spaces in a command while a text is wrapped. Printable text never contains this character.
 const GLUE: &str = "\0";
 
-/// How a column places its cells.
+/// The alignment of a column's cells.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Align {
     /// Text, which is wrapped if the table is too wide.

@@ -65,7 +65,7 @@ impl ChildRun {
     ) -> ChildRun {
         let output =
             output.unwrap_or(Output { status: Default::default(), stdout: Vec::new(), stderr: Vec::new() });
-        // A run that breaks off prints its outcome, and then its error.
+        // A run that fails midway prints its outcome and then its error, so parse only the first document.
         let document =
             serde_json::Deserializer::from_slice(&output.stdout).into_iter().next().and_then(Result::ok);
         let mut exit = output.status.code().and_then(Exit::from_code);
@@ -84,7 +84,7 @@ impl ChildRun {
             ),
         };
         if let Some(why) = cut_short {
-            // A violation that was proven until then stays proven.
+            // A violation found before the run was cut short still counts.
             outcome = outcome.ok().filter(|outcome| outcome.verdict.valid == Valid::False).ok_or(why);
             exit = outcome.is_ok().then_some(Exit::Invalid);
         }
@@ -99,7 +99,7 @@ impl ChildRun {
         }
     }
 
-    /// The verdict, if it is this one.
+    /// The run's verdict, if its validity equals `valid`.
     pub(crate) fn verdict(&self, valid: Valid) -> Option<&Verdict> {
         Some(&self.outcome.as_ref().ok()?.verdict).filter(|verdict| verdict.valid == valid)
     }
@@ -121,12 +121,13 @@ impl ChildRun {
 
     /// Removes the folder of the run.
     pub(crate) fn forget(&self) {
-        // A folder that stays does no harm.
+        // Ignore errors: a leftover folder is harmless.
         let _ = self.run.as_ref().map(|run| std::fs::remove_dir_all(run.dir()));
     }
 }
 
-/// The signal that killed a run. The outer process of a local run reports the death of the inner one as a shell does.
+/// The signal that killed a run. If the inner process of a local run is killed, the outer one exits with 128 plus the
+/// signal number, as a shell does.
 fn signal(output: &Output) -> Option<i32> {
     let reported =
         output.status.code().map(|code| code - 128).filter(|&number| Signal::try_from(number).is_ok());

@@ -40,7 +40,7 @@ pub(crate) struct HuntCommand<'a> {
 pub(crate) struct ChildHunt {
     /// `None` if the hunt failed before it stored anything.
     pub(crate) hunt: Option<Hunt>,
-    /// Why the hunt ended before its time without being asked to.
+    /// The error, if the hunt ended early without being asked to.
     pub(crate) error: Option<String>,
     pub(crate) exit: Option<Exit>,
 }

@@ -23,31 +23,32 @@ use super::secrets::{self, LogWatch};
 use crate::event::{Event, Sink as _};
 use crate::output::progress::Display;
 
-/// The nodes of a run, and everything that must end with them.
+/// The nodes of a run, and every resource that must be released with them.
 pub(crate) struct OpenCluster {
     pub(crate) cluster: Cluster,
     pub(crate) target: Arc<dyn Target>,
     pub(crate) environment: Environment,
-    /// The faults of a run that is to be held. They are still in force.
+    /// The still active faults of a run whose cluster will be held.
     pub(crate) unhealed: Option<(Chaos, RecoveryWait)>,
     pub(super) run: Run,
     pub(super) op_set: String,
     pub(super) op_timeout: Duration,
-    /// The most bytes of data that are kept of all nodes together.
+    /// The maximum number of bytes of data to keep, summed over all nodes.
     pub(super) data_cap: u64,
     pub(super) display: Display,
     pub(super) keys_file: Option<KeysFile>,
     pub(super) stamps: Option<LogStamps>,
     pub(super) log_watch: LogWatch,
-    /// Its lock tells `squall heal` that the run goes on.
+    /// The lock on this log shows `squall heal` that the run is still in progress.
     pub(super) log: Option<RunLog>,
 }
 
 impl OpenCluster {
-    /// Begins to stamp the logs and to count the packets. Returns warnings: a run can do without either.
+    /// Starts timestamping the logs and counting packets. Failures are returned as warnings: a run works without
+    /// either.
     ///
     /// # Errors
-    /// A capture was asked for and cannot be made.
+    /// A packet capture was requested and cannot be made.
     pub(super) async fn start_recording(&mut self, pcap: bool) -> Result<Vec<String>> {
         let stamps = stamp_logs(&self.cluster, &self.environment, &self.run).await;
         let failed = stamps.map(|stamps| self.stamps = stamps).err();
@@ -64,7 +65,7 @@ impl OpenCluster {
         Ok(warnings)
     }
 
-    /// Takes the progress line off the terminal.
+    /// Removes the progress line from the terminal.
     pub(crate) fn end_progress(&self) {
         self.display.finish();
     }
@@ -95,7 +96,8 @@ impl OpenCluster {
             return evidence;
         }
         let nodes = &self.cluster.nodes;
-        // All at once, so that no node reacts to the end of another. Files of a live process would not fit each other.
+        // Kill all nodes at once, so that none reacts to another's death. Files copied from a live process would be
+        // inconsistent.
         join_all(nodes.iter().map(|node| node.kill_processes())).await;
         let copies =
             join_all(nodes.iter().map(|node| node.keep_data(self.data_cap / nodes.len() as u64))).await;
@@ -114,7 +116,7 @@ impl OpenCluster {
         evidence
     }
 
-    /// Ends the cluster, and completes the files of the run. Returns warnings.
+    /// Shuts down the cluster, and completes the files of the run. Returns warnings.
     pub(crate) async fn close(mut self) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(file) = self.keys_file.take() {
@@ -127,7 +129,7 @@ impl OpenCluster {
         self.display.event(Event::Phase(self.environment.phases()[2]));
         self.cluster.close().await;
         drop((self.stamps, self.log_watch));
-        // The data of ssh nodes has only now arrived.
+        // Redact again: the data of ssh nodes is only fetched when the cluster closes.
         secrets::hide_in_data(&self.run.dir().join("nodes"), secrets::all());
         self.display.finish();
         warnings
@@ -138,7 +140,7 @@ impl OpenCluster {
     }
 
     async fn store_traffic(&self) -> Option<String> {
-        // A switch that has failed was reported already.
+        // A failure of the switch has already been reported.
         let traffic = network::traffic(&self.cluster).await.ok().filter(|traffic| traffic.is_object())?;
         if let Err(error) = self.run.write_traffic(&traffic) {
             return Some(format!("The packet counts were not stored: {error:#}."));
@@ -149,7 +151,7 @@ impl OpenCluster {
         ))
     }
 
-    /// Removes what clients have written to a cluster that outlives the run. A sentence if something remains.
+    /// Removes the clients' keys from a cluster that outlives the run. Returns a warning if any remain.
     async fn remove_keys(&self, file: KeysFile) -> Option<String> {
         let serving = self.cluster.nodes.iter().enumerate().filter(|(at, _)| self.target.serves_clients(*at));
         let nodes = Vec::from_iter(serving.map(|(_, handle)| &handle.node)).into_iter();
@@ -168,12 +170,12 @@ impl OpenCluster {
     }
 }
 
-/// The warning for a fault that stays in force.
+/// The warning for a fault that could not be healed.
 pub(super) fn not_healed((fault, error): &(String, anyhow::Error)) -> String {
     format!("A {fault} could not be healed: {error:#}.")
 }
 
-/// Begins to stamp the logs. Those of local nodes are stamped until the result is dropped.
+/// Starts timestamping the log lines. For local nodes, this continues until the result is dropped.
 pub(super) async fn stamp_logs(
     cluster: &Cluster,
     environment: &Environment,
@@ -200,7 +202,7 @@ pub(crate) fn store_evidence(run: &Run, config: &RunConfig, mut evidence: Eviden
     run.write_evidence(&evidence)
 }
 
-/// A valid run keeps no core dumps of expected stops, and its log lines become the baseline for later runs.
+/// For a valid run: deletes the core dumps of expected stops, and stores its log lines as the baseline for later runs.
 pub(crate) fn store_baseline(run: &Run, config: &RunConfig) -> Result<()> {
     config.nodes.iter().for_each(|node| drop(fs::remove_file(run.node_dir(node).join("core"))));
     run.remember_line_kinds(config)

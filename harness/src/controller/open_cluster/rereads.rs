@@ -15,10 +15,10 @@ use crate::controller::secrets;
 /// How long nodes may take to answer after healing.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
 
-/// How long they may then take to agree, and to get a write that they lack.
+/// How long the nodes may then take to agree and to catch up on missing writes.
 const AGREE_MAX: Duration = Duration::from_millis(1500);
 
-/// The time limit of one read, unless the run's own is shorter.
+/// The time-out of one read, unless the run's operation time-out is shorter.
 const READ_MAX: Duration = Duration::from_secs(2);
 
 const PAUSE: Duration = Duration::from_millis(200);
@@ -47,7 +47,7 @@ impl Readers<'_> {
             let round = join_all(nodes.iter().map(|node| self.read(node, &reread.op))).await;
             let mut is_waiting = false;
             for ((node, (_, last)), answer) in nodes.iter().zip(&mut answers).zip(round) {
-                // A failed read says less than an earlier result.
+                // Do not replace an earlier result with a failed read.
                 if answer.is_ok() || last.is_err() {
                     *last = answer;
                 }
