@@ -1,4 +1,4 @@
-//! One seed decides every random choice of a run.
+//! A single seed determines every random choice of a run.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 

@@ -1,16 +1,17 @@
-//! `--shard`: which part of a hunt or a suite this process runs, given directly or by the variables of a scheduler.
+//! `--shard`: which part of a hunt or suite this process runs, given directly or by a scheduler's environment
+//! variables.
 
 use squall_results::hunt::Shard;
 
 use crate::exit::BadArgument;
 
-/// The most shards of one job.
+/// The maximum number of shards in one job.
 const COUNT_MAX: usize = 10_000;
 
-/// The variables that identify the job of all shards. The first one that is set counts.
+/// The environment variables that identify the job to which the shards belong. The first one that is set is used.
 const JOB_VARIABLES: [&str; 3] = ["SQUALL_JOB_ID", "SLURM_ARRAY_JOB_ID", "GITHUB_RUN_ID"];
 
-/// The shard that the value of `--shard` stands for in this environment.
+/// Resolves the value of `--shard`, reading environment variables for `auto`.
 pub(crate) fn resolve(flag: Option<&str>) -> Result<Option<Shard>, BadArgument> {
     let resolve = |text| parse(text, &variable).map_err(|why| BadArgument(format!("--shard {text}: {why}")));
     flag.map(resolve).transpose()
@@ -45,7 +46,7 @@ fn parse(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Shard,
     Ok(Shard { index, count, job: JOB_VARIABLES.into_iter().find_map(variable) })
 }
 
-/// The index from 1 and, if the scheduler exports it, the number of shards.
+/// The shard's 1-based index according to the scheduler and, if the scheduler exports it, the number of shards.
 fn of_scheduler(variable: &dyn Fn(&str) -> Option<String>) -> Result<(usize, Option<usize>), String> {
     let number = |name: &str| {
         let parse = |text: String| text.parse::<u32>().map_err(|_| format!("{name}={text} is not a number"));

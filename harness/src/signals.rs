@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::exit::Exit;
 
-/// Hears them from now on.
+/// Receives the terminating signals that arrive after it is created.
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -26,7 +26,7 @@ impl Signals {
         })
     }
 
-    /// How the program ends because of the next one.
+    /// Waits for the next signal, and returns the exit code that corresponds to it.
     pub(crate) async fn next(&mut self) -> Exit {
         tokio::select! {
             _ = self.interrupt.recv() => Exit::Interrupted,
@@ -47,7 +47,7 @@ fn ignores_hangup() -> bool {
 /// The effect of a signal that comes after the first.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SecondSignal {
-    /// The program ends at once, and its cell or its children with it.
+    /// The program exits at once, which also ends its cell or its children.
     Exit,
     Ignore,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    /// A stop that the first signal requests, with a line that says what happens next.
+    /// A stop that is requested by the first signal. `next` is then printed to say what happens next.
     pub(crate) fn on_signal(next: &'static str, second: SecondSignal) -> io::Result<Stop> {
         let (mut signals, mut stop) = (Signals::listen()?, Stop::default());
         let (requested, signal) = (stop.requested.clone(), stop.signal.clone());

@@ -17,11 +17,11 @@ use squall_workloads::op_set::OP_SETS;
 use squall_workloads::workload;
 pub use squall_workloads::workload::Entry as WorkloadEntry;
 
-/// The `squall` command with everything it knows by name.
+/// The `squall` command, with its registry of targets, workloads, nemeses and checkers.
 pub struct Squall {
     pub(crate) targets: Vec<TargetEntry>,
     pub(crate) workloads: Vec<WorkloadEntry>,
-    /// See [`workload::MAELSTROM`]. Searches do not draw them: they ask nothing that the others do not.
+    /// See [`workload::MAELSTROM`]. Searches never pick these: they test nothing that the other workloads do not.
     pub(crate) maelstrom: Vec<WorkloadEntry>,
     /// See [`workload::VARIANTS`].
     variants: Vec<WorkloadEntry>,
@@ -36,7 +36,7 @@ impl Default for Squall {
 }
 
 impl Squall {
-    /// The command with what comes built in.
+    /// The command with only the built-in components.
     pub fn new() -> Squall {
         Squall {
             targets: target::ALL.to_vec(),
@@ -48,14 +48,14 @@ impl Squall {
         }
     }
 
-    /// Knows one more target. One of the same name is replaced, as with the others.
+    /// Registers a target. As with workloads, nemeses and checkers, an existing entry of the same name is replaced.
     pub fn target(mut self, entry: TargetEntry) -> Squall {
         self.targets.retain(|known| known.name != entry.name);
         self.targets.push(entry);
         self
     }
 
-    /// Knows one more workload.
+    /// Registers a workload.
     pub fn workload(mut self, entry: WorkloadEntry) -> Squall {
         self.workloads.retain(|known| known.name != entry.name);
         self.variants.retain(|known| known.name != entry.name);
@@ -64,14 +64,14 @@ impl Squall {
         self
     }
 
-    /// Knows one more nemesis.
+    /// Registers a nemesis.
     pub fn nemesis(mut self, entry: NemesisEntry) -> Squall {
         self.nemeses.retain(|known| known.name != entry.name);
         self.nemeses.push(entry);
         self
     }
 
-    /// Knows one more checker, for `squall check -c`. A workload's own checkers are in the workload.
+    /// Registers a checker for `squall check -c`. The checkers that a workload uses are part of that workload.
     pub fn checker(mut self, entry: CheckerEntry) -> Squall {
         self.checkers.retain(|known| known.name != entry.name);
         self.checkers.push(entry);
@@ -82,8 +82,8 @@ impl Squall {
         find("target", name, &self.targets, |entry| entry.name)
     }
 
-    /// The target of this name, or the one that this file (`….toml`) describes; and what to call it. A file of the
-    /// user's wins over one of the same name that is built in.
+    /// Builds the target with this name, or the one described by this file (`….toml`), and returns it with its display
+    /// name. A user's file takes precedence over a built-in file of the same name.
     pub(crate) fn make_target(
         &self,
         name: &str,
@@ -107,7 +107,7 @@ impl Squall {
     pub(crate) fn find_workload(&self, name: &str) -> Result<&WorkloadEntry, Unknown> {
         let name = match name {
             _ if self.workloads.iter().any(|entry| entry.name == name) => name,
-            // Other names in the field.
+            // Aliases that are common in the field.
             "set-full" => "set",
             "outbox" => "exactly-once",
             _ => name,
@@ -116,7 +116,7 @@ impl Squall {
         by_maelstrom.map_or_else(|| find("workload", name, &self.workloads, |entry| entry.name), Ok)
     }
 
-    /// The workload of this name, in the variant that clients with these op sets know.
+    /// The workload with this name, in the variant that clients with these op sets support.
     pub(crate) fn find_workload_for(&self, name: &str, op_sets: &[&str]) -> Result<&WorkloadEntry, Unknown> {
         let known = self.find_workload(name)?;
         let fits = |variant: &&WorkloadEntry| variant.name == name && op_sets.contains(&variant.op_set);
@@ -128,7 +128,7 @@ impl Squall {
         Schedule::of_list(list, setting, &self.nemeses)
     }
 
-    /// The schedule of a file of this name and text.
+    /// Parses a schedule file, given its name and its text.
     pub(crate) fn schedule_of_file(
         &self,
         name: &str,

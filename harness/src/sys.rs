@@ -1,4 +1,4 @@
-//! What only the operating system can do.
+//! Small wrappers around operating system facilities.
 
 use std::process::Command;
 
@@ -13,7 +13,7 @@ pub(crate) fn allow_open_files(wanted: u64) -> nix::Result<u64> {
     setrlimit(Resource::RLIMIT_NOFILE, soft, hard).map(|()| soft)
 }
 
-/// Makes the command's process get SIGTERM when this thread ends, in whatever way: then it heals and ends too.
+/// Arranges for the command's process to get SIGTERM when this thread ends for any reason, so that it heals and exits.
 pub(crate) fn kill_with_parent(command: &mut Command) {
     use std::os::unix::process::CommandExt as _;
     // SAFETY: between fork and exec the closure makes one system call and neither allocates nor locks.
@@ -22,7 +22,7 @@ pub(crate) fn kill_with_parent(command: &mut Command) {
     }
 }
 
-/// The memory that this process uses now; 0 if `/proc` does not say.
+/// The resident memory of this process, in bytes; 0 if `/proc` does not report it.
 pub(crate) fn resident_bytes() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib =

@@ -2,7 +2,7 @@
 //! where the harness starts its own program.
 //!
 //! A child is the hidden command `squall child`, with the flags of a [`TestSpec`]. It ignores `squall.toml` and the
-//! `SQUALL_` variables of flags, and prints a [`Document`]. It heals and ends when its parent dies.
+//! A child runs the hidden command `squall child` with the flags of a [`TestSpec`]. It ignores `squall.toml` and the
 
 mod child_run;
 mod hunt;
@@ -32,7 +32,7 @@ use crate::{Squall, TestSpec};
 /// The variable that replaces the time limit of every child.
 const TIMEOUT: &str = "SQUALL_RUN_TIMEOUT";
 
-/// The time limit of a child whose spec cannot be planned here. The child is expected to report the same mistake.
+/// The time limit of a child whose spec fails to plan in this process. The child is expected to report the same error.
 const REFUSAL_MAX: Duration = Duration::from_secs(3600);
 
 /// The caller of a runner, which decides how signals are handled.
@@ -46,10 +46,10 @@ pub(crate) enum Caller {
     Library,
 }
 
-/// Work that a child of a search leaves out.
+/// Work that a child may skip when it is part of a search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct Shortcuts {
-    /// Write no report unless the run is invalid or broke off, because its folder is about to be removed.
+    /// Write no report unless the run is invalid or failed midway, because its folder is about to be removed.
     #[arg(long)]
     pub(crate) discarded: bool,
     /// End at the first crash that is a finding, without looking for its consequences.
@@ -57,12 +57,12 @@ pub(crate) struct Shortcuts {
     pub(crate) ends_at_crash: bool,
 }
 
-/// Runs any number of tests side by side.
+/// Runs any number of tests in parallel.
 pub(crate) struct Runner<'a> {
     squall: &'a Squall,
     store: &'a Store,
     caller: Caller,
-    /// When requested, all children heal and end.
+    /// When this stop is requested, all children heal their faults and exit.
     pub(crate) stop: Stop,
 }
 
@@ -89,7 +89,7 @@ impl<'a> Runner<'a> {
         }
         command.arg("--").args(spec.flags());
         if self.caller != Caller::Library {
-            // A Ctrl-C reaches only this process, which passes it on once.
+            // Use a separate process group, so that Ctrl-C reaches only this process, which forwards it once.
             command.process_group(0).stderr(Stdio::piped());
         }
         let grace = Duration::from_secs(if matches!(self.caller, Caller::Search(_)) { 20 } else { 120 });
@@ -117,7 +117,7 @@ fn own_program() -> io::Result<Command> {
 struct ProcessEnd {
     /// `None` if the process had to be killed.
     output: Option<Output>,
-    /// The reason for which it was told to end.
+    /// Why the process was told to terminate, if it was.
     cut_short: Option<RunError>,
 }
 

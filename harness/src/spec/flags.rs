@@ -15,16 +15,16 @@ use super::values::{
 };
 use super::{EnvironmentSpec, Faults, LOCAL_NODES, Network, TestSpec};
 
-/// Short flags that are read and written.
+/// Short flags that are both parsed and generated.
 const SHORT: [(&str, &str); 4] = [("-t", "target"), ("-w", "workload"), ("-n", "nemesis"), ("-o", "option")];
 
-/// Short flags that are only read.
+/// Short flags that are parsed but never generated.
 const SHORT_READ: [(&str, &str); 2] = [("-c", "concurrency"), ("-r", "rate")];
 
 /// Flags without a value.
 const SWITCHES: [&str; 7] = ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points", "pcap"];
 
-/// Flags or TOML that do not describe a test.
+/// An error in the flags or TOML that describe a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SpecError(String);
@@ -108,7 +108,7 @@ impl TestSpec {
         TestSpec { options: self.options.iter().map(redacted).collect(), ..self.clone() }
     }
 
-    /// The command line that a run records. It lacks the seed and `--nodes 5`, so that equal tests have equal lines.
+    /// The command line that a run records. It omits the seed and `--nodes 5`, so that equal tests have equal lines.
     pub(crate) fn command_line(&self) -> Vec<String> {
         let mut spec = TestSpec { seed: None, ..self.clone() };
         spec.environment.nodes.take_if(|nodes| *nodes == LOCAL_NODES.to_string());
@@ -262,7 +262,8 @@ impl TestSpec {
 }
 
 impl EnvironmentSpec {
-    /// A command of squall, such as `heal`, quoted for a shell. It names these nodes, or else all.
+    /// Formats a squall command such as `heal` with this environment's flags, quoted for a shell. It names `nodes`, or
+    /// all nodes if that is `None`.
     pub(crate) fn command(&self, words: &[String], nodes: Option<&str>) -> String {
         let nodes = nodes.map(str::to_owned).or_else(|| self.nodes.clone());
         let environment = EnvironmentSpec { nodes, keep: false, ..self.clone() };

@@ -22,7 +22,7 @@ impl TestSpec {
             return Err("--model and --consistency-models cannot be used with each other".to_owned());
         }
         let level = strongest(names).map_err(|why| format!("--consistency-models {names}: {why}"))?;
-        // Maelstrom's names are Elle's. Two of them name stronger models in `--model`.
+        // Maelstrom uses Elle's names. Two of them mean stronger models in `--model`, so they are translated.
         Ok(match (op_set, level) {
             ("txn" | "txn-register", Consistency::ReadCommitted) => Some("pl-2"),
             ("txn-register", Consistency::ReadAtomic) => Some("rw-register-read-atomic"),
@@ -32,7 +32,7 @@ impl TestSpec {
     }
 }
 
-/// The level of a list that implies all others in it.
+/// The model in a comma-separated list that implies all the others.
 fn strongest(names: &str) -> Result<Consistency, String> {
     let find = |name: &str| match name.trim() {
         "update-atomic" => Ok(Consistency::Rola),

@@ -17,13 +17,13 @@ pub use self::flags::SpecError;
 /// The number of local nodes, unless the spec or the target asks for another.
 pub(crate) const LOCAL_NODES: usize = 5;
 
-/// The nemesis that is the schedule made for the bug that is switched on.
+/// The `-n` value that selects the schedule designed to expose the enabled bug.
 pub(crate) const RECIPE: &str = "recipe";
 
-/// The nemesis that is a schedule drawn from the seed.
+/// The `-n` value that selects a random schedule generated from the seed.
 pub(crate) const SWARM: &str = "swarm";
 
-/// One test: everything that the flags of `squall test` say. [`Squall::run_spec`](crate::Squall::run_spec) runs it.
+/// One test: everything that the flags of `squall test` specify. [`Squall::run_spec`](crate::Squall::run_spec) runs it.
 ///
 /// Each method sets the flag of the same name; [`with_flags`](TestSpec::with_flags) also sets those without a method.
 /// Names and values are checked when the test is run.
@@ -73,7 +73,7 @@ pub struct TestSpec {
     pub(crate) allow_unrecovered: bool,
     pub(crate) points: bool,
     pub(crate) pcap: bool,
-    /// The most bytes of the nodes' data that an invalid run keeps.
+    /// The maximum number of bytes of the nodes' data that an invalid run keeps.
     pub(crate) data_cap: u64,
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct EnvironmentSpec {
     pub(crate) keep: bool,
 }
 
-/// The mechanisms that make partitions, packet faults and regions.
+/// The mechanisms that implement partitions, packet faults and regions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Network {
     Switch,
@@ -192,7 +192,7 @@ impl TestSpec {
         TestSpec { target: target.into(), ..TestSpec::default() }
     }
 
-    /// Sets the operations that clients run: a name of `squall list workloads`.
+    /// Sets the operations that clients run: a name from `squall list workloads`.
     pub fn workload(self, name: impl Into<String>) -> TestSpec {
         TestSpec { workload: Some(name.into()), ..self }
     }

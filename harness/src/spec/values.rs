@@ -8,7 +8,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     if duration.is_zero() { Err("must be longer than nothing".to_owned()) } else { Ok(duration) }
 }
 
-/// A duration, or a number of seconds without a unit, as Maelstrom and Jepsen take it.
+/// Parses a duration, or a bare number of seconds as Maelstrom and Jepsen accept.
 pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
     let is_number = !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '.');
     if is_number { parse_duration(&format!("{text}s")) } else { parse_duration(text) }
@@ -60,7 +60,7 @@ pub(crate) fn parse_cap(text: &str) -> Result<u64, String> {
     if text == "0" { Ok(0) } else { parse_size(text).map(|bytes| bytes as u64) }
 }
 
-/// A size as [`parse_cap`] reads it.
+/// Formats a size so that [`parse_cap`] can read it.
 pub(crate) fn format_size(bytes: u64) -> String {
     let mut units = [(30, "GiB"), (20, "MiB"), (10, "KiB"), (0, "B")].into_iter();
     let unit = units.find(|(bits, _)| bytes > 0 && bytes.trailing_zeros() >= *bits);
@@ -80,7 +80,7 @@ pub(crate) fn parse_concurrency(text: &str, nodes: usize) -> Result<usize, Strin
     })
 }
 
-/// The name of a bug. Stored runs may have a former one.
+/// Parses the name of a bug, and translates a former name that stored runs may still contain.
 pub(crate) fn parse_bug(name: &str) -> Result<String, String> {
     Ok(if name == "hints-forgotten" { "sloppy-forgets-hints" } else { name }.to_owned())
 }

@@ -84,7 +84,7 @@ impl Hunts {
 
     pub(super) fn add(&self, child: &ChildHunt, done: &mut TestRecord) {
         let runs = child.hunt.as_ref().map_or(&[][..], |hunt| &hunt.runs);
-        // A hunt ends a little after its time limit, and what it finds then is too late.
+        // A hunt ends slightly after its time limit; findings made after the limit do not count.
         let in_time = |run: &&HuntRun| self.is_control || run.after_s <= self.limit.as_secs_f64();
         let found = runs.iter().filter(in_time).find(|run| self.bug.is_shown_by(run));
         let judged =

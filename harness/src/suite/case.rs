@@ -1,4 +1,4 @@
-//! A test of a suite, what is expected of it, and what came of it.
+//! One test of a suite, its expected verdict, and its result.
 
 use std::collections::BTreeSet;
 
@@ -12,27 +12,27 @@ use crate::exit::BadArgument;
 use crate::runner::ChildRun;
 use crate::{Exit, TestSpec};
 
-/// A test, and the verdict that it must come to.
+/// A test and its expected verdict.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Case {
-    /// What a person calls it.
+    /// The display name.
     pub(super) name: String,
     /// The test. Without a seed, each run gets its own.
     pub(super) spec: TestSpec,
     /// The flags as the suite spells them: `--dry-run` prints them, and `--resume` recognises the test by them.
     pub(super) words: Vec<String>,
-    /// Anomalies one of which must be found in one run at least; `any` stands for all. Without any, every run must be
+    /// At least one run must find one of these anomalies; `any` matches every anomaly. If empty, every run must be
     /// valid.
     pub(super) finds: Vec<String>,
-    /// The number of runs at most.
+    /// The maximum number of runs.
     pub(super) runs: u32,
-    /// Whether it is over when the anomaly has been found.
+    /// Whether to stop as soon as the anomaly has been found.
     pub(super) until_found: bool,
-    /// Whether a valid run with a warning is none.
+    /// Whether a valid run with a warning counts as a failure.
     pub(super) strict: bool,
-    /// Why it is not run.
+    /// Why the test is skipped, if it is.
     pub(super) skipped: Option<String>,
-    /// What else is known of it, for columns of the table and for JSON.
+    /// Extra fields for the columns of the table and for JSON.
     pub(super) about: Map<String, Value>,
     /// If set, each attempt is a whole hunt instead of a run of `spec`.
     pub(super) hunts: Option<Hunts>,
@@ -46,12 +46,12 @@ impl Case {
         Ok(Case { spec, ..self })
     }
 
-    /// What is expected, in words.
+    /// The expected verdict, in words.
     pub(super) fn expected(&self) -> String {
         self.begin().expected()
     }
 
-    /// Nothing yet.
+    /// An empty record for this test, before any run.
     pub(super) fn begin(&self) -> TestRecord {
         TestRecord {
             name: self.name.clone(),
@@ -71,7 +71,7 @@ impl Case {
         }
     }
 
-    /// Adds a run.
+    /// Adds the result of a run to the record.
     pub(super) fn add(&self, child: &ChildRun, done: &mut TestRecord) {
         let outcome = child.outcome.as_ref().ok();
         let anomalies = outcome.iter().flat_map(|outcome| outcome.verdict.all_anomalies());
@@ -88,7 +88,7 @@ impl Case {
             let (first, last) = done.found_after_s.unwrap_or((seconds, seconds));
             done.found_after_s = Some((first.min(seconds), last.max(seconds)));
         }
-        // The first that is wrong, or the last that shows what was to be found.
+        // The record points to the first wrong run or, if an anomaly is expected, to the last run that found it.
         let counts = if self.finds.is_empty() {
             done.runs == done.as_expected
         } else {
@@ -119,14 +119,14 @@ impl Case {
         done.verdicts.push(said);
     }
 
-    /// Whether more runs would change nothing.
+    /// Whether the test needs no more runs.
     pub(super) fn is_over(&self, done: &TestRecord) -> bool {
         let is_found = !self.finds.is_empty() && done.as_expected > 0;
         done.runs >= self.runs as usize || done.unable || self.until_found && is_found
     }
 }
 
-/// The words of a test as one text that may be stored: without the values of secret options.
+/// Joins the flags of a test into one string that is safe to store: the values of secret options are redacted.
 pub(super) fn redacted(words: &[String]) -> String {
     Vec::from_iter(words.iter().map(|word| TargetOptions::redacted(word))).join(" ")
 }

@@ -1,4 +1,4 @@
-//! Suites of the user's: a TOML file whose lists make a matrix.
+//! User-defined suites: TOML files whose lists expand into a matrix of tests.
 
 use std::path::Path;
 
@@ -16,10 +16,10 @@ use crate::controller::environment::Environment;
 use crate::controller::plan::plan;
 use crate::exit::{BadArgument, Exit};
 
-/// Keys that are no flags of `squall test`.
+/// Keys that are not flags of `squall test`.
 const OWN: [&str; 6] = ["name", "expect", "runs", "strict", "test", "options"];
 
-/// Flags that have another name here, which says that they take lists.
+/// Alternative keys for flags, mostly plurals that suit a list of values.
 const ALIASES: [(&str, &str); 8] = [
     ("targets", "target"),
     ("workloads", "workload"),
@@ -34,19 +34,19 @@ const ALIASES: [(&str, &str); 8] = [
 /// Flags that the suite sets itself, or with which a test has no verdict.
 const RESERVED: [&str; 5] = ["results", "json", "quiet", "dry-run", "help"];
 
-/// Flags that may name a file, which is then looked for beside the suite.
+/// Flags whose value may be a file, which is then looked up in the suite's folder.
 const FILES: [&str; 3] = ["target", "schedule", "running"];
 
-/// The most tests that the lists of one table may make.
+/// The maximum number of tests that the lists of one table may expand into.
 const MATRIX_MAX: usize = 10_000;
 
-/// One choice for each axis of the matrix: what it is called where there are others, and its words.
+/// One value on an axis of the matrix: its label, if the axis has several values, and its flags.
 type Choice = (Option<String>, Vec<String>);
 
-/// Reads a suite, checks each test as far as that needs no cluster, and runs the suite.
+/// Reads a suite, validates each test as far as possible without a cluster, and runs the suite.
 ///
 /// # Errors
-/// [`BadArgument`], with the place and what to do.
+/// [`BadArgument`], with the location of the error and how to fix it.
 pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
     let shown = path.display();
     let wrong = |why: String| BadArgument(format!("{shown}: {why}"));
@@ -106,7 +106,8 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
     Ok(cases.into_iter().zip(words).map(|(case, words)| Case { words, ..case }).collect())
 }
 
-/// The digits of a seed are hexadecimal as they stand. TOML would turn `0xbeef` into other digits.
+/// Rejects seeds with a radix prefix. A seed's digits are always read as hexadecimal, but TOML would convert `0xbeef`
+/// to decimal digits.
 fn refuse_hexadecimal_seeds(text: &str) -> Result<(), String> {
     fn find<'a>(table: &'a DeTable<'_>) -> Option<&'a str> {
         table.iter().find_map(|(key, value)| {
@@ -126,7 +127,7 @@ fn refuse_hexadecimal_seeds(text: &str) -> Result<(), String> {
     }
 }
 
-/// The tests of a table: one for each combination of what its lists hold.
+/// The tests of a table: one for each combination of the values in its lists.
 fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
     let mut rows: Vec<(Vec<String>, Vec<String>)> = vec![Default::default()];
     let axes = axes(table, folder)?;
@@ -184,7 +185,7 @@ fn name_from_flags(words: &[String], has_seeds: bool) -> String {
     if words.is_empty() { "defaults".to_owned() } else { redacted(&words) }
 }
 
-/// The anomalies one of which must be found; none for `valid`.
+/// The anomalies of which at least one must be found; empty for `valid`.
 fn expected_anomalies(expect: &Value) -> Result<Vec<String>, String> {
     let kinds = scalars(expect, "expect")?;
     match kinds.as_slice() {
@@ -212,13 +213,13 @@ fn expected_anomalies(expect: &Value) -> Result<Vec<String>, String> {
     Ok(kinds)
 }
 
-/// The flag of `squall test` that a key stands for.
+/// The flag of `squall test` that a key corresponds to.
 fn flag_of(key: &str) -> String {
     let flag = key.replace('_', "-");
     ALIASES.iter().find(|(alias, _)| *alias == flag).map_or(flag, |(_, flag)| (*flag).to_owned())
 }
 
-/// The choices that the keys of a table leave.
+/// The axes of the matrix: the choices for each key of a table.
 fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
     let mut axes = Vec::new();
     for (key, value) in table.iter().filter(|(key, _)| !OWN.contains(&key.as_str())) {
@@ -256,7 +257,7 @@ fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
     Ok(axes)
 }
 
-/// One choice for each item of a list, or the only one.
+/// One choice for each item of a list, or a single choice for a scalar.
 fn choices(value: &Value, key: &str, words: impl Fn(&str) -> Vec<String>) -> Result<Vec<Choice>, String> {
     let texts = scalars(value, key)?;
     let name = |text: &str| {
@@ -272,7 +273,7 @@ fn choices(value: &Value, key: &str, words: impl Fn(&str) -> Vec<String>) -> Res
     }
 }
 
-/// Texts, numbers and the like, or a list of them.
+/// Converts a scalar, or a list of scalars, to strings.
 fn scalars(value: &Value, key: &str) -> Result<Vec<String>, String> {
     match value {
         Value::Array(items) if items.iter().any(|item| item.is_array() || item.is_table()) => {
@@ -285,7 +286,7 @@ fn scalars(value: &Value, key: &str) -> Result<Vec<String>, String> {
     }
 }
 
-/// The file of this name beside the suite, if it may be one and is there.
+/// If `name` may be a file (`is_file`) and exists in the suite's folder, returns its path; otherwise `name` unchanged.
 fn beside(folder: &Path, name: &str, is_file: bool) -> String {
     let file = folder.join(name);
     if is_file && file.is_file() { file.display().to_string() } else { name.to_owned() }

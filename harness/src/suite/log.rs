@@ -1,4 +1,4 @@
-//! What a suite has done so far, in a file, so that one that was interrupted can go on.
+//! The progress file of a suite, from which an interrupted suite can be resumed.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -11,41 +11,41 @@ use squall_results::{TestRecord, seed_hex};
 
 use super::case::{Case, redacted};
 
-/// The first line: what the suite was started with.
+/// The first line: the settings with which the suite was started.
 #[derive(Serialize, Deserialize)]
 struct Begun {
     seed: String,
 }
 
-/// Each other line: a test that came to its end.
+/// Every other line: a finished test.
 #[derive(Serialize, Deserialize)]
 struct Ended {
     key: String,
     done: TestRecord,
 }
 
-/// The file of a suite.
+/// The progress file of a suite.
 pub(super) struct Log {
     path: PathBuf,
     file: File,
 }
 
-/// What was done before.
+/// The progress of an earlier, interrupted run of the suite.
 #[derive(Default)]
 pub(super) struct Before {
-    /// The seed that it began with.
+    /// The seed with which the suite was started.
     pub(super) seed: Option<u64>,
-    /// By the key and the present name of the test.
+    /// The finished tests, by key and current name.
     done: HashMap<(String, String), TestRecord>,
 }
 
-/// What makes two tests the same: a suite may have been edited in between.
+/// The key that identifies a test on resume. The suite may have been edited in between.
 fn key(case: &Case) -> String {
     format!("{} {} {:?}", redacted(&case.words), case.runs, case.finds)
 }
 
 impl Before {
-    /// What the suite of this name has done. Nothing, where it was never begun; a line that was cut off does not count.
+    /// Loads the progress of the suite with this name; empty if it was never started. A truncated line is ignored.
     pub(super) fn load(results: &Path, suite: &str, cases: &[Case]) -> Before {
         let text = fs::read_to_string(path(results, suite)).unwrap_or_default();
         let mut lines = text.lines();
@@ -74,10 +74,10 @@ impl Before {
 }
 
 impl Log {
-    /// Begins the file anew, with what is taken over from before.
+    /// Recreates the file, starting with the results in `kept`.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The file cannot be written.
     pub(super) fn begin(results: &Path, suite: &str, seed: u64, kept: &[(&Case, TestRecord)]) -> Result<Log> {
         fs::create_dir_all(results).with_context(|| format!("cannot create {}", results.display()))?;
         let path = path(results, suite);
@@ -88,7 +88,7 @@ impl Log {
         Ok(log)
     }
 
-    /// Takes note of a test that came to its end.
+    /// Records a finished test.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -98,7 +98,7 @@ impl Log {
 
     /// Removes the file: the suite is complete.
     pub(super) fn end(self) {
-        // One that stays does no harm.
+        // Ignore errors: a leftover file is harmless.
         let _ = fs::remove_file(&self.path);
     }
 

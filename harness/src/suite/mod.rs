@@ -1,8 +1,8 @@
-//! `squall suite`: tests with the verdicts that they must come to. A wrong verdict, either way, is a failure.
+//! `squall suite`: tests with expected verdicts. An unexpected verdict, whether valid or invalid, is a failure.
 //!
-//! Suites come from four places: the designs and bugs of the reference KV ([`reference_kv`]), what is known of real
-//! systems ([`track_record`]), published bugs that hunts must find ([`known_bugs`]), and the user's files ([`file`]).
-//! All are run and reported here.
+//! Suites come from four places: the designs and bugs of the reference KV ([`reference_kv`]), the known behaviour of
+//! real systems ([`track_record`]), published bugs that hunts must find ([`known_bugs`]), and the user's files
+//! ([`file`]). This module runs and reports all of them.
 
 mod bug_hunts;
 mod case;
@@ -36,11 +36,11 @@ use crate::{Squall, TestSpec};
 
 /// Tests that belong together.
 pub(crate) struct Suite {
-    /// Part of a file name.
+    /// The name used in file names.
     name: String,
-    /// What a person calls it.
+    /// The display name.
     title: String,
-    /// Columns of its table: `test` for the name, others from [`Case::about`].
+    /// The columns of the suite's table: `test` for the name, others from [`Case::about`].
     columns: Vec<&'static str>,
     cases: Vec<Case>,
 }
@@ -66,7 +66,7 @@ pub(crate) struct Options<'a> {
     pub(crate) is_silent: bool,
 }
 
-/// Runs the tests of a suite, some side by side, and tells what came of them.
+/// Runs the tests of a suite, up to `jobs` in parallel, and reports their results.
 fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> {
     let results = options.store.dir();
     let is_own = |&(at, _): &(usize, &Case)| options.shard.is_none_or(|shard| shards::has(shard, at));
@@ -82,7 +82,7 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
         }
         return Ok((Vec::new(), Exit::Valid));
     }
-    // The outputs may lie in this folder.
+    // Create the folder first: the output files may be in it.
     std::fs::create_dir_all(results).with_context(|| format!("cannot create {}", results.display()))?;
     ci::check_writable(options.junit, options.summary)?;
     // Shards may share one folder of results.
@@ -144,7 +144,7 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
         }
         print!("\n{}", outputs::end(&all));
     }
-    // An error of one file does not keep the other from being written.
+    // An error in writing one file does not prevent writing the other.
     let tests = || Vec::from_iter(all.iter().map(|done| ci::Test::of(done, options.store)));
     let junit = options.junit.map(|path| ci::write_junit(path, &suite.title, &tests()));
     let summary = options.summary.map(|path| outputs::write_summary(path, suite, &all, trend.as_ref()));
@@ -159,7 +159,7 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
     Ok((done, exit))
 }
 
-/// The `nth` seed below a seed. Neighbours differ in their first digits too, which name a run.
+/// The `nth` seed derived from `seed`. Consecutive seeds also differ in their leading digits, which name a run.
 fn derived_seed(seed: u64, nth: usize) -> u64 {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(nth as u64);
@@ -176,10 +176,10 @@ fn record(suite: &Suite, seed: String, done: &[TestRecord]) -> SuiteRecord {
     }
 }
 
-/// Keeps the results for the next time. Returns the trend, unless this is the first time.
+/// Stores the results for later comparison. Returns the trend, unless this is the suite's first record.
 fn keep(record: SuiteRecord, store: &Store) -> Option<Trend> {
     let mut records = store.suites().unwrap_or_default();
-    // Shards that are merged again have the same end, and replace their earlier record.
+    // Shards that are merged a second time have the same end time, and replace their earlier record.
     records.retain(|earlier| earlier.suite == record.suite && earlier.ended != record.ended);
     if let Err(error) = store.keep_suite(&record) {
         eprintln!("warning  the results are not kept for comparison: {error:#}");
@@ -188,7 +188,7 @@ fn keep(record: SuiteRecord, store: &Store) -> Option<Trend> {
     (records.len() > 1).then(|| Trend::of_suite(&records))
 }
 
-/// Runs a test as often as it takes. `None` if a signal came before it was over.
+/// Runs a test as many times as it needs. `None` if a signal interrupted it.
 async fn try_case(case: &Case, runner: &Runner<'_>, results: &Path, seed: u64) -> Result<Option<TestRecord>> {
     let began = Instant::now();
     let mut done = case.begin();
@@ -209,7 +209,7 @@ async fn try_case(case: &Case, runner: &Runner<'_>, results: &Path, seed: u64) -
     Ok(Some(done))
 }
 
-/// A wrong verdict counts more than a machine that could not do it.
+/// The suite's exit code. A wrong verdict takes precedence over a test that the machine could not run.
 fn exit(done: &[TestRecord]) -> Exit {
     let wrong = || done.iter().filter(|done| done.is_wrong());
     match () {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::{Case, redacted};
 
-/// Adds to each name that several tests share the settings in which those tests differ. Only tests that are alike in
-/// everything that may be shown get a number.
+/// Where several tests share a name, appends the settings in which they differ. Tests get a number only if they are
+/// equal in every setting that may be shown.
 pub(super) fn make_distinct(cases: &mut [Case]) {
     for group in groups(cases) {
         let all: Vec<BTreeSet<String>> = group.iter().map(|&at| settings(&cases[at])).collect();
@@ -26,7 +26,7 @@ pub(super) fn make_distinct(cases: &mut [Case]) {
     }
 }
 
-/// The indices of the tests of each name.
+/// The indices of the tests, grouped by name.
 fn groups(cases: &[Case]) -> Vec<Vec<usize>> {
     let mut groups: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (at, case) in cases.iter().enumerate() {
@@ -45,7 +45,7 @@ fn settings(case: &Case) -> BTreeSet<String> {
     settings
 }
 
-/// The number of runs of a test that must find one of these anomalies, or be valid if there are none.
+/// The default number of runs: three for a test that must find one of `finds`, and one for a test that must be valid.
 pub(super) fn default_runs(finds: &[String]) -> u32 {
     if finds.is_empty() { 1 } else { 3 }
 }

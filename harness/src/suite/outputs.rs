@@ -34,7 +34,7 @@ fn mark(done: &TestRecord) -> &'static str {
     }
 }
 
-/// How long the clients of the last run were at work.
+/// How long the clients ran in the last run.
 fn after(done: &TestRecord) -> String {
     if done.runs == 0 { String::new() } else { format!("{:.1} s", done.seconds) }
 }
@@ -68,7 +68,8 @@ impl<'a> Screen<'a> {
         self.table.row(&["result", "test", "verdicts", "after"].map(str::to_owned))
     }
 
-    /// The row of a test. Under it: the columns that its name leaves out, and why it is wrong or was skipped.
+    /// Formats the row of a test, followed by the columns that its name does not already show, and why it failed or was
+    /// skipped.
     pub(super) fn row(&self, test: &ci::Test) -> String {
         let done = &test.record;
         let verdicts = if done.right { done.seen() } else { String::new() };
@@ -91,7 +92,7 @@ impl<'a> Screen<'a> {
     }
 }
 
-/// The head of a suite's table in Markdown: two lines.
+/// The two header lines of a suite's table in Markdown.
 fn head(suite: &Suite) -> String {
     let columns = suite.columns.join(" | ");
     let rules = "---|".repeat(suite.columns.len() + 3);
@@ -105,7 +106,7 @@ fn row(suite: &Suite, done: &TestRecord) -> String {
     format!("| {mark} | {} | {} | {} |\n", columns.join(" | "), markdown(&done.seen()), after(done))
 }
 
-/// The last lines: how many tests came to which end, and the commands that repeat what is wrong.
+/// The closing lines: the number of tests with each result, and the commands that repeat the failed ones.
 pub(super) fn end(done: &[TestRecord]) -> String {
     let (wrong, not_run) = failures(done);
     let skipped = done.iter().filter(|done| done.skipped.is_some()).count();
@@ -123,8 +124,8 @@ pub(super) fn end(done: &[TestRecord]) -> String {
     text
 }
 
-/// Writes a page in Markdown: changes since the last time, wrong verdicts, then the whole table. To the summary of a
-/// GitHub step it is added.
+/// Writes a Markdown page: changes since the previous run of the suite, wrong verdicts, then the whole table. The
+/// summary of a GitHub step is appended to instead of replaced.
 ///
 /// # Errors
 /// The file cannot be written.

@@ -1,4 +1,4 @@
-//! What runs nightly: correct designs of the reference KV must pass, every bug must be found.
+//! The nightly suite: correct designs of the reference KV must pass, and every bug must be found.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,12 +32,12 @@ const CORRECT: &[(&str, &str, &str, u8)] = &[
     ("raft", "log", "partition,kill", 5),
     ("raft", "watch", "partition,kill", 5),
     ("raft", "exactly-once", "packets,kill", 5),
-    // Clocks that keep to the bound of its leases, which is 10 %.
+    // The clock drift stays within the 10 % bound that this design's leases assume.
     ("raft-lease", "register", "clock:drift=-90000ppm+clock=both,partition:primaries", 3),
     ("saga", "exactly-once", "partition,kill", 3),
 ];
 
-/// Faults that every design must bear, with registers or the first workload that it serves.
+/// Faults that every design must tolerate, tested with registers or else the first workload that the design supports.
 const BORNE: [&str; 4] = ["partition,kill", "packets,pause", "power,restart", "clock,slow"];
 
 /// How long clients run in a quick test of a correct design, and at most in one that looks for a bug.
@@ -108,7 +108,7 @@ pub(crate) fn run(selection: &Selection, options: Options<'_>) -> Result<Exit> {
         rows.extend(bugs);
     }
     let suite = Suite {
-        // Latencies of short runs are compared with those of short runs.
+        // A quick suite has its own name, so that its latencies are compared only with those of other short runs.
         name: if selection.quick { "reference-kv-quick" } else { "reference-kv" }.to_owned(),
         title: "squall suite".to_owned(),
         columns: vec!["subject", "design", "workload", "nemesis", "nodes"],

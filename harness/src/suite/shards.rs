@@ -32,7 +32,8 @@ pub(crate) struct SuiteShard {
     store: PathBuf,
 }
 
-/// Whether the test at this index belongs to the shard. Neighbours often take equally long, so they are dealt in turn.
+/// Whether the test at this index belongs to the shard. Adjacent tests often take equally long, so tests are assigned
+/// round-robin.
 pub(super) fn has(shard: &Shard, at: usize) -> bool {
     at % shard.count + 1 == shard.index
 }
@@ -66,7 +67,7 @@ impl SuiteShard {
         read().with_context(|| format!("cannot read {}", path.display()))
     }
 
-    /// The result of the test at this index, whose run is copied into `store`.
+    /// Returns the result of the test at this index, and copies its run into `store`.
     fn import(&self, at: usize, store: &Store) -> Result<TestRecord> {
         let mut test = self.record.tests[at].clone();
         let run = Run::at(self.store.join(&test.run));
@@ -76,7 +77,7 @@ impl SuiteShard {
     }
 }
 
-/// Joins shards of one job, of which there is at least one, and reports the result as that of a whole suite.
+/// Joins the shards of one job, and reports the result as that of a whole suite. `parts` must not be empty.
 pub(crate) fn merge(
     parts: &[SuiteShard],
     store: &Store,
@@ -102,7 +103,7 @@ pub(crate) fn merge(
     }
     let ended = parts.iter().map(|part| part.record.ended).max().unwrap_or_default();
     let record = SuiteRecord { ended, tests: all.clone(), ..first.record.clone() };
-    // The table of a suite names its columns with constants; this process merges only once.
+    // `Suite` needs `&'static str` column names. Leaking them is fine, because a process merges only once.
     let columns = first.columns.iter().map(|column| &*column.clone().leak()).collect();
     let suite = Suite { name: record.suite.clone(), title: first.title.clone(), columns, cases: Vec::new() };
     let (end, page) = (outputs::end(&all), store.suite_path(&record, "html"));

@@ -1,4 +1,4 @@
-//! `squall suite track-record`: what is known of real systems, run again and compared.
+//! `squall suite track-record`: repeats the recorded tests of real systems, and compares the results with the record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ use super::case::Case;
 use super::{Options, Suite};
 use crate::exit::{BadArgument, Exit};
 
-/// The rows.
+/// The rows of the track record.
 const RECORD: &str = include_str!("../../track-record.toml");
 
 /// The page that `--markdown` writes, up to its table.
@@ -35,12 +35,12 @@ struct Record {
 #[serde(deny_unknown_fields)]
 struct System {
     name: String,
-    /// A command that prints its version.
+    /// A command that prints the system's version.
     version: Vec<String>,
     row: Vec<Row>,
 }
 
-/// A run, and what is expected of it.
+/// A test and its expected result.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct Row {
@@ -57,13 +57,13 @@ struct Row {
     #[serde(default)]
     flags: String,
     expected: String,
-    /// Anomalies one of which must be found. Without any, all runs are valid.
+    /// Anomalies of which at least one must be found. If empty, every run must be valid.
     #[serde(default, skip_serializing)]
     finds: Vec<String>,
     source: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     note: Option<String>,
-    /// The first version of which it holds, and the first of which it no longer does.
+    /// The first version to which the row applies, and the first to which it no longer does.
     #[serde(default, skip_serializing)]
     since: Option<String>,
     #[serde(default, skip_serializing)]
@@ -75,7 +75,7 @@ fn register() -> String {
 }
 
 impl Row {
-    /// The words after `squall test`, for a file with the schedule if there is one.
+    /// The arguments after `squall test`. `schedule` is the path of the row's schedule file, if it has one.
     fn words(&self, schedule: Option<&str>) -> Vec<String> {
         let mut words = vec!["-t".to_owned(), self.target.clone()];
         let mut add = |flag: &str, value: &str| words.extend([flag.to_owned(), value.to_owned()]);
@@ -89,7 +89,7 @@ impl Row {
         words
     }
 
-    /// Why it says nothing of this version.
+    /// Why the row does not apply to this version; `None` if it applies.
     fn unfit(&self, name: &str, version: &str) -> Option<String> {
         let early = self.since.as_ref().filter(|since| number(version) < number(since));
         let late = self.before.as_ref().filter(|before| number(version) >= number(before));
@@ -127,7 +127,7 @@ pub(crate) fn run(only: &[String], runs: u32, markdown: bool, options: Options<'
     Ok(exit)
 }
 
-/// The rows of these targets; `redis` means `redis-sentinel`, too.
+/// The rows of these targets; `redis` also selects `redis-sentinel`.
 fn chosen<'a>(record: &'a Record, only: &[String]) -> Result<Vec<(&'a System, &'a Row)>> {
     let is_one = |row: &Row, name: &str| {
         row.target.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
@@ -140,7 +140,7 @@ fn chosen<'a>(record: &'a Record, only: &[String]) -> Result<Vec<(&'a System, &'
     Ok(all().filter(|(_, row)| only.is_empty() || only.iter().any(|name| is_one(row, name))).collect())
 }
 
-/// A row as a test: every run counts.
+/// Converts a row into a test. All of its runs are made, even after the anomaly is found.
 fn case(system: &System, version: &str, row: &Row, runs: u32, results: &Path) -> Result<Case> {
     let file = row.schedule.as_ref().map(|name| format!("{name}.toml"));
     let command =
@@ -177,7 +177,7 @@ fn number(version: &str) -> Vec<u32> {
     version.split('.').filter_map(|part| part.parse().ok()).collect()
 }
 
-/// What was seen, in how many of how many runs, after how long.
+/// Summarises a result: in how many runs the expected outcome was seen, and after how long.
 fn told(done: &TestRecord) -> String {
     if let Some(why) = &done.skipped {
         return format!("skipped: {why}");
