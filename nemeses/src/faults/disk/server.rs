@@ -35,7 +35,8 @@ const THREADS: usize = 2;
 /// The major and minor device numbers of `/dev/fuse`, from the kernel's device list.
 const FUSE: (u64, u64) = (10, 229);
 const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user open the device (sudo chmod 666 \
-    /dev/fuse); in a container, start it with --device /dev/fuse --cap-add SYS_ADMIN";
+    /dev/fuse); in a container, start it with --device /dev/fuse --security-opt seccomp=unconfined \
+    --security-opt apparmor=unconfined (no capability is needed)";
 
 /// A request from the agent to the server.
 #[derive(Debug, Serialize, Deserialize)]
