@@ -292,10 +292,10 @@ impl Trial<'_> {
         match (answer.kind, expected.kind) {
             (Type::Fail, _) if lost_node => Some(format!("the client found no node: {error}")),
             (Type::Info | Type::Invoke, _) => Some(format!(
-                "nobody knows whether it took effect ({error}): without faults the answer is ok or fail"
+                "the outcome is unknown ({error}): without faults the answer must be ok or fail"
             )),
             (Type::Fail, Type::Ok) if self.in_step => {
-                Some(format!("it failed, and nothing was in its way: {error}"))
+                Some(format!("it failed, but should have succeeded: {error}"))
             }
             (Type::Ok, Type::Fail) if self.in_step => {
                 let why = expected.error.as_deref().unwrap_or_default();
@@ -310,7 +310,7 @@ impl Trial<'_> {
                     false => "",
                 };
                 (normal(op, answer) != normal(op, expected))
-                    .then(|| format!("after what was done before, it is {expected}{left}"))
+                    .then(|| format!("the earlier operations imply {expected}{left}"))
             }
             _ => None,
         }
@@ -448,8 +448,8 @@ mod tests {
         let cas = mistakes("register", |op| (op.f == "cas").then(Completion::ok)).await;
         assert!(cas[0].starts_with("it must fail"), "{cas:?}");
         let add = mistakes("set", |op| (op.f == "add").then(|| Completion::info("timeout"))).await;
-        assert!(add[0].contains("nobody knows whether it took effect (timeout)"), "{add:?}");
+        assert!(add[0].contains("the outcome is unknown (timeout)"), "{add:?}");
         let read = mistakes("counter", |op| (op.f == "read").then(|| Completion::fail("refused"))).await;
-        assert!(read[0].contains("nothing was in its way: refused"), "{read:?}");
+        assert!(read[0].contains("should have succeeded: refused"), "{read:?}");
     }
 }

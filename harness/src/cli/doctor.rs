@@ -284,7 +284,7 @@ impl<'a> Asked<'a> {
             let left = one.leftovers(false).await.pop().context("no node").and_then(|found| found);
             let reached = left.is_ok();
             let left = left.and_then(|found| match (found.busy, found.left.is_empty()) {
-                (true, _) => Ok("a run is at work there".to_owned()),
+                (true, _) => Ok("a run is in progress there".to_owned()),
                 (false, true) => Ok("none".to_owned()),
                 (false, false) => {
                     let remedy = self.environment.command(&["heal".to_owned()], Some(&address.to_string()));

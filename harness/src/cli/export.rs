@@ -26,7 +26,7 @@ const TRACES: &str = "/v1/traces";
 pub(super) fn export(args: &ExportArgs, store: &Store) -> Result<Exit> {
     if args.endpoint.is_some() && args.to != Exported::Otlp {
         return Err(
-            BadArgument("--endpoint takes traces: leave --to out, or say --to otlp".to_owned()).into()
+            BadArgument("--endpoint sends only traces: omit --to, or use --to otlp".to_owned()).into()
         );
     }
     let file = Path::new(&args.history);

@@ -187,7 +187,7 @@ fn heal_nodes(options: &Access) -> Result<Vec<String>> {
         match found {
             Err(error) => eprintln!("error: {error:#}"),
             Ok(found) if found.busy => {
-                eprintln!("{} ({address}): a run is at work there, left alone", found.node);
+                eprintln!("{} ({address}): a run is in progress there, left alone", found.node);
             }
             Ok(found) => {
                 found.left.iter().for_each(|left| println!("{} ({address}): removed {left}", found.node));

@@ -108,7 +108,7 @@ fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: 
     };
     if !target.op_sets().contains(&op_set) {
         let known = target.op_sets().join(", ");
-        return Err(bad(&format!("the client does not know the op set {op_set}, but {known}")).into());
+        return Err(bad(&format!("the client does not support op set {op_set}, only {known}")).into());
     }
     if args.running.is_none()
         && let Place::Outside { code } = enter_cell(target.as_ref())?

@@ -34,7 +34,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let HuntArgs { max, jobs, keep_runs, without, stored, test, given } = args;
     let mut base = test.spec();
     if test.replay.is_some() || test.dry_run {
-        let what = "hunt draws every run anew: it takes neither --replay nor --dry-run";
+        let what = "hunt generates its own runs: it takes neither --replay nor --dry-run";
         return Err(BadArgument(what.to_owned()).into());
     }
     if test.hold {

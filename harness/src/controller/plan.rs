@@ -360,7 +360,7 @@ fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> 
     }
     let other = BUGS.iter().find(|bug| bugs.iter().any(|name| name == bug.name) && bug.design != design);
     match other {
-        Some(bug) => Err(format!("bug {} is one of design {}, not of {design}", bug.name, bug.design)),
+        Some(bug) => Err(format!("bug {} belongs to design {}, not to {design}", bug.name, bug.design)),
         None => Ok(()),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration =
         humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))?;
-    if duration.is_zero() { Err("must be longer than nothing".to_owned()) } else { Ok(duration) }
+    if duration.is_zero() { Err("must be greater than zero".to_owned()) } else { Ok(duration) }
 }
 
 /// Parses a duration, or a bare number of seconds as Maelstrom and Jepsen accept.
@@ -49,7 +49,7 @@ pub(crate) fn parse_size(text: &str) -> Result<usize, String> {
     let (number, unit) = (text[..digits].parse::<usize>().ok(), text[digits..].trim());
     let factor = UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit)).map(|(_, factor)| *factor);
     match number.zip(factor).map(|(number, factor)| number.checked_mul(factor)) {
-        Some(None) => Err("that is more memory than there can be".to_owned()),
+        Some(None) => Err("the size is too large".to_owned()),
         Some(Some(bytes)) if bytes > 0 => Ok(bytes),
         _ => Err("a size is written as 512MiB, 2GiB or 1000000B".to_owned()),
     }

@@ -100,7 +100,7 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
         words.extend(matrix(&all, folder)?.into_iter().map(|case| case.words));
     }
     if cases.iter().all(|case| case.words.is_empty()) {
-        return Err("there is no test in it: target = \"etcd\" is one".to_owned());
+        return Err("the suite has no tests: add one, such as target = \"etcd\"".to_owned());
     }
     make_distinct(&mut cases);
     Ok(cases.into_iter().zip(words).map(|(case, words)| Case { words, ..case }).collect())
@@ -143,8 +143,9 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         };
         rows = rows.iter().flat_map(with).collect();
     }
-    let text =
-        |key: &str| table.get(key).map(|value| value.as_str().ok_or(format!("{key} is a text"))).transpose();
+    let text = |key: &str| {
+        table.get(key).map(|value| value.as_str().ok_or(format!("{key} must be a string"))).transpose()
+    };
     let name = text("name")?.map(str::to_owned);
     let finds = table.get("expect").map(expected_anomalies).transpose()?.unwrap_or_default();
     let runs = match table.get("runs") {
@@ -205,7 +206,7 @@ fn expected_anomalies(expect: &Value) -> Result<Vec<String>, String> {
             continue;
         }
         if topic.is_some() || squall_checkers::registry::find_model(kind).is_ok() {
-            return Err(format!("{kind} is no anomaly: if it is to hold, write expect = \"valid\""));
+            return Err(format!("{kind} is not an anomaly: to require it, write expect = \"valid\""));
         }
         let known = ["valid", "invalid"].into_iter().chain(crate::explain::anomalies());
         return Err(Unknown::new("verdict or anomaly", kind, known).to_string());
@@ -225,14 +226,14 @@ fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
     for (key, value) in table.iter().filter(|(key, _)| !OWN.contains(&key.as_str())) {
         let flag = flag_of(key);
         if RESERVED.contains(&flag.as_str()) {
-            return Err(format!("{key} is no key of a suite: give --{flag} to squall suite"));
+            return Err(format!("{key} cannot be set in a suite: give --{flag} to squall suite"));
         }
         if let Some(other) = table.keys().find(|other| *other != key && flag_of(other) == flag) {
             return Err(format!("{key} and {other} mean the same: keep one"));
         }
         let is_switch = value.as_array().map_or(value.is_bool(), |items| items.iter().all(Value::is_bool));
         if let Value::Table(_) = value {
-            return Err(format!("{key} is no table; options of the target stand under [options]"));
+            return Err(format!("{key} must not be a table; options of the target go under [options]"));
         }
         axes.push(choices(value, key, |text| match text {
             "true" if is_switch => vec![format!("--{flag}")],
@@ -281,7 +282,7 @@ fn scalars(value: &Value, key: &str) -> Result<Vec<String>, String> {
         }
         Value::Array(items) => items.iter().map(|item| Ok(scalars(item, key)?.concat())).collect(),
         Value::String(text) => Ok(vec![text.clone()]),
-        Value::Table(_) => Err(format!("{key} is no table")),
+        Value::Table(_) => Err(format!("{key} must not be a table")),
         other => Ok(vec![other.to_string()]),
     }
 }
@@ -375,7 +376,7 @@ mod tests {
             ("[test]\ntarget = \"etcd\"", "two brackets"),
             ("target = \"etcd\"\nexpect = \"lost-wirte\"", "`lost-write`"),
             ("target = \"etcd\"\nruns = 0", "runs is a number from 1"),
-            ("expect = \"linearizable\"", "is no anomaly"),
+            ("expect = \"linearizable\"", "is not an anomaly"),
             ("expect = [\"valid\", \"invalid\"]", "a [[test]] for each verdict"),
             ("results = \"o\"", "give --results to squall suite"),
             ("seed = 1\nseeds = [2]", "keep one"),

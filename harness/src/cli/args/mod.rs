@@ -74,7 +74,7 @@ A default for any flag can be set in squall.toml, in a table [test], or by SQUAL
   squall hunt --bug lost-term-check  one of its bugs
   squall hunt -t my-db.toml --for 1h --keep-going
   squall hunt -w append -n partition --nodes 3
-Flags of squall test that are given hold for every run; all others are drawn for each."
+Flags of squall test that you give apply to every run; the others are random for each run."
     )]
     Hunt(Box<HuntArgs>),
     /// List the findings that hunts accept as known, or add one.

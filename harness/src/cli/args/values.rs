@@ -53,7 +53,7 @@ mod tests {
         for bad in ["", "5", "0B", "MiB", "-1MiB"] {
             assert!(parse_size(bad).unwrap_err().contains("512MiB"), "{bad}");
         }
-        assert!(parse_size("99999999999999TiB").unwrap_err().contains("more memory"));
+        assert!(parse_size("99999999999999TiB").unwrap_err().contains("too large"));
         assert!(parse_format("plum-text").unwrap_err().contains("`plume-text`"));
     }
 }

@@ -27,15 +27,15 @@ pub(in crate::cli) fn logs(args: &LogsArgs, store: &Store, json: bool) -> Result
             nodes.display()
         );
     }
-    print(&entries, "nothing happened there", json)
+    print(&entries, "no event matches the selection", json)
 }
 
 pub(in crate::cli) fn ops(args: &OpsArgs, store: &Store, json: bool) -> Result<Exit> {
     let data = load(&store.find(&args.run)?)?;
-    let nothing = args.key.as_ref().map(|key| format!("no operation there is on key {key}"));
+    let nothing = args.key.as_ref().map(|key| format!("no selected operation is on key {key}"));
     print(
         &select(&data, args)?.operations(),
-        nothing.as_deref().unwrap_or("no operation was made there"),
+        nothing.as_deref().unwrap_or("no operation matches the selection"),
         json,
     )
 }

@@ -96,7 +96,7 @@ impl Environment {
                 bail!(BadArgument(format!("--nodes {nodes}: there are 1 to {LOCAL_NODES_MAX} local nodes")))
             }
             Some(Err(_)) => bail!(BadArgument(format!(
-                "--nodes {}: local nodes are counted (--nodes 3); machines need --env ssh",
+                "--nodes {}: give a number of local nodes (--nodes 3); machines need --env ssh",
                 given.unwrap_or_default()
             ))),
         }
@@ -197,7 +197,7 @@ fn ssh_options(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<SshOptions
         let Some(path) = path else { continue };
         let why = match File::open(path).and_then(|file| file.metadata()) {
             Ok(metadata) if metadata.is_file() => continue,
-            Ok(_) => "it is no file".to_owned(),
+            Ok(_) => "not a regular file".to_owned(),
             Err(error) => error.to_string(),
         };
         bail!(BadArgument(format!("{flag} {}: {why}", path.display())));
@@ -208,10 +208,7 @@ fn ssh_options(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<SshOptions
     }
     if !args.ssh_dir.is_absolute() {
         let dir = args.ssh_dir.display();
-        bail!(BadArgument(format!(
-            "--ssh-dir {dir}: it is a path from the root, such as {}",
-            SshOptions::DIR
-        )));
+        bail!(BadArgument(format!("--ssh-dir {dir}: must be an absolute path, such as {}", SshOptions::DIR)));
     }
     if nodes.len() > ssh::NODES_MAX {
         bail!(BadArgument(format!("--nodes: there are at most {} ssh nodes", ssh::NODES_MAX)));
@@ -261,10 +258,10 @@ mod tests {
                 EnvironmentSpec { ssh_config: Some("/no/config".into()), ..fine.clone() },
                 "--ssh-config /no/config: No such",
             ),
-            (EnvironmentSpec { agent: Some("/".into()), ..fine.clone() }, "--agent /: it is no file"),
+            (EnvironmentSpec { agent: Some("/".into()), ..fine.clone() }, "--agent /: not a regular file"),
             (EnvironmentSpec { ssh_options: vec!["Port".into()], ..fine.clone() }, "KEY=VALUE"),
             (EnvironmentSpec { ssh_options: vec!["=1".into()], ..fine.clone() }, "KEY=VALUE"),
-            (EnvironmentSpec { ssh_dir: "here".into(), ..fine.clone() }, "a path from the root"),
+            (EnvironmentSpec { ssh_dir: "here".into(), ..fine.clone() }, "must be an absolute path"),
         ] {
             let error = Environment::new(&args).unwrap_err();
             assert!(error.is::<BadArgument>() && error.to_string().contains(why), "{error}");

@@ -44,7 +44,7 @@ impl<'a> ManualFaults<'a> {
         let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
         let package = Package::of_item(item, &setting, nemeses)?;
         let Package { name, mut nemesis, draw, prepare, .. } =
-            package.with_context(|| format!("{item} is no fault"))?;
+            package.with_context(|| format!("{item} is not a fault"))?;
         if prepare.iter().any(|kind| !prepared.iter().any(|done| done == kind)) {
             bail!("{item} must be prepared before the target starts: start the cluster again with -n {item}");
         }

@@ -159,7 +159,7 @@ impl OpenCluster {
             Ok(client) => key_cleanup::remove(client.as_ref(), nodes).await,
             Err(error) => Err(error),
         };
-        let remains = "The keys of this run, which have its name in theirs, are still on the cluster:";
+        let remains = "The keys of this run, whose names contain its id, are still on the cluster:";
         match removed {
             Ok(is_clean) => {
                 file.delete();

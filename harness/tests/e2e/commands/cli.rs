@@ -53,7 +53,7 @@ fn a_value_that_cannot_be_is_refused_with_what_can() {
         ("test --bin node -t etcd", ["--bin", "-t etcd"]),
         ("test --bin node --latency soon", ["latency", "100ms"]),
         ("test --bin node --consistency-models read-comitted", ["--consistency-models", "`read-committed`"]),
-        ("test --time-limit 0s", ["--time-limit", "longer than nothing"]),
+        ("test --time-limit 0s", ["--time-limit", "greater than zero"]),
         ("test --time-limit soon", ["--time-limit", "30s"]),
         ("test --interval=-1s", ["--interval", "30s"]),
         ("test --op-timeout 1parsec", ["--op-timeout", "500ms"]),

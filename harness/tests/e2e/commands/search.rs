@@ -87,7 +87,7 @@ fn mistakes_end_a_search_before_its_first_run() {
     for (args, says) in [
         ("hunt -w regsiter", "did you mean `register`"),
         ("hunt --replay latest", "takes neither --replay nor --dry-run"),
-        ("hunt --for 0s", "longer than nothing"),
+        ("hunt --for 0s", "greater than zero"),
         ("rerun latest", "there are no runs"),
         ("shrink latest", "there are no runs"),
     ] {

@@ -168,7 +168,7 @@ fn an_operation_that_the_client_lacks_is_not_counted() {
     // This file writes another value than it was asked to.
     folder.write("kv.toml", etcd_v2().replace("\ncas = ", "\n# cas = ").replace("={value}", "=9{value}"));
     let said = folder.squall_reading(&client, "write [7,1]\ncas [7,[1,2]]\nread [7,null]\n").code(1);
-    assert!(said.stdout.contains("wrong: after what was done before, it is [7,1]"), "{said:#?}");
+    assert!(said.stdout.contains("wrong: the earlier operations imply [7,1]"), "{said:#?}");
 }
 
 #[test]

@@ -216,7 +216,7 @@ impl Running {
             (Some(file), named) if named.is_empty() || named == file => file.to_owned(),
             (Some(file), named) => {
                 bail!(BadArgument(format!(
-                    "-t {named}: {file} says by itself which system runs there; leave -t out"
+                    "-t {named}: {file} already says which system runs there; leave -t out"
                 )))
             }
         })
@@ -257,7 +257,7 @@ impl Running {
         }
         if self.access.is_none() && !self.is_by_mesh(act) {
             return Err(format!(
-                "{kind} needs a way to the nodes: --nodes db1,db2,db3 for ssh, or --via 'docker exec -i {{node}}'"
+                "{kind} needs access to the nodes: --nodes db1,db2,db3 for ssh, or --via 'docker exec -i {{node}}'"
             ));
         }
         let Service { pids, start, .. } = self.spec.service();
@@ -427,7 +427,7 @@ fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> Resu
     let mut access = super::access(&EnvironmentSpec { via, ..args.clone() }, Some(&nodes))?;
     if access.nodes.len() != addresses.len() {
         bail!(BadArgument(format!(
-            "{} ways to nodes (--nodes) and {} addresses for clients: give one of each for each node, in \
+            "{} hosts (--nodes) and {} addresses for clients: give one of each for each node, in \
              the same order",
             access.nodes.len(),
             addresses.len()

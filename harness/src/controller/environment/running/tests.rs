@@ -37,7 +37,7 @@ fn nothing_is_done_that_nobody_allowed() {
         in_file("allow = [\"partition\"]", &[], &["partition"])
             .unwrap_err()
             .to_string()
-            .contains("a way to the nodes")
+            .contains("access to the nodes")
     );
 }
 
@@ -83,7 +83,7 @@ fn chaos_mesh_needs_no_way_to_the_nodes_but_for_its_own_faults() {
     let cut = in_file(text, &[], &["partition"]).unwrap();
     assert!(cut.access().is_none() && cut.acts().resources().is_some());
     assert!(cut.acts().to_string().ends_with("on n1 (db-0), n2 (db-1)"), "{}", cut.acts());
-    assert!(in_file(text, &[], &["pause"]).unwrap_err().to_string().contains("a way to the nodes"));
+    assert!(in_file(text, &[], &["pause"]).unwrap_err().to_string().contains("access to the nodes"));
     let both = format!("{text}\nvia = \"kubectl exec -i -n prod {{node}} --\"");
     assert!(in_file(&both, &[], &["partition", "pause"]).unwrap().access().is_some());
 }
