@@ -33,7 +33,7 @@ fn hold(file: &str, made: &str) {
     fs::write(path, [&text[..start], made, &text[end..]].concat()).expect("a page");
 }
 
-/// What a model means, in one phrase.
+/// The meaning of a model, in one phrase.
 fn about(name: &str) -> &'static str {
     let topic = topic(name).filter(|topic| topic.kind == "model").map(|topic| topic.about.as_str());
     let checker = || registry::all().find(|entry| entry.name == name).map(|entry| entry.about);
