@@ -90,11 +90,8 @@ impl Watch<'_> {
     fn check_all(&self, spool: &Spool) -> Result<Option<(History, Judge)>, End> {
         let text = spool.text(0, spool.lines_end)?;
         let parsed = self.parse(&text)?;
-        let mut processes =
-            parsed.history.iter().filter(|event| event.is_client()).map(|event| event.process());
-        let first = processes.next();
         // The files of other clients may follow, with the writes that this one has read.
-        if processes.all(|process| Some(process) == first) {
+        if !has_several_clients(&parsed.history) {
             return Ok(None);
         }
         let prepared = (self.prepare)(parsed);
@@ -144,6 +141,12 @@ impl Watch<'_> {
             && parsed.history.is_in_file_order();
         if is_plain { Ok(parsed) } else { Err(End::ReadTheRest) }
     }
+}
+
+fn has_several_clients(history: &History) -> bool {
+    let mut processes = history.iter().filter(|event| event.is_client()).map(|event| event.process());
+    let first = processes.next();
+    processes.any(|process| Some(process) != first)
 }
 
 fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {

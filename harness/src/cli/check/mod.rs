@@ -486,3 +486,17 @@ fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
     run.write_verdict_with(verdict, Figures::of(&data.history, &data.faults)).unwrap_or_else(warn);
     run.write_report_of(data).map_err(warn).ok().map(|path| path.display().to_string())
 }
+
+/// How a history was read: the numbers of operations and clients, whether it has keys, and its initial value.
+fn understood(history: &History, of_transactions: bool) -> String {
+    let (ops, clients) = Totals::ops_and_clients(history);
+    let ops = count(ops, "operation");
+    let mut said = format!("{ops} of {}", count(clients, "client"));
+    if !of_transactions {
+        said += if history.is_keyed() { ", values are [key, value]" } else { ", without keys" };
+    }
+    if let Some(initial) = history.initial() {
+        said += &format!(", {initial} at first");
+    }
+    said
+}

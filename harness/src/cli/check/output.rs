@@ -4,11 +4,10 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use serde_json::json;
-use squall_checkers::history::text::{count, printable};
-use squall_checkers::{History, Value};
-use squall_results::Totals;
+use squall_checkers::history::text::printable;
+use squall_checkers::Value;
 
-use super::{Judged, profile, table};
+use super::{Judged, profile, table, understood};
 use crate::outcome::{CheckDetails, TestOutcome};
 use crate::output::summary::text;
 
@@ -41,20 +40,6 @@ fn text_of(judged: &Judged) -> Result<String> {
         writeln!(said, "  {:<8} {:<24} {}", part.valid.word().to_lowercase(), part.checker, part.summary)?;
     }
     Ok(said)
-}
-
-/// How a history was read: the numbers of operations and clients, whether it has keys, and its initial value.
-fn understood(history: &History, of_transactions: bool) -> String {
-    let (ops, clients) = Totals::ops_and_clients(history);
-    let ops = count(ops, "operation");
-    let mut said = format!("{ops} of {}", count(clients, "client"));
-    if !of_transactions {
-        said += if history.is_keyed() { ", values are [key, value]" } else { ", without keys" };
-    }
-    if let Some(initial) = history.initial() {
-        said += &format!(", {initial} at first");
-    }
-    said
 }
 
 /// The verdicts as JSON: a document, or a list of them. A history that could not be judged has its error instead.
