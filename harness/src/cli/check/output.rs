@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use serde_json::json;
-use squall_checkers::history::text::printable;
 use squall_checkers::Value;
+use squall_checkers::history::text::printable;
 
 use super::{Judged, profile, table, understood};
 use crate::outcome::{CheckDetails, TestOutcome};

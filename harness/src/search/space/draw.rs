@@ -13,7 +13,7 @@ use toml::Table;
 use super::clients::{Clients, Conditions};
 use super::pairs::Card;
 use super::script::{Script, Step, mix_in};
-use super::{Kind, Pending, SingleNode, Space, absence, points};
+use super::{Kind, Pending, SingleNode, Space, absence, damage, points};
 use crate::spec::{SWARM, TestSpec};
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
@@ -145,7 +145,7 @@ impl Space<'_> {
                 Kind::Scenario => self.scenario(rng),
                 Kind::Pair => self.pair(kind, nodes, rng),
                 Kind::Absence => self.absence(rng),
-                Kind::Damage => self.pair(kind, self.sizes[0], rng),
+                Kind::Damage => self.damage(rng),
                 Kind::Maintenance => self.maintenance(rng),
                 Kind::SingleNode => self.pair(kind, 1, rng),
                 Kind::Points => self.at_points(rng),
@@ -228,6 +228,27 @@ impl Space<'_> {
             outline.symptom = Some(Symptom::LostWrite);
         }
         Some(outline)
+    }
+
+    fn damage(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
+        let nodes = *self.sizes.first()?;
+        let victims = [("leader", 2.0 * f64::from(self.target.primaries().is_some())), ("any", 1.0)];
+        let (victim, _) = self.dealer.deal("damaged nodes", victims, |&(name, it)| (name.into(), it), rng)?;
+        let of_leader = if victim == "leader" { self.damaged_leader(nodes, rng) } else { None };
+        of_leader.or_else(|| self.pair(Kind::Damage, nodes, rng))
+    }
+
+    fn damaged_leader(&mut self, nodes: usize, rng: &mut ChaCha8Rng) -> Option<Outline> {
+        let card = self.cards.get(&nodes)?.card("files", &mut self.dealer, rng)?;
+        let script = damage::of_the_leader(&card.setting()?, &|fault| self.allows(nodes, fault), rng)?;
+        Some(Outline {
+            time_limit: Duration::from_secs_f64(script.steps.last()?.end() + 1.0),
+            faults: Faults::Written(script.schedule()),
+            cards: vec![card],
+            load: Some(Load::Light),
+            symptom: Some(Symptom::LostWrite),
+            ..self.outline(Kind::Damage, nodes, rng)
+        })
     }
 
     fn absence(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {

@@ -6,6 +6,7 @@
 mod absence;
 mod calibration;
 mod clients;
+mod damage;
 mod dealer;
 mod draw;
 mod exclusions;
@@ -61,7 +62,7 @@ enum Kind {
     Pair,
     /// Keeps one node away while the others go on.
     Absence,
-    /// Damages the files of one node, and restarts it.
+    /// Damages the files of the leader while it runs, or those of a node that is then restarted.
     Damage,
     /// Has no faults, but one maintenance operation after the other.
     Maintenance,
@@ -390,7 +391,7 @@ impl<'a> Space<'a> {
             (Kind::Scenario, is_replicated, 10.0 / slowness),
             (Kind::Pair, is_replicated, 6.0),
             (Kind::Absence, is_replicated && nodes > 2, 2.0),
-            (Kind::Damage, can_damage, 2.5),
+            (Kind::Damage, can_damage, 3.0),
             (Kind::Maintenance, self.has_maintenance, 2.0),
             (Kind::SingleNode, self.single_node != SingleNode::Never && has_cards(&1), 2.5),
             (Kind::Points, self.has_points, 2.5),

@@ -95,6 +95,13 @@ fn some_runs_have_nothing_but_damaged_files_and_restarts() {
 }
 
 #[test]
+fn the_files_of_a_leader_are_damaged_in_only_one_round() {
+    let runs = runs("", &[], &[], 0, 120);
+    let of_leader: Vec<_> = runs.iter().filter(|run| run.schedule.contains("while it leads")).collect();
+    assert!(of_leader.len() >= 2 && of_leader.iter().all(|run| !run.schedule.contains("repeat")));
+}
+
+#[test]
 fn faults_that_are_left_out_are_in_no_run() {
     let runs = runs("", &[], &["kill", "partition", "set"], 0, 60);
     assert!(runs.iter().all(|run| !run.spec.workload.as_ref().unwrap().starts_with("set")));

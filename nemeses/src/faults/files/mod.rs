@@ -28,6 +28,9 @@ const PLACES_MAX: usize = 16;
 /// Files above this size are equally likely to be damaged.
 const LARGE: u64 = 1 << 20;
 
+/// The extensions of configuration files, which are damaged only if they are named or there are no others.
+const CONFIGURATION: [&str; 7] = ["conf", "cfg", "cnf", "ini", "toml", "yaml", "yml"];
+
 /// The arguments of a file fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FilesArgs {
@@ -114,6 +117,13 @@ impl Files {
             .filter(|(path, _)| damage.file.as_ref().is_none_or(|file| glob(file, &path.to_string_lossy())))
             .collect();
         fitting.sort();
+        // A node that cannot parse its configuration just does not start, which shows nothing.
+        let is_state = |(path, _): &(PathBuf, u64)| {
+            !CONFIGURATION.iter().any(|it| path.extension() == Some(it.as_ref()))
+        };
+        if damage.file.is_none() && fitting.iter().any(is_state) {
+            fitting.retain(is_state);
+        }
         let weight = |(_, size): &(PathBuf, u64)| (*size.min(&LARGE) as f64).sqrt();
         Ok(fitting.choose_weighted(rng, weight).ok().map(|(path, _)| path.clone()))
     }
@@ -370,6 +380,17 @@ mod tests {
         assert!(inject(&mut fault, "flip=8", 1).confirmed);
         let now = fs::read(folder.path().join("wal")).unwrap();
         assert!(now[..100] != bytes[..100] && now[100..] == bytes[100..]);
+    }
+
+    #[test]
+    fn configuration_is_damaged_only_if_it_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("server.conf"), [7; 9000]).unwrap();
+        fs::write(folder.path().join("wal"), [7; 10]).unwrap();
+        let mut fault = Files::default();
+        fault.settle(folder.path(), false).unwrap();
+        assert!((0..20).all(|seed| inject(&mut fault, "flip=1", seed).evidence.starts_with("wal: ")));
+        assert!(inject(&mut fault, "flip=1+file=*.conf", 1).evidence.starts_with("server.conf: "));
     }
 
     #[test]
