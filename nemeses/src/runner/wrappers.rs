@@ -46,6 +46,10 @@ impl<N: Nemesis> Nemesis for Timeout<N> {
         self.inner.pauses()
     }
 
+    fn parameter(&self, plan: &Plan) -> Option<String> {
+        self.inner.parameter(plan)
+    }
+
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
         within(self.limit, "probing", self.inner.probe(on)).await
     }
@@ -82,6 +86,10 @@ impl<N: Nemesis> Nemesis for Validate<N> {
 
     fn pauses(&self) -> bool {
         self.0.pauses()
+    }
+
+    fn parameter(&self, plan: &Plan) -> Option<String> {
+        self.0.parameter(plan)
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

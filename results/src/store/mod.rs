@@ -224,6 +224,19 @@ fn looks_like_a_run(run: &Run) -> bool {
         && (has_the_shape_of_an_id(run.id()) || run.config_path().exists() || run.history_path().exists())
 }
 
+/// The entries of a run's folder that `check_origin` does not get from a method of [`Run`].
+const OTHER_FILES: [&str; 9] = [
+    "evidence.json",
+    "inputs",
+    "manual-faults",
+    "nodes",
+    "packets.pcapng",
+    "points.json",
+    "remarks.toml",
+    "roles.jsonl",
+    "traffic.json",
+];
+
 /// Fails unless squall created the folder: it must have a valid `run.toml`, or a run's name and only a run's files.
 fn check_origin(run: &Run) -> Result<()> {
     if run.config().is_ok_and(|config| config.started.unix_ms > 0) {
@@ -239,9 +252,8 @@ fn check_origin(run: &Run) -> Result<()> {
         run.report_path(),
         run.log_path(),
         run.schedule_path(),
-        run.dir().join("remarks.toml"),
-        run.dir().join("nodes"),
     ];
+    let own = [&own[..], &OTHER_FILES.map(|name| run.dir().join(name))].concat();
     let shown = run.dir().display();
     let mut entries = fs::read_dir(run.dir()).with_context(|| format!("cannot read {shown}"))?.peekable();
     let has_begun = entries.peek().is_none() || run.config_path().exists();

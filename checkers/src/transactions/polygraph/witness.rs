@@ -23,6 +23,7 @@ pub(super) struct Witness {
 pub(super) fn reduce(problem: &Problem, model: PolygraphModel, core: Vec<u32>, budget: &Budget) -> Witness {
     let mut txns: Vec<u32> = core.into_iter().filter(|&txn| txn != INIT).collect();
     let (mut size, mut from, mut steps) = (txns.len().div_ceil(2).max(1), 0, 0);
+    let mut minimal = true;
     while from < txns.len() {
         if steps > STEPS {
             return Witness { txns, minimal: false };
@@ -41,12 +42,16 @@ pub(super) fn reduce(problem: &Problem, model: PolygraphModel, core: Vec<u32>, b
                 txns = needed.collect();
                 from = if size == 1 { before.iter().filter(|txn| txns.contains(txn)).count() } else { 0 };
             }
-            _ => from += size,
+            answer => {
+                // Without a decision, the transaction may be needed or not.
+                minimal &= size > 1 || answer == Answer::Holds;
+                from += size;
+            }
         }
         if from >= txns.len() && size > 1 {
             (size, from) = (size.min(txns.len()).div_ceil(2).max(1), 0);
         }
         size = size.min(txns.len().max(1));
     }
-    Witness { txns, minimal: true }
+    Witness { txns, minimal }
 }

@@ -291,10 +291,14 @@ impl Parser<'_> {
     /// An error message if a read of the initial value is ambiguous, because a transaction that did not fail wrote that
     /// value again.
     fn ambiguous(&self) -> Option<String> {
-        let (key, reader, writer) = self.initials.iter().find_map(|(key, &reader)| {
-            let &(writer, _) = self.again.get(key)?;
-            (self.txns.list[writer as usize].outcome != Outcome::Failed).then_some((*key, reader, writer))
-        })?;
+        let (key, reader, writer) = self
+            .initials
+            .iter()
+            .filter_map(|(key, &reader)| {
+                let &(writer, _) = self.again.get(key)?;
+                (self.txns.list[writer as usize].outcome != Outcome::Failed).then_some((*key, reader, writer))
+            })
+            .min()?;
         let (list, initial) = (&self.txns.list, self.txns.history.initial()?);
         Some(format!(
             "event {} read {initial} of {}, which event {} wrote to it, so the source of the read is ambiguous: \
