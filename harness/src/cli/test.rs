@@ -111,7 +111,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
         && store.find(run)?.config()?.schedule.contains("leader")
     {
         eprintln!(
-            "warning  a replay strikes the same nodes, and another one may lead now: squall rerun {run} \
+            "warning  a replay hits the same nodes, and another one may lead now: squall rerun {run} \
              follows the leader"
         );
     }

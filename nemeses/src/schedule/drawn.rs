@@ -4,7 +4,7 @@
 //! ISSTA 2012). Most consistency violations need a partition or a crash, so every schedule has one of those. Random
 //! faults rarely occur in the order that some bugs need, so there are also ordered schedules:
 //!
-//! - Some repeat a [scenario](super::ordeals).
+//! - Some repeat a [scenario](super::patterns).
 //! - Some hit each new leader as soon as it is elected, while the entries that it has just promised, or that its
 //!   predecessor had not, are in few logs.
 //! - Some repeat a random sequence on nodes that are chosen once. In half of these, the last fault waits for an event.
@@ -15,8 +15,8 @@ use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::ordeal::millis;
-use super::theme::{Pattern, Theme};
+use super::pattern::millis;
+use super::theme::{Style, Theme};
 use crate::entry::{self, Entry, Setting};
 use crate::streams::stream;
 
@@ -94,24 +94,24 @@ pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &
         mix.push("partition".to_owned());
     }
     let mut text = format!("interval = \"{}ms\"\nunavailable = \"skip\"\n", millis(setting.interval, 1.0));
-    let pattern = if setting.nodes > 2 { Theme::of(seed).pattern() } else { Pattern::Mix };
-    let steps = match pattern {
-        Pattern::Succession if setting.primaries => {
+    let style = if setting.nodes > 2 { Theme::of(seed).style() } else { Style::Mix };
+    let steps = match style {
+        Style::Succession if setting.primaries => {
             // Keep at most one other fault, and not the main one: leaders are lost often enough.
             mix = mix.into_iter().skip(1).take(1).collect();
             Some(succession(setting, rng))
         }
-        Pattern::Succession | Pattern::Sequence => {
+        Style::Succession | Style::Sequence => {
             // Keep only one other fault, or the sequence would never run to completion.
             mix.truncate(1);
             let event = Event::draw(seed, setting, log_events);
             Some(sequence(setting, rng, event.as_ref(), &suits))
         }
-        Pattern::Ordeal(ordeal) => match ordeal.phases(setting, rng, &suits) {
+        Style::Pattern(pattern) => match pattern.phases(setting, rng, &suits) {
             Some(phases) => return text + &phases,
             None => None,
         },
-        Pattern::Mix => None,
+        Style::Mix => None,
     };
     let _ = writeln!(text, "mix = {mix:?}");
     text += &steps.unwrap_or_default();
@@ -216,7 +216,7 @@ mod tests {
     use std::time::Duration;
 
     use super::super::Schedule;
-    use super::super::ordeals::ORDEALS;
+    use super::super::patterns::PATTERNS;
     use super::*;
     use crate::registry::ALL;
 
@@ -244,7 +244,7 @@ mod tests {
             text
         };
         let all = |interval_ms| -> String {
-            Theme::ordeals()
+            Theme::patterns()
                 .flat_map(|theme| (0..10).map(move |seed| round(theme, seed, interval_ms)))
                 .collect()
         };
@@ -255,13 +255,13 @@ mod tests {
         }
     }
 
-    /// Faults at the node of an event were taken not to suit, and their ordeal was never drawn.
+    /// Faults at the node of an event were taken not to suit, and their pattern was never drawn.
     #[test]
-    fn each_ordeal_is_drawn_on_the_cluster_that_it_is_made_for() {
-        for (theme, ordeal) in Theme::all().zip(ORDEALS) {
-            let setting = Setting::of(None, ordeal.nodes, Duration::from_secs(1));
+    fn each_pattern_is_drawn_on_the_cluster_that_it_is_made_for() {
+        for (theme, pattern) in Theme::all().zip(PATTERNS) {
+            let setting = Setting::of(None, pattern.nodes, Duration::from_secs(1));
             let text = drawn(theme.seed_near(1000), &setting, &ALL, &[]);
-            assert!(text.contains(ordeal.name), "{}\n{text}", ordeal.name);
+            assert!(text.contains(pattern.name), "{}\n{text}", pattern.name);
         }
     }
 }

@@ -2,8 +2,8 @@
 //! repeats any.
 
 use super::load::{Load, Symptom};
-use super::ordeal::Ordeal;
-use super::ordeals::{FOR_HUNTS, ORDEALS};
+use super::pattern::Pattern;
+use super::patterns::{FOR_HUNTS, PATTERNS};
 use crate::entry::{Entry, Setting, suits};
 use crate::streams::stream;
 
@@ -16,22 +16,22 @@ pub struct Theme(usize);
 
 /// How a schedule orders its faults.
 #[derive(Clone, Copy)]
-pub(super) enum Pattern {
+pub(super) enum Style {
     /// Each fault is injected and healed at random.
     Mix,
     /// A random sequence that repeats.
     Sequence,
     /// Each leader gets a fault as soon as it is elected.
     Succession,
-    Ordeal(&'static Ordeal),
+    Pattern(&'static Pattern),
 }
 
-use Pattern::{Mix, Sequence, Succession};
+use Style::{Mix, Sequence, Succession};
 
 /// The random patterns, which reach states that no scenario foresees.
-const RANDOM: [Pattern; 9] = [Mix, Mix, Mix, Mix, Sequence, Sequence, Sequence, Succession, Succession];
+const RANDOM: [Style; 9] = [Mix, Mix, Mix, Mix, Sequence, Sequence, Sequence, Succession, Succession];
 
-const COUNT: u64 = (ORDEALS.len() + RANDOM.len()) as u64;
+const COUNT: u64 = (PATTERNS.len() + RANDOM.len()) as u64;
 
 impl Theme {
     /// Every kind of schedule that a seed can select.
@@ -41,16 +41,16 @@ impl Theme {
 
     /// Every fixed scenario, including those that no seed selects.
     #[doc(hidden)]
-    pub fn ordeals() -> impl Iterator<Item = Theme> {
-        (0..COUNT as usize + FOR_HUNTS.len()).map(Theme).filter(|theme| theme.ordeal().is_some())
+    pub fn patterns() -> impl Iterator<Item = Theme> {
+        (0..COUNT as usize + FOR_HUNTS.len()).map(Theme).filter(|theme| theme.pattern().is_some())
     }
 
     /// The text of one `[[phase]]` with this scenario, for an interval that is just long enough for a failover. `None`
-    /// for a random pattern, or if the scenario does not suit the setting.
+    /// for a random style, or if the scenario does not suit the setting.
     #[doc(hidden)]
     pub fn round(self, seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> Option<String> {
         let stretch = setting.interval.as_secs_f64().min(STRETCH_MAX);
-        self.ordeal()?.round(setting, stretch, log_events, &mut stream(seed, "round"), &|fault| {
+        self.pattern()?.round(setting, stretch, log_events, &mut stream(seed, "round"), &|fault| {
             suits(fault, setting, known)
         })
     }
@@ -67,24 +67,24 @@ impl Theme {
 
     /// The number of nodes that the scenario is designed for, if any.
     pub fn nodes(self) -> Option<usize> {
-        self.ordeal().map(|ordeal| ordeal.nodes)
+        self.pattern().map(|pattern| pattern.nodes)
     }
 
     /// The load that the scenario is designed for, if any.
     pub fn load(self) -> Option<Load> {
-        self.ordeal().map(|ordeal| ordeal.load)
+        self.pattern().map(|pattern| pattern.load)
     }
 
     /// The symptom to look for, if the scenario has a typical one.
     pub fn symptom(self) -> Option<Symptom> {
-        self.ordeal()?.symptom
+        self.pattern()?.symptom
     }
 
-    pub(super) fn pattern(self) -> Pattern {
-        self.ordeal().map_or_else(|| RANDOM[self.0 - ORDEALS.len()], Pattern::Ordeal)
+    pub(super) fn style(self) -> Style {
+        self.pattern().map_or_else(|| RANDOM[self.0 - PATTERNS.len()], Style::Pattern)
     }
 
-    fn ordeal(self) -> Option<&'static Ordeal> {
-        ORDEALS.get(self.0).or_else(|| FOR_HUNTS.get(self.0.checked_sub(COUNT as usize)?))
+    fn pattern(self) -> Option<&'static Pattern> {
+        PATTERNS.get(self.0).or_else(|| FOR_HUNTS.get(self.0.checked_sub(COUNT as usize)?))
     }
 }

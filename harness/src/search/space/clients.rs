@@ -73,8 +73,8 @@ impl Workloads {
         GENERAL.into_iter().find(|general| self.names().any(|name| name == *general))
     }
 
-    /// The workload that shows the symptoms of all ordeals, if it is served and has not always been undecided.
-    pub(super) fn for_ordeals(&self, coverage: &Coverage) -> Option<String> {
+    /// The workload that shows the symptoms of all patterns, if it is served and has not always been undecided.
+    pub(super) fn for_patterns(&self, coverage: &Coverage) -> Option<String> {
         let is_usable =
             |name: &&str| *name == SET_READS && !coverage.get(Coverage::WORKLOADS, name).is_futile();
         self.names().find(is_usable).map(str::to_owned)

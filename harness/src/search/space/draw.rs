@@ -133,7 +133,7 @@ impl Space<'_> {
         });
         if self.is_on_first_pass()
             && kinds.iter().any(|(kind, _)| *kind == Kind::Scenario)
-            && let Some(outline) = self.ordeals(rng)
+            && let Some(outline) = self.patterns(rng)
         {
             return Some(outline);
         }

@@ -1,6 +1,6 @@
-//! Draws the runs of the kind `scenarios`: random schedules of `-n swarm`, and rounds of ordeals.
+//! Draws the runs of the kind `scenarios`: random schedules of `-n swarm`, and rounds of patterns.
 //!
-//! An ordeal is an order of faults that replicated systems are known to get wrong. A run plays as many different ones
+//! A pattern is an order of faults that replicated systems are known to get wrong. A run plays as many different ones
 //! as fit into it, each with times of its own, so that the first seconds of a hunt try all of them.
 
 use std::time::Duration;
@@ -18,16 +18,16 @@ use super::{Kind, Space};
 use crate::search::candidate::named_faults;
 use crate::spec::values::parse_duration;
 
-/// The weight of runs with ordeals, where those with a random schedule have 1.
-const ORDEALS_WEIGHT: f64 = 3.5;
+/// The weight of runs with patterns, where those with a random schedule have 1.
+const PATTERNS_WEIGHT: f64 = 3.5;
 
-/// The chance that a run has the load and the number of nodes that its first ordeal is made for.
+/// The chance that a run has the load and the number of nodes that its first pattern is made for.
 const SUITED: f64 = 0.85;
 
-/// The chance that a run with ordeals has the workload that shows the symptoms of all of them.
+/// The chance that a run with patterns has the workload that shows the symptoms of all of them.
 const SET_READS_CHANCE: f64 = 0.7;
 
-/// The longest interval of a system whose hunt begins with one pass through all ordeals.
+/// The longest interval of a system whose hunt begins with one pass through all patterns.
 const FIRST_PASS_INTERVAL: Duration = Duration::from_millis(750);
 
 /// How often the faults of a theme are drawn until all of them are allowed.
@@ -46,10 +46,10 @@ fn card(theme: &Theme) -> (String, f64) {
 impl Space<'_> {
     /// The next scenario that suits the target and has only allowed faults.
     pub(super) fn scenario(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        let styles = [(true, ORDEALS_WEIGHT), (false, 1.0)];
-        let (has_ordeals, _) =
+        let styles = [(true, PATTERNS_WEIGHT), (false, 1.0)];
+        let (has_patterns, _) =
             self.dealer.deal("scenarios", styles, |&(is, weight)| (is.to_string(), weight), rng)?;
-        has_ordeals.then(|| self.ordeals(rng)).flatten().or_else(|| self.random_schedule(rng))
+        has_patterns.then(|| self.patterns(rng)).flatten().or_else(|| self.random_schedule(rng))
     }
 
     /// The parts of the lines that nodes log at rare events.
@@ -58,14 +58,14 @@ impl Space<'_> {
         self.target.log_events().iter().copied().chain(hinted).collect()
     }
 
-    /// Whether the hunt is still on its first pass through the ordeals, and the system is so quick that the pass takes
+    /// Whether the hunt is still on its first pass through the patterns, and the system is so quick that the pass takes
     /// only seconds. Nothing else is drawn meanwhile.
     pub(super) fn is_on_first_pass(&self) -> bool {
         // A resumed hunt has forgotten which it has dealt, but not how many runs it has made.
         let runs = self.coverage.get(Coverage::RUNS, Kind::Scenario.name()).tried;
         self.calibration.interval() <= FIRST_PASS_INTERVAL
-            && runs < Theme::ordeals().count() as u64
-            && Theme::ordeals().any(|theme| !self.dealer.has_dealt(THEMES, &card(&theme).0))
+            && runs < Theme::patterns().count() as u64
+            && Theme::patterns().any(|theme| !self.dealer.has_dealt(THEMES, &card(&theme).0))
     }
 
     fn allows_all(&self, nodes: usize, schedule: &Table) -> bool {
@@ -97,12 +97,12 @@ impl Space<'_> {
         None
     }
 
-    /// The next run with rounds of ordeals; `None` if none suits the target.
-    pub(super) fn ordeals(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
+    /// The next run with rounds of patterns; `None` if none suits the target.
+    pub(super) fn patterns(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
         let is_first_pass = self.is_on_first_pass();
         let suited = if is_first_pass { 1.0 } else { SUITED };
-        let (first, outline, round) = Theme::ordeals().find_map(|_| {
-            let theme = self.dealer.deal(THEMES, Theme::ordeals(), card, rng)?;
+        let (first, outline, round) = Theme::patterns().find_map(|_| {
+            let theme = self.dealer.deal(THEMES, Theme::patterns(), card, rng)?;
             let mut nodes = self.sizes.choose(rng).copied().unwrap_or(1);
             if let Some(least) = theme.nodes().filter(|_| !self.is_given("nodes")) {
                 nodes = if rng.random_bool(suited) { least } else { nodes.max(least) };
@@ -119,7 +119,7 @@ impl Space<'_> {
         // The other rounds must make do with the clients and the nodes of the first.
         let fits =
             |theme: &Theme| *theme != first && (theme.load(), theme.nodes()) == (first.load(), first.nodes());
-        let mut left: Vec<Theme> = Theme::ordeals().filter(fits).collect();
+        let mut left: Vec<Theme> = Theme::patterns().filter(fits).collect();
         let room = if self.is_given("time_limit") { self.base.time_limit } else { outline.time_limit };
         while time_limit + 2 * outline.interval < room {
             let Some(theme) = self.dealer.deal(THEMES, left.iter().copied(), card, rng) else { break };
@@ -133,12 +133,12 @@ impl Space<'_> {
         let time_limit = Duration::from_secs(time_limit.as_secs() + 1);
         let faults = Faults::Written(repeating(rounds, "settled", time_limit.as_secs_f64()));
         let load = first.load().filter(|_| rng.random_bool(suited)).or(outline.load);
-        let workload = self.workloads.for_ordeals(&self.coverage);
+        let workload = self.workloads.for_patterns(&self.coverage);
         let workload = workload.filter(|_| is_first_pass || rng.random_bool(SET_READS_CHANCE));
         Some(Outline { faults, time_limit, load, symptom, workload, ..outline })
     }
 
-    /// The phase of one round of an ordeal, if it suits this run.
+    /// The phase of one round of a pattern, if it suits this run.
     fn round(&self, theme: Theme, run: &Outline, rng: &mut ChaCha8Rng) -> Option<Table> {
         theme.nodes().filter(|&least| least <= run.nodes)?;
         let setting = self.setting(run.nodes, run.interval);

@@ -141,12 +141,12 @@ fn runs_are_long_enough_for_an_interval_that_is_given() {
 }
 
 #[test]
-fn the_first_runs_on_a_quick_system_play_every_ordeal() {
+fn the_first_runs_on_a_quick_system_play_every_pattern() {
     let runs = runs("", &[], &[], 0, 16);
     let names = runs.iter().flat_map(|run| run.schedule.lines().filter(|line| line.starts_with("name = ")));
     let names: BTreeSet<&str> = names.collect();
     let (squall, setting) = (Squall::new(), Setting::of(None, 5, Duration::from_secs(1)));
-    for theme in squall_nemeses::Theme::ordeals() {
+    for theme in squall_nemeses::Theme::patterns() {
         let round = theme.round(1, &setting, &squall.nemeses, &["a line"]).unwrap();
         assert!(names.contains(round.lines().nth(1).unwrap()), "{round}");
     }

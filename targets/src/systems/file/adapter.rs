@@ -168,11 +168,11 @@ impl Client for Adapter {
     /// has none, a dedicated program is not probed, and a shared one receives `ready`.
     async fn ready(&mut self) -> Result<()> {
         let known = OpSet::find(&self.op_set).and_then(OpSet::question);
-        let Some(question) = known.or_else(|| self.shared.as_ref().map(|_| Op::new("ready"))) else {
+        let Some(probe) = known.or_else(|| self.shared.as_ref().map(|_| Op::new("ready"))) else {
             return Ok(());
         };
         let program = self.program.as_mut().context("the client is not open")?;
-        program.ask(&question).await.map(drop)
+        program.ask(&probe).await.map(drop)
     }
 
     /// Sends the node's address to the program, which answers once it has switched to that node.
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_late_answer_to_an_older_question_is_passed_over() {
+    async fn a_late_answer_to_an_older_probe_is_passed_over() {
         let script = r#"read -r a; echo '{"id":1,"type":"info"}';
             read -r a; echo '{"id":1,"type":"ok"}'; echo '{"id":2,"type":"ok"}'"#;
         assert_eq!(ask(script, 2).await[1], Ok(Completion::ok()));

@@ -7,8 +7,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
 use squall_history::Unknown;
 
+use super::probe::duration;
 use super::promise::Promise;
-use super::question::duration;
 use crate::interface::HuntHints;
 
 /// Each option of a file with its allowed values; `None` for an option that takes any text.

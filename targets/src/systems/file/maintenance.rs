@@ -12,7 +12,7 @@ use squall_workloads::Node;
 use tokio::time::timeout;
 
 use super::FileTarget;
-use super::question::{Question, duration};
+use super::probe::{Probe, duration};
 use crate::interface::{Maintenance, MaintenanceJob};
 use crate::systems::drivers;
 use crate::systems::misspelt::with_nearest;
@@ -36,7 +36,7 @@ pub(super) struct Operation {
 #[derive(Clone, Debug)]
 enum Action {
     /// An HTTP request, a command or a line over TCP, written like a probe.
-    Request(Box<Question>),
+    Request(Box<Probe>),
     /// The name of an operation that a driver implements.
     Builtin(String),
 }
@@ -64,7 +64,7 @@ impl Operation {
                 Action::Builtin(name)
             }
             None => {
-                let request: Question = table.try_into().map_err(|error| with_nearest(&error))?;
+                let request: Probe = table.try_into().map_err(|error| with_nearest(&error))?;
                 ensure!(
                     request.has_answer(),
                     "an operation needs `run`, `url`, `tcp` with `say`, or `builtin`"

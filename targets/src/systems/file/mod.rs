@@ -11,9 +11,9 @@ mod hunt;
 mod installation;
 mod maintenance;
 mod places;
+mod probe;
 mod program;
 mod promise;
-mod question;
 mod registry;
 mod settled;
 mod setup;
@@ -42,7 +42,7 @@ use self::container::Containers;
 pub use self::installation::version_number;
 use self::maintenance::Outcomes;
 use self::places::Places;
-use self::question::{Asker, Question};
+use self::probe::{Asker, Probe};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
 use self::spec::{Choice, Process, Spec, includes};
@@ -321,31 +321,31 @@ impl FileTarget {
     }
 
     /// Adapts a probe to a node whose client port differs from the default.
-    fn question(&self, question: &Question, node: &Node) -> Question {
+    fn probe(&self, probe: &Probe, node: &Node) -> Probe {
         match (self.usual_port(), self.endpoints.given(node)) {
-            (Some(usual), Some(address)) => question.moved(usual, address.port()),
-            _ => question.clone(),
+            (Some(usual), Some(address)) => probe.moved(usual, address.port()),
+            _ => probe.clone(),
         }
     }
 
-    async fn ask(&self, question: &Question, node: &Node) -> Result<bool> {
+    async fn ask(&self, probe: &Probe, node: &Node) -> Result<bool> {
         let ip = self.endpoints.given(node).map_or(node.ip, |address| address.ip());
-        self.asker.ask(&self.question(question, node), ip, &self.places(node)).await
+        self.asker.ask(&self.probe(probe, node), ip, &self.places(node)).await
     }
 
     /// Describes a probe as it is sent to this node, for messages.
-    fn told(&self, question: &Question, node: &Node) -> String {
-        self.places(node).fill(&self.question(question, node).to_string())
+    fn told(&self, probe: &Probe, node: &Node) -> String {
+        self.places(node).fill(&self.probe(probe, node).to_string())
     }
 
     /// Polls a probe until it succeeds or times out. The limit is its `within`, or else the readiness time limit.
-    async fn wait_for(&self, question: &Question, node: &Node) -> Result<()> {
-        let deadline = Instant::now() + question.within().unwrap_or_else(|| self.ready_within());
+    async fn wait_for(&self, probe: &Probe, node: &Node) -> Result<()> {
+        let deadline = Instant::now() + probe.within().unwrap_or_else(|| self.ready_within());
         loop {
-            match self.ask(question, node).await {
+            match self.ask(probe, node).await {
                 Ok(true) => return Ok(()),
                 Ok(false) if Instant::now() > deadline => {
-                    bail!("{} gave an unexpected answer", self.told(question, node))
+                    bail!("{} gave an unexpected answer", self.told(probe, node))
                 }
                 Err(error) if Instant::now() > deadline => return Err(error),
                 _ => sleep(TRY_EVERY).await,
@@ -463,7 +463,7 @@ impl Target for FileTarget {
     }
 
     fn ready_within(&self) -> Duration {
-        self.spec.ready.as_ref().and_then(Question::within).or(self.spec.ready_within).unwrap_or(READY_MAX)
+        self.spec.ready.as_ref().and_then(Probe::within).or(self.spec.ready_within).unwrap_or(READY_MAX)
     }
 
     async fn ready(&self, node: &NodeHandle) -> Result<()> {
@@ -485,12 +485,12 @@ impl Target for FileTarget {
         }
         match &self.spec.ready {
             None => Ok(()),
-            Some(question) => match self.ask(question, &node.node).await {
+            Some(probe) => match self.ask(probe, &node.node).await {
                 Ok(true) => Ok(()),
                 Ok(false) => bail!(
                     "{} is not ready: {} gave an unexpected answer",
                     node.name(),
-                    self.told(question, &node.node)
+                    self.told(probe, &node.node)
                 ),
                 Err(error) => bail!("{} is not ready: {error:#}", node.name()),
             },
@@ -517,8 +517,8 @@ impl Target for FileTarget {
     }
 
     async fn occupied(&self, node: &NodeHandle) -> Option<String> {
-        let question = self.spec.ready.as_ref()?;
-        self.ask(question, &node.node).await.is_ok().then(|| self.told(question, &node.node))
+        let probe = self.spec.ready.as_ref()?;
+        self.ask(probe, &node.node).await.is_ok().then(|| self.told(probe, &node.node))
     }
 
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {

@@ -212,7 +212,7 @@ impl Places {
     }
 
     /// Like `fill`, for the text of a probe, in which `{!name}` is an escape for the literal text `{name}`.
-    pub(super) fn fill_question(&self, text: &str) -> String {
+    pub(super) fn fill_probe(&self, text: &str) -> String {
         let names = self.0.iter().map(|(place, _)| &place[1..place.len() - 1]).chain(ALL);
         names
             .fold(self.fill(text), |text, name| text.replace(&format!("{{!{name}}}"), &format!("{{{name}}}")))
@@ -277,8 +277,8 @@ mod tests {
             places.fill("{node} {ip} {id} in {cluster}, {data}, {fsync}, {first.ip}, 1 + {others} = {nodes}"),
             "n2 10.0.0.2 2 in 1:n1=10.0.0.1;2:n2=10.0.0.2, {data}, no, 10.0.0.1, 1 + 1 = 2"
         );
-        let question = "{id} {!id} {!data} {!fsync} {!other}";
-        assert_eq!(places.fill_question(question), "2 {id} {data} {fsync} {!other}");
+        let probe = "{id} {!id} {!data} {!fsync} {!other}";
+        assert_eq!(places.fill_probe(probe), "2 {id} {data} {fsync} {!other}");
         let words = ["create", "{each.ip}:{fsync}"].map(str::to_owned);
         assert_eq!(places.fill_each(&words, &nodes), ["create", "10.0.0.1:no", "10.0.0.2:no"]);
     }

@@ -40,7 +40,7 @@ impl Output {
 
 /// A request to a client program. The field order is guaranteed, so that a shell script can extract the id easily.
 #[derive(Serialize)]
-pub(super) struct Question<'a> {
+pub(super) struct Probe<'a> {
     pub(super) id: u64,
     pub(super) f: &'a str,
     pub(super) value: &'a Value,
@@ -49,7 +49,7 @@ pub(super) struct Question<'a> {
     pub(super) client: Option<u64>,
 }
 
-impl Question<'_> {
+impl Probe<'_> {
     /// Serializes the request as one line.
     pub(super) fn line(&self) -> Result<String> {
         Ok(serde_json::to_string(self)? + "\n")
@@ -154,7 +154,7 @@ impl Program {
     /// Sends an operation and waits for the response.
     pub(super) async fn ask(&mut self, op: &Op) -> Result<Answer> {
         self.asked += 1;
-        let line = Question { id: self.asked, f: &op.f, value: &op.value, client: None }.line()?;
+        let line = Probe { id: self.asked, f: &op.f, value: &op.value, client: None }.line()?;
         // Ignore a broken pipe: the program's last output makes a better error message.
         let _ = self.input.write_all(line.as_bytes()).await;
         loop {

@@ -4,7 +4,7 @@ use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 
-use super::question::moved;
+use super::probe::moved;
 use super::{FileTarget, READY_MAX};
 use crate::cluster::Cluster;
 use crate::interface::{Primaries, Settling};
@@ -16,9 +16,9 @@ impl Primaries for FileTarget {
         if self.asks_sentinel() {
             return sentinel::primaries(&self.purpose("", ""), cluster).await;
         }
-        let Some(question) = &self.spec.primaries else { return Vec::new() };
+        let Some(probe) = &self.spec.primaries else { return Vec::new() };
         let asked = cluster.nodes.iter().map(|handle| async {
-            let leads = self.ask(question, &handle.node).await.is_ok_and(|yes| yes);
+            let leads = self.ask(probe, &handle.node).await.is_ok_and(|yes| yes);
             leads.then(|| handle.name().to_owned())
         });
         let mut primaries: Vec<String> = join_all(asked).await.into_iter().flatten().collect();
@@ -41,11 +41,11 @@ impl Settling for FileTarget {
                 bail!("expected {wanted} leader(s), but leadership is claimed by {who}");
             }
         }
-        if let Some(question) = &settled.each {
+        if let Some(probe) = &settled.each {
             let asked = cluster.nodes.iter().map(|handle| async {
-                match self.ask(question, &handle.node).await {
+                match self.ask(probe, &handle.node).await {
                     Ok(true) => Ok(()),
-                    Ok(false) => bail!("{} gave an unexpected answer", self.told(question, &handle.node)),
+                    Ok(false) => bail!("{} gave an unexpected answer", self.told(probe, &handle.node)),
                     Err(error) => Err(error.context(handle.name().to_owned())),
                 }
             });

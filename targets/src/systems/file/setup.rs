@@ -4,13 +4,13 @@ use anyhow::{Result, anyhow};
 use squall_workloads::Node;
 use tokio::time::{Instant, sleep};
 
-use super::question::Question;
+use super::probe::Probe;
 use super::{FileTarget, StartTimeout, TRY_EVERY};
 use crate::interface::Target as _;
 
 impl FileTarget {
     /// Repeats a step on a node until it succeeds or its time limit passes.
-    pub(super) async fn run_setup_step(&self, step: &Question, node: &Node) -> Result<()> {
+    pub(super) async fn run_setup_step(&self, step: &Probe, node: &Node) -> Result<()> {
         let limit = step.within().unwrap_or_else(|| self.ready_within());
         let deadline = Instant::now() + limit;
         let hidden =

@@ -14,7 +14,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::program::{Answer, Program, Question};
+use super::program::{Answer, Probe, Program};
 
 /// The request that is sent when a client closes. No response is expected.
 const CLOSE: &str = "close";
@@ -98,7 +98,7 @@ impl SharedProgram {
 
     fn send(&self, client: u64, f: &str, value: &Value) -> Result<oneshot::Receiver<Answer>> {
         let id = self.asked.fetch_add(1, Ordering::Relaxed) + 1;
-        let line = Question { id, f, value, client: Some(client) }.line()?;
+        let line = Probe { id, f, value, client: Some(client) }.line()?;
         let (answered, answer) = oneshot::channel();
         let mut state = self.state();
         if state.ended.is_some() {

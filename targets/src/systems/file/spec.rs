@@ -10,8 +10,8 @@ use squall_history::Unknown;
 use super::hunt::HuntSpec;
 use super::maintenance::Operation;
 use super::places::{self, Listing};
+use super::probe::Probe;
 use super::promise::Promise;
-use super::question::Question;
 use crate::cluster::CrashRules;
 use crate::interface::TargetOptions;
 use crate::systems::drivers::declared::{Declared, Request, Statements, Tables};
@@ -56,16 +56,16 @@ pub(super) struct Spec {
     pub(super) cluster: Listing,
     /// The readiness probe. Without it, a node is ready as soon as its processes run.
     #[serde(default)]
-    pub(super) ready: Option<Question>,
+    pub(super) ready: Option<Probe>,
     /// The readiness time limit from a `[ready]` table that has only `within`.
     #[serde(skip)]
     pub(super) ready_within: Option<Duration>,
     /// Steps that run once on the first node, after all nodes are ready.
     #[serde(default)]
-    pub(super) setup: Vec<Question>,
+    pub(super) setup: Vec<Probe>,
     /// The probe for whether a node reports itself as leader.
     #[serde(default)]
-    pub(super) primaries: Option<Question>,
+    pub(super) primaries: Option<Probe>,
     /// The conditions under which the cluster has settled after faults.
     #[serde(default)]
     pub(super) settled: Option<Settled>,
@@ -155,7 +155,7 @@ pub(super) struct Process {
     pub(super) others: Vec<String>,
     /// A probe that must succeed before the first start on a node.
     #[serde(default)]
-    pub(super) after: Option<Question>,
+    pub(super) after: Option<Probe>,
     /// Whether faults skip the process.
     #[serde(default)]
     pub(super) spared: bool,
@@ -210,7 +210,7 @@ pub(super) struct Settled {
     pub(super) primaries: Option<usize>,
     /// A probe that must succeed on every node.
     #[serde(default)]
-    pub(super) each: Option<Question>,
+    pub(super) each: Option<Probe>,
     /// A command that must print the same output for every node.
     #[serde(default)]
     pub(super) same: Vec<String>,
@@ -399,12 +399,12 @@ impl Spec {
         }
         let each = self.settled.iter().filter_map(|settled| settled.each.as_ref());
         ensure!(
-            self.primaries.iter().chain(each.clone()).all(|question| question.within().is_none()),
+            self.primaries.iter().chain(each.clone()).all(|probe| probe.within().is_none()),
             "`within` is not allowed in [primaries] or settled.each"
         );
         let after = self.process.iter().filter_map(|process| process.after.as_ref());
-        for question in self.ready.iter().chain(&self.primaries).chain(each).chain(after).chain(&self.setup) {
-            question.checked()?;
+        for probe in self.ready.iter().chain(&self.primaries).chain(each).chain(after).chain(&self.setup) {
+            probe.checked()?;
         }
         self.check_roles()
     }

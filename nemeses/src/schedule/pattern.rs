@@ -22,7 +22,7 @@ const RECOVERY: f64 = 5.0;
 const EVENT: f64 = 0.7;
 
 /// A scenario: an ordered pattern of faults.
-pub(super) struct Ordeal {
+pub(super) struct Pattern {
     /// The name of its phase in the history and the report.
     pub(super) name: &'static str,
     /// The minimum number of nodes.
@@ -56,7 +56,7 @@ pub(super) enum From {
     Logged,
 }
 
-impl Ordeal {
+impl Pattern {
     /// The scenario's phases as schedule text. `None` if the scenario does not suit the target or the cluster.
     pub(super) fn phases(
         &self,

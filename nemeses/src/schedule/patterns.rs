@@ -7,11 +7,16 @@
 use super::load::Load::{Busy, Crowd, Impatient, Light};
 use super::load::Symptom::{LostWrite, StaleRead};
 use super::load::{Load, Symptom};
-use super::ordeal::From::{Begin, Elected, End, Logged};
-use super::ordeal::{Beat, From, Ordeal, Span};
+use super::pattern::From::{Begin, Elected, End, Logged};
+use super::pattern::{Beat, From, Pattern, Span};
 
-const fn ordeal(name: &'static str, load: Load, symptom: Option<Symptom>, beats: &'static [Beat]) -> Ordeal {
-    Ordeal { name, nodes: 3, load, symptom, beats }
+const fn pattern(
+    name: &'static str,
+    load: Load,
+    symptom: Option<Symptom>,
+    beats: &'static [Beat],
+) -> Pattern {
+    Pattern { name, nodes: 3, load, symptom, beats }
 }
 
 const fn beat(from: From, lasts: Span, faults: &'static [&'static str]) -> Beat {
@@ -38,14 +43,14 @@ const FAILOVER: Span = (0.9, 1.3);
 const LATE_ANSWERS: &[&str] = &["packets:delay=150ms@rest>n1", "packets:delay=250ms@rest>n1"];
 
 /// The scenarios of `-n swarm`. A seed selects one by index, so new ones must go into [`FOR_HUNTS`].
-pub(super) const ORDEALS: &[Ordeal] = &[
-    ordeal(
+pub(super) const PATTERNS: &[Pattern] = &[
+    pattern(
         "a deposed leader returns with writes of its own",
         Impatient,
         Some(LostWrite),
         &[beat(SOON, FAILOVER, &["partition:n1"])],
     ),
-    ordeal(
+    pattern(
         "a deposed leader restarts",
         Impatient,
         Some(LostWrite),
@@ -54,7 +59,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(End((-0.5, -0.1)), BRIEF, &["kill:n1", "kill:n1", "kill:all", "power:all"]),
         ],
     ),
-    ordeal(
+    pattern(
         "the next leader is lost before it has written much",
         Impatient,
         Some(LostWrite),
@@ -64,7 +69,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         ],
     ),
     // The leader's last writes are in all logs, and clients retry them at the next leader.
-    ordeal(
+    pattern(
         "the leader is heard and hears nothing, then all restart",
         Crowd,
         Some(LostWrite),
@@ -73,7 +78,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(Elected, (0.05, 0.2), &["kill:all", "restart:all"]),
         ],
     ),
-    ordeal(
+    pattern(
         "the leader is lost with writes under way",
         Crowd,
         None,
@@ -82,7 +87,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(SOON, FAILOVER, &["kill:n1", "partition:n1"]),
         ],
     ),
-    ordeal(
+    pattern(
         "the power fails while disks are slow",
         Busy,
         Some(LostWrite),
@@ -91,19 +96,19 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(SOON, BRIEF, &["power:torn@all"]),
         ],
     ),
-    ordeal(
+    pattern(
         "the leader hands over and hears of it late",
         Busy,
         None,
         &[lasting(NOW, LATE_ANSWERS), beat(SOON, (0.3, 0.6), &["leader"])],
     ),
-    ordeal(
+    pattern(
         "the leader hears late, then nothing",
         Busy,
         Some(StaleRead),
         &[lasting(NOW, LATE_ANSWERS), beat(Begin((0.4, 0.8)), FAILOVER, &["partition:n1"])],
     ),
-    ordeal(
+    pattern(
         "the node between the leader and a rival restarts",
         Busy,
         Some(StaleRead),
@@ -113,13 +118,13 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(SOON, (1.5, 2.0), &["partition:{n1<>n2}"]),
         ],
     ),
-    ordeal(
+    pattern(
         "a follower misses much",
         Crowd,
         Some(StaleRead),
         &[beat(SOON, FAILOVER, &["partition:n3", "partition:reset@n3"])],
     ),
-    ordeal(
+    pattern(
         "a follower dies again while it catches up",
         Busy,
         None,
@@ -129,7 +134,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(End((0.2, 0.8)), (0.1, 0.3), &["kill:n3"]),
         ],
     ),
-    ordeal(
+    pattern(
         "all are lost during an election",
         Busy,
         None,
@@ -138,7 +143,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(End((-0.4, 0.2)), (0.3, 0.8), &["partition:isolate", "restart:all", "pause:majority"]),
         ],
     ),
-    ordeal(
+    pattern(
         "a deposed leader has changed the members, and leads again",
         Light,
         None,
@@ -148,7 +153,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(End((1.5, 2.5)), (0.6, 1.0), &["leader:transfer@n1"]),
         ],
     ),
-    ordeal(
+    pattern(
         "the successor fails during a handover",
         Light,
         Some(LostWrite),
@@ -158,7 +163,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(Begin((0.22, 0.38)), FAILOVER, &["pause:n2"]),
         ],
     ),
-    ordeal(
+    pattern(
         "a follower misses a handover",
         Busy,
         Some(StaleRead),
@@ -174,7 +179,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         ],
     ),
     // The candidate's term is ahead of the leader's when it returns.
-    ordeal(
+    pattern(
         "a candidate is not heard, and restarts",
         Light,
         None,
@@ -185,7 +190,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         ],
     ),
     // The delay makes each step of the protocol long enough to be interrupted.
-    ordeal(
+    pattern(
         "a change is interrupted",
         Light,
         None,
@@ -204,7 +209,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
         ],
     ),
     // The correction to section 4.1 of the Raft thesis (raft-dev, 10 July 2015).
-    Ordeal {
+    Pattern {
         name: "two leaders each remove a member",
         nodes: 4,
         load: Light,
@@ -218,7 +223,7 @@ pub(super) const ORDEALS: &[Ordeal] = &[
             beat(Elected, (2.5, 3.0), &["partition:{n1,n3|n2,n4} & restart:n3 & membership:n1"]),
         ],
     },
-    Ordeal {
+    Pattern {
         name: "a member restarts among nodes that have left",
         nodes: 5,
         load: Light,
@@ -233,9 +238,9 @@ pub(super) const ORDEALS: &[Ordeal] = &[
 ];
 
 /// Further scenarios, which only a hunt uses.
-pub(super) const FOR_HUNTS: &[Ordeal] = &[
+pub(super) const FOR_HUNTS: &[Pattern] = &[
     // Acknowledgements still in flight could let the leader commit an entry that only one follower has.
-    ordeal(
+    pattern(
         "the links of the leader fail one after the other",
         Busy,
         Some(LostWrite),
@@ -246,20 +251,20 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
         ],
     ),
     // The follower's election timer is already running when the timers of the others start.
-    ordeal(
+    pattern(
         "a follower that has missed writes returns as the others restart",
         Busy,
         None,
         &[beat(SOON, (0.5, 0.7), &["partition:reset@n3"]), beat(End((-0.1, -0.05)), BRIEF, &["kill:n1+n2"])],
     ),
-    ordeal(
+    pattern(
         "a follower crashes at each step of its return",
         Busy,
         None,
         &[beat(SOON, (0.8, 1.1), &["kill:n3"]), beat(Logged, BRIEF, &["kill@event"])],
     ),
     // The follower's delayed replies arrive after the leader has moved on.
-    ordeal(
+    pattern(
         "a slow link to a follower breaks again and again",
         Busy,
         None,
@@ -268,28 +273,28 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
             repeated((0.5, 0.7), &["partition:reset@n3"]),
         ],
     ),
-    ordeal(
+    pattern(
         "a deposed leader restarts after its log was repaired",
         Impatient,
         Some(LostWrite),
         &[beat(SOON, FAILOVER, &["partition:n1"]), beat(End((0.8, 1.2)), BRIEF, &["kill:n1", "kill:all"])],
     ),
     // The followers repeat their requests to a node that is no longer leader.
-    ordeal(
+    pattern(
         "the leader restarts with writes under way",
         Busy,
         Some(LostWrite),
         &[lasting(NOW, LATE_ANSWERS), beat(Begin((0.5, 0.7)), (0.01, 0.02), &["kill:n1"])],
     ),
     // No node knows the commit point until the next leader has written.
-    ordeal(
+    pattern(
         "all restart with reads under way",
         Busy,
         Some(StaleRead),
         &[beat(NOW, (1.5, 1.8), &["packets:delay=80ms@all"]), beat(SOON, BRIEF, &["kill:all"])],
     ),
     // All nodes campaign before any hears from the others.
-    ordeal(
+    pattern(
         "all restart on a slow network",
         Light,
         None,
@@ -298,7 +303,7 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
             beat(Begin(BRIEF), BRIEF, &["kill:all"]),
         ],
     ),
-    ordeal(
+    pattern(
         "the successor never hears of the handover",
         Light,
         None,
@@ -308,14 +313,14 @@ pub(super) const FOR_HUNTS: &[Ordeal] = &[
             beat(Begin((0.16, 0.22)), (0.01, 0.02), &["partition:reset@n2", "partition:reset@n2", "kill:n2"]),
         ],
     ),
-    Ordeal {
+    Pattern {
         name: "an even cluster is split in halves",
         nodes: 4,
         load: Busy,
         symptom: Some(StaleRead),
         beats: &[beat(SOON, (1.2, 1.6), &["partition:{n1,n2|n3,n4}"])],
     },
-    Ordeal {
+    Pattern {
         name: "a member misses that another joins and leads",
         nodes: 4,
         load: Light,

@@ -34,7 +34,7 @@ const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 /// The schema of a probe in a target file.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(super) struct Question {
+pub(super) struct Probe {
     /// The URL to request. `{ip}` is the node's address.
     url: Option<String>,
     /// The body of a POST request. Without a body, the request is a GET.
@@ -64,7 +64,7 @@ enum Parts {
     Any(Vec<String>),
 }
 
-impl Question {
+impl Probe {
     pub(super) fn checked(&self) -> Result<()> {
         let ways = [self.url.is_some(), self.tcp.is_some(), self.run.is_some()];
         ensure!(
@@ -91,7 +91,7 @@ impl Question {
 
     /// Whether the probe has a valid `within` and nothing else.
     pub(super) fn is_bare_time_limit(&self) -> bool {
-        self.within().is_some() && *self == Question { within: self.within.clone(), ..Question::default() }
+        self.within().is_some() && *self == Probe { within: self.within.clone(), ..Probe::default() }
     }
 
     /// Whether the probe sends a request, rather than only connecting to a port.
@@ -110,9 +110,9 @@ impl Question {
     }
 
     /// A copy of the probe with the port `usual` replaced by `port`.
-    pub(super) fn moved(&self, usual: u16, port: u16) -> Question {
+    pub(super) fn moved(&self, usual: u16, port: u16) -> Probe {
         let word = |word: &String| moved(word, usual, port);
-        Question {
+        Probe {
             tcp: self.tcp.map(|asked| if asked == usual { port } else { asked }),
             url: self.url.as_ref().map(word),
             run: self.run.as_ref().map(|run| run.iter().map(word).collect()),
@@ -126,7 +126,7 @@ impl Question {
             let answer: Value = serde_json::from_str(answer).unwrap_or_default();
             answer.pointer(at).map(Value::to_string).unwrap_or_default()
         });
-        let has = |part: &String| selected.as_deref().unwrap_or(answer).contains(&places.fill_question(part));
+        let has = |part: &String| selected.as_deref().unwrap_or(answer).contains(&places.fill_probe(part));
         let contains = match &self.contains {
             None => true,
             Some(Parts::One(part)) => has(part),
@@ -140,7 +140,7 @@ impl Question {
     }
 }
 
-impl fmt::Display for Question {
+impl fmt::Display for Probe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.url, self.tcp, &self.run) {
             (Some(url), ..) => f.write_str(url),
@@ -185,21 +185,21 @@ impl Asker {
     }
 
     /// Runs a probe against the node at `ip` and returns whether it succeeded. A missing answer is an error.
-    pub(super) async fn ask(&self, question: &Question, ip: IpAddr, places: &Places) -> Result<bool> {
-        Ok(self.request(question, ip, places, None).await?.is_yes)
+    pub(super) async fn ask(&self, probe: &Probe, ip: IpAddr, places: &Places) -> Result<bool> {
+        Ok(self.request(probe, ip, places, None).await?.is_yes)
     }
 
     /// Runs a probe and returns its answer. Without a `limit`, the short default timeout of probes applies.
     pub(super) async fn request(
         &self,
-        question: &Question,
+        probe: &Probe,
         ip: IpAddr,
         places: &Places,
         limit: Option<Duration>,
     ) -> Result<Answer> {
-        if let Some((port, command)) = question.tcp.zip(question.mongodb.as_ref()) {
+        if let Some((port, command)) = probe.tcp.zip(probe.mongodb.as_ref()) {
             let host = self.endpoints.host(&Node::new(places.fill("{node}"), ip));
-            let command = places.fill_question(command);
+            let command = places.fill_probe(command);
             let reply = timeout(
                 limit.unwrap_or(PATIENCE),
                 mongodb::probe((ip, port).into(), &host, &self.login, &command),
@@ -208,25 +208,25 @@ impl Asker {
                 .await
                 .unwrap_or_else(|late| Err(late.into()))
                 .with_context(|| format!("port {port}"))?;
-            return Ok(Answer { is_yes: is_ok && question.holds(&text, places), text });
+            return Ok(Answer { is_yes: is_ok && probe.holds(&text, places), text });
         }
-        if let Some(port) = question.tcp {
-            let holds = |answer: &str| question.holds(answer, places);
-            let line = question.say.as_ref().map(|line| places.fill_question(line));
+        if let Some(port) = probe.tcp {
+            let holds = |answer: &str| probe.holds(answer, places);
+            let line = probe.say.as_ref().map(|line| places.fill_probe(line));
             let asked = over_tcp((ip, port).into(), line.as_deref(), holds, limit.unwrap_or(PATIENCE)).await;
             return asked.with_context(|| format!("port {port}"));
         }
-        if let Some(words) = &question.run {
-            let words: Vec<String> = words.iter().map(|word| places.fill_question(word)).collect();
+        if let Some(words) = &probe.run {
+            let words: Vec<String> = words.iter().map(|word| places.fill_probe(word)).collect();
             let text = self.run(&words, limit.unwrap_or(COMMAND_PATIENCE)).await?;
-            return Ok(Answer { is_yes: question.holds(&text, places), text });
+            return Ok(Answer { is_yes: probe.holds(&text, places), text });
         }
-        let url = places.fill_question(question.url.as_deref().unwrap_or_default());
-        let method = if question.body.is_some() { Method::POST } else { Method::GET };
+        let url = places.fill_probe(probe.url.as_deref().unwrap_or_default());
+        let method = if probe.body.is_some() { Method::POST } else { Method::GET };
         let request = self
             .http
             .request(method, &url)
-            .body(places.fill_question(question.body.as_deref().unwrap_or_default()));
+            .body(places.fill_probe(probe.body.as_deref().unwrap_or_default()));
         let answer = request.timeout(limit.unwrap_or(PATIENCE)).send().await.with_context(|| url.clone())?;
         let status = answer.status();
         if !status.is_success() {
@@ -236,7 +236,7 @@ impl Asker {
             });
         }
         let text = answer.text().await?;
-        Ok(Answer { is_yes: question.holds(&text, places), text })
+        Ok(Answer { is_yes: probe.holds(&text, places), text })
     }
 
     /// Runs a command, which must succeed, and returns its standard output.
@@ -317,16 +317,16 @@ fn port_in(word: &str) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn question(text: &str) -> Question {
-        let question: Question = toml::from_str(text).unwrap();
-        question.checked().unwrap();
-        question
+    fn probe(text: &str) -> Probe {
+        let probe: Probe = toml::from_str(text).unwrap();
+        probe.checked().unwrap();
+        probe
     }
 
     #[test]
     fn an_answer_is_searched_or_compared() {
         let places = Places::plain(&[("size".to_owned(), "3".to_owned())]);
-        let holds = |text: &str, answer: &str| question(text).holds(answer, &places);
+        let holds = |text: &str, answer: &str| probe(text).holds(answer, &places);
         let contains = "url = \"u\"\ncontains = \"true\"";
         assert!(holds(contains, "{\"health\":\"true\"}") && !holds(contains, "{}"));
         let any = "run = [\"r\"]\ncontains = [\"role:master\", \"of {size}\"]";
@@ -340,8 +340,8 @@ mod tests {
     }
 
     #[test]
-    fn a_question_follows_a_port_that_has_moved() {
-        let told = |text: &str| question(text).moved(7001, 17).to_string();
+    fn a_probe_follows_a_port_that_has_moved() {
+        let told = |text: &str| probe(text).moved(7001, 17).to_string();
         assert_eq!(told("url = \"http://{ip}:7001/health\""), "http://{ip}:17/health");
         assert_eq!(told("run = [\"cli\", \"-p\", \"7001\", \"17001\"]"), "cli -p 17 17001");
         assert_eq!((told("tcp = 7001"), told("tcp = 80")), ("port 17".to_owned(), "port 80".to_owned()));
@@ -352,7 +352,7 @@ mod tests {
         let node = Node::new("n1", [127, 0, 0, 1]);
         let places = Places::of(&node, std::slice::from_ref(&node), &Default::default(), &[]);
         let asker = Asker::new(Vec::new()).unwrap();
-        let ask = async |text: &str| asker.ask(&question(text), node.ip, &places).await;
+        let ask = async |text: &str| asker.ask(&probe(text), node.ip, &places).await;
         assert!(ask("run = [\"echo\", \"{node} leads\"]\ncontains = \"n1 leads\"").await.unwrap());
         assert!(!ask("run = [\"echo\", \"{node} leads\"]\ncontains = \"n2 leads\"").await.unwrap());
         let error = ask("run = [\"sh\", \"-c\", \"echo no route >&2; exit 2\"]").await.unwrap_err();
