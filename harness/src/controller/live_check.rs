@@ -28,15 +28,15 @@ pub(crate) struct LiveCheck {
 }
 
 impl LiveCheck {
-    /// Judges by those of the checkers that can judge a prefix, until one finds a violation: then `found` turns true.
-    /// `None` if none of them can.
+    /// Starts the checkers that can judge a prefix, and sets `found` to true when one finds a violation. Returns `None`
+    /// if no checker can judge a prefix.
     pub(crate) fn new(judge: &Arc<Judge>, workload: &str, found: watch::Sender<bool>) -> Option<LiveCheck> {
         if !judge.judges_live_prefixes() {
             return None;
         }
         let ((ops, receiver), fell_behind) = (channel(), Arc::new(OnceLock::new()));
         let (judge, workload, behind) = (judge.clone(), workload.to_owned(), fell_behind.clone());
-        // It ends by itself soon after the run.
+        // The thread exits by itself soon after the run ends.
         spawn(move || {
             if watch_for_violation(&receiver, LiveJudge::new(&judge, &workload), CHECK_MAX, &behind) {
                 found.send_replace(true);

@@ -1,4 +1,4 @@
-//! What runs of a search did for the first time, read from the logs of their nodes.
+//! Detects new behaviour in the runs of a search, from the logs of their nodes.
 
 use std::collections::HashSet;
 use std::fs;
@@ -15,7 +15,7 @@ const LINES_MAX: usize = 20_000;
 pub(crate) struct Behaviour(HashSet<u64>);
 
 impl Behaviour {
-    /// Takes note of a run. Returns how much of what its nodes did had not been seen before.
+    /// Reads the logs of a run. Returns the number of line kinds and transitions that had not been seen before.
     pub(crate) fn add(&mut self, run: &Run) -> usize {
         let before = self.0.len();
         for node in entries(&run.dir().join("nodes")) {
@@ -35,7 +35,7 @@ impl Behaviour {
         let mut last = 0;
         for line in log.lines().take(LINES_MAX) {
             let kind = u64::from(line_kind(line));
-            // A line that comes again and again is one event.
+            // Consecutive lines of the same kind count as one event.
             if kind != last {
                 self.0.insert(kind);
                 self.0.insert(hash(&(last, kind)));

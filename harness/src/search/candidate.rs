@@ -1,4 +1,4 @@
-//! A run that may be made smaller, part by part.
+//! A test that `squall shrink` reduces, one part at a time.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const ONE_KEY: u32 = 1_000_000;
 /// A part of a run that can be smaller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// The faults of its list or of its schedule, one by one, the last first.
+    /// The faults in the list or the schedule. They are removed one by one, starting with the last.
     Faults,
     Nodes,
     Clients,
@@ -30,11 +30,11 @@ pub(crate) enum Part {
 }
 
 impl Part {
-    /// All, those that make the later trials quicker first.
+    /// All parts, starting with those whose reduction speeds up the later trials.
     pub(crate) const ALL: [Part; 5] = [Part::Faults, Part::Nodes, Part::Clients, Part::Keys, Part::Options];
 }
 
-/// A run as it is asked for.
+/// The specification of a run, with its parsed schedule.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     pub(crate) spec: TestSpec,
@@ -43,7 +43,7 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// The run of this test.
+    /// Creates a candidate from a test.
     ///
     /// # Errors
     /// If its schedule cannot be read.
@@ -54,7 +54,7 @@ impl Candidate {
         Ok(Candidate { schedule: Some(text.parse()?), spec })
     }
 
-    /// Its test, with its schedule written there.
+    /// Writes the schedule, if any, to `path`, and returns the test that uses it.
     pub(crate) fn written_to(&self, path: &Path) -> Result<TestSpec> {
         let mut spec = self.spec.clone();
         if let Some(schedule) = &self.schedule {
@@ -65,7 +65,8 @@ impl Candidate {
         Ok(spec)
     }
 
-    /// The same, a step smaller in this part; `at` counts the steps that did not do. `None` if there is none left.
+    /// A copy that is one step smaller in this part. `at` is the number of reductions already rejected. Returns `None`
+    /// if no reduction is left.
     pub(crate) fn smaller(&self, part: Part, at: usize) -> Option<Candidate> {
         let mut smaller = self.clone();
         let spec = &mut smaller.spec;
@@ -104,14 +105,14 @@ impl Candidate {
         Some(smaller)
     }
 
-    /// The same, whose clients run for so long.
+    /// A copy with this time limit.
     pub(crate) fn for_time(&self, time: Duration) -> Candidate {
         let mut shorter = self.clone();
         shorter.spec.time_limit = time;
         shorter
     }
 
-    /// Its faults as they were written; those of a schedule with each list that they stand in.
+    /// The faults as they were written. For a schedule, a fault appears once for each list that contains it.
     pub(crate) fn faults(&self) -> Vec<String> {
         match &self.schedule {
             Some(schedule) => named_faults(schedule),
@@ -126,7 +127,7 @@ impl Candidate {
         self.spec.environment.node_count()
     }
 
-    /// How many keys there are, as one for so many operations.
+    /// Describes the number of keys: a single key, or one key per N operations.
     pub(crate) fn keys(&self) -> String {
         match self.spec.ops_per_key {
             ONE_KEY.. => "one".to_owned(),
@@ -139,7 +140,7 @@ impl Candidate {
     }
 }
 
-/// Where the items of lists are that can be left out: the names and places that lead there.
+/// The paths to all removable list items. A path is a sequence of list names and indices.
 fn places(table: &Table) -> Vec<Vec<(String, usize)>> {
     let mut found = Vec::new();
     for list in LISTS {

@@ -1,4 +1,4 @@
-//! The number of runs side by side that this machine has room for.
+//! Decides how many concurrent runs this machine can support.
 //!
 //! A cluster under faults mostly waits, and one that does not recover waits for half a minute. So a search adds runs
 //! while processors are idle and memory is free.
@@ -6,25 +6,25 @@
 use std::fs::read_to_string;
 use std::ops::RangeInclusive;
 
-/// Least share of processor time that is idle when a run is added.
+/// The minimum share of processor time that must be idle for a run to be added.
 const IDLE_MIN: f64 = 0.2;
 
 /// Decides whether another run may start.
 pub(crate) struct Capacity {
     jobs: RangeInclusive<usize>,
-    /// Idle and total ticks of the processors at the last look.
+    /// Idle and total processor ticks at the last sample.
     ticks: Option<(u64, u64)>,
-    /// Whether there was room at the last look, and no run has taken it.
+    /// Whether the last sample showed spare capacity that no run has taken yet.
     has_room: bool,
 }
 
 impl Capacity {
-    /// For at least and at most so many runs.
+    /// `jobs` is the minimum and maximum number of concurrent runs.
     pub(crate) fn new(jobs: RangeInclusive<usize>) -> Capacity {
         Capacity { jobs, ticks: None, has_room: false }
     }
 
-    /// Measures the machine since the last look. Without `/proc` it has no room.
+    /// Samples the machine's load since the previous sample. Without `/proc`, assumes no spare capacity.
     pub(super) fn look(&mut self) {
         let [stat, memory] =
             ["/proc/stat", "/proc/meminfo"].map(|path| read_to_string(path).unwrap_or_default());
@@ -32,7 +32,7 @@ impl Capacity {
         self.has_room &= !is_confined(&stat);
     }
 
-    /// Whether a run may start beside so many. A look makes room for one.
+    /// Whether another run may start while `running` are active. Each sample admits at most one run above the minimum.
     pub(super) fn admits(&mut self, running: usize) -> bool {
         let has_room = std::mem::take(&mut self.has_room);
         running < *self.jobs.start() || (has_room && running < *self.jobs.end())

@@ -1,5 +1,5 @@
-//! `squall hunt`: short runs on fresh clusters, side by side, each drawn from a seed of its own, until one shows a new
-//! finding.
+//! `squall hunt`: makes short concurrent runs on fresh clusters, each generated from its own seed, until one produces a
+//! new finding.
 
 use std::time::{Duration, Instant};
 
@@ -25,22 +25,22 @@ const TICK: Duration = Duration::from_millis(200);
 /// How often the header and the page of the hunt are written. Each run is written when it ends.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 
-/// The search ends after so many runs in a row that never came to a verdict: something is wrong with the machine, or
-/// with what was asked for.
+/// The search ends after this many consecutive runs without a verdict, which indicate a problem with the machine or the
+/// arguments.
 const TROUBLE_MAX: usize = 5;
 
-/// What a search is told.
+/// The parameters of a hunt.
 pub(crate) struct Plan<'a> {
     pub(crate) space: Space<'a>,
-    /// Decides every choice.
+    /// The seed of all random choices.
     pub(crate) seed: u64,
-    /// After so long, earlier sessions included, no run begins any more, and those under way are ended.
+    /// The time limit, including the time before a resume. At the limit no new run starts and active runs are stopped.
     pub(crate) max: Duration,
-    /// Runs side by side.
+    /// Limits the number of concurrent runs.
     pub(crate) capacity: Capacity,
-    /// Whether it goes on after the first new finding.
+    /// Whether the hunt continues after the first new finding.
     pub(crate) keep_going: bool,
-    /// Whether the folders of runs without a finding stay.
+    /// Whether to keep the folders of runs without a finding.
     pub(crate) keep_runs: bool,
 }
 
@@ -53,7 +53,7 @@ pub(crate) async fn hunt(
     table: &mut Table,
 ) -> Result<Option<Exit>> {
     let header = &tally.stored.hunt.header;
-    // Where the hunt goes on after a crash, the rest of that run may show something else.
+    // If the hunt continues after a crash, the rest of the crashed run may reveal another finding.
     let ends_at_crash = !plan.keep_going && header.known.is_empty();
     let shortcuts = Shortcuts { discarded: !plan.keep_runs, ends_at_crash };
     let runner = Runner::new(squall, store, Caller::Search(shortcuts))?;

@@ -19,29 +19,30 @@ use crate::output::summary;
 use crate::runner::ChildRun;
 use crate::spec::Faults;
 
-/// Invalid runs that tell how often a candidate shows the violation.
+/// The number of invalid runs used to estimate how often a candidate reproduces the violation.
 const HITS: usize = 3;
 
-/// Runs in which a violation must show again before there is anything to shrink.
+/// The violation must reproduce within this many runs, or there is nothing to shrink.
 const FIRST_RUNS: usize = 40;
 
 /// Invalid runs that a smaller candidate must have. With one, a candidate that shows the violation ten times as rarely
 /// would often pass.
 const HITS_TO_KEEP: usize = 2;
 
-/// A smaller candidate has so many runs at most.
+/// The maximum number of runs for a smaller candidate.
 const RUNS_MAX: usize = 30;
 
-/// How likely a smaller candidate is given up although it shows the violation as often.
+/// The accepted probability of rejecting a smaller candidate that reproduces the violation just as often.
 const GIVEN_UP: f64 = 0.1;
 
-/// The clients of a smaller run run longer than the violation took by this factor.
+/// The time limit of a smaller run, as a multiple of the time that the violation took to appear.
 const SLACK: f64 = 2.0;
 
-/// The last part of the time is for counting how often the smallest run shows the violation: a fifth, at most this.
+/// The last fifth of the time, but at most this long, is reserved for measuring how often the smallest run reproduces
+/// the violation.
 const COUNTING_MAX: Duration = Duration::from_secs(15);
 
-/// What a search for a smaller run is told.
+/// The parameters of `squall shrink`.
 pub(crate) struct Shrink<'a> {
     pub(crate) squall: &'a Squall,
     pub(crate) store: &'a Store,
@@ -49,12 +50,12 @@ pub(crate) struct Shrink<'a> {
     pub(crate) is_possible: &'a dyn Fn(&Candidate) -> bool,
     /// Where the schedule of the smallest candidate is written.
     pub(crate) schedule: PathBuf,
-    /// Where those of the others are meanwhile.
+    /// The temporary file for the schedules of the other candidates.
     pub(crate) scratch: PathBuf,
     pub(crate) jobs: usize,
     pub(crate) deadline: Instant,
     pub(crate) rng: ChaCha8Rng,
-    /// Hears of each step.
+    /// Called with a description of each step.
     pub(crate) progress: &'a dyn Fn(&str),
 }
 
@@ -62,9 +63,9 @@ pub(crate) struct Shrink<'a> {
 pub(crate) struct Shrunk {
     pub(crate) before: Candidate,
     pub(crate) after: Candidate,
-    /// How often it shows the violation.
+    /// How often the smallest run reproduces the violation.
     pub(crate) trials: Trials,
-    /// Where its schedule is, if it has one.
+    /// The path of its schedule, if it has one.
     pub(crate) schedule: Option<PathBuf>,
 }
 
@@ -72,7 +73,7 @@ impl Shrink<'_> {
     /// Shrinks a run in which this checker found a violation.
     ///
     /// # Errors
-    /// If it does not show again.
+    /// If the violation does not reproduce.
     pub(crate) async fn run(mut self, before: Candidate, judge: &str) -> Result<Shrunk> {
         (self.progress)("repeating the run");
         let scratch = self.scratch.clone();
@@ -133,14 +134,15 @@ impl Shrink<'_> {
         self.deadline = end;
         let schedule = self.schedule.clone();
         let last = self.trials(&best, judge, (HITS, FIRST_RUNS), &schedule).await?;
-        // A rare violation may not show while it is counted. The runs that proved the candidate then count too.
+        // A rare violation may not appear in the final trials. In that case, also count the runs that got the candidate
+        // accepted.
         let last = if last.hits.is_empty() {
             Trials { runs: proof.runs + last.runs, signalled: last.signalled, ..proof }
         } else {
             proof.hits.iter().for_each(ChildRun::forget);
             last
         };
-        // It is there if there was a schedule.
+        // The file exists only if there was a schedule.
         let _ = std::fs::remove_file(&scratch);
         let schedule = matches!(best.spec.faults, Faults::File(_)).then_some(schedule);
         Ok(Shrunk { before, after: best, trials: last, schedule })
@@ -170,8 +172,8 @@ impl Shrink<'_> {
     }
 }
 
-/// Runs in which a candidate has to show the violation [`HITS_TO_KEEP`] times, where it showed in `hits` of `runs`
-/// before.
+/// The number of runs in which a candidate must reproduce the violation [`HITS_TO_KEEP`] times, given that the original
+/// did so in `hits` of `runs`.
 fn runs_allowed(hits: usize, runs: usize) -> usize {
     let rate = hits as f64 / runs as f64;
     let enough = |&allowed: &usize| {
@@ -187,11 +189,11 @@ struct Cause {
     fault: String,
     /// Its number among the faults of the run, from 1.
     nth: usize,
-    /// From its beginning to the violation.
+    /// The time from the start of the fault to the violation.
     earlier_s: f64,
 }
 
-/// What came before the violation of a run; `None` if there was no fault before it.
+/// The last fault before a run's violation; `None` if no fault preceded it.
 fn cause(run: &Run) -> Option<Cause> {
     let data = run.load().ok()?;
     let verdict = data.verdict?;
@@ -208,7 +210,7 @@ fn cause(run: &Run) -> Option<Cause> {
     Some(Cause { fault: last.fault.clone(), nth: before + 1, earlier_s })
 }
 
-/// From which fault on a violation is likely, in a sentence; nothing if it also comes without one.
+/// A sentence on the earliest fault after which the violation appeared; `None` if it also appeared without a fault.
 fn likely_from(hits: &[ChildRun]) -> Option<String> {
     let causes: Vec<Cause> = hits.iter().filter_map(|hit| cause(hit.run.as_ref()?)).collect();
     let first = causes.iter().map(|cause| cause.nth).min().filter(|_| causes.len() == hits.len())?;
@@ -234,7 +236,7 @@ impl Candidate {
 }
 
 impl Shrunk {
-    /// The last lines, for a person.
+    /// The final summary as text.
     pub(crate) fn text(&self) -> String {
         let width = self.rows().iter().map(|(_, [before, _])| before.len() + 2).max().unwrap_or(0);
         let mut text = format!("{:<10} {:<width$} after\n", "", "before");
@@ -260,7 +262,7 @@ impl Shrunk {
         text
     }
 
-    /// The same, for a program.
+    /// The final summary as JSON.
     pub(crate) fn document(&self) -> Value {
         let sizes = |at: usize| -> Value {
             self.rows()

@@ -9,10 +9,10 @@ use squall_results::hunt::{Finding, Signature};
 
 use super::tally::Tally;
 
-/// How often a search says how far it is where there is no terminal.
+/// How often a search prints its progress when there is no terminal.
 const STILL: Duration = Duration::from_secs(60);
 
-/// Shows how far a search is: on a terminal a table, elsewhere a line for each finding and for each minute.
+/// Shows the progress of a search: a table on a terminal, otherwise one line per finding and one per minute.
 pub(crate) struct Table {
     bar: ProgressBar,
     title: String,
@@ -25,7 +25,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// A table for a search in this target that lasts so long at most.
+    /// Creates the table for a search that lasts at most `max`.
     pub(crate) fn new(title: String, max: Duration, quiet: bool) -> Table {
         let target = if quiet { ProgressDrawTarget::hidden() } else { ProgressDrawTarget::stderr_with_hz(5) };
         let bar = ProgressBar::with_draw_target(None, target);

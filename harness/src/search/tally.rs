@@ -15,9 +15,9 @@ use crate::runner::{ChildRun, RunError};
 /// A hunt under way.
 pub(crate) struct Tally {
     pub(crate) stored: HuntWriter,
-    /// What nodes did, by their logs.
+    /// The behaviour seen in the nodes' logs.
     pub(crate) behaviour: Behaviour,
-    /// When something was seen for the first time, from the beginning of the hunt.
+    /// The time from the start of the hunt at which new behaviour was last seen.
     pub(crate) news: Duration,
     /// For each run that was stopped, what it was waiting for if its clients had not begun.
     stopped: Vec<Option<String>>,
@@ -85,8 +85,8 @@ impl Tally {
         }
     }
 
-    /// Records a run that ended so long after the beginning. The folder of a valid or unknown run is removed, unless it
-    /// is to be kept.
+    /// Records a run that ended at time `after` in the hunt. Removes the folder of a valid or unknown run unless `keep`
+    /// is set.
     pub(super) fn add(&mut self, child: &ChildRun, after: Duration, keep: bool) -> Result<()> {
         if matches!(child.outcome, Err(RunError::Stopped)) {
             self.stopped.extend(child.run.as_ref().map(|_| child.not_begun.clone()));

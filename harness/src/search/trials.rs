@@ -1,4 +1,4 @@
-//! How often a run shows a violation, from runs with fresh seeds.
+//! Measures how often a violation reproduces, by repeating a run with fresh seeds.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,32 +17,32 @@ use crate::exit::Exit;
 use crate::runner::{Caller, ChildRun, RunError, Runner, Shortcuts};
 use crate::{Squall, TestSpec};
 
-/// How likely a clean series may be although the bug is still there.
+/// The accepted probability that a series of runs is clean although the bug is still there.
 const DOUBT: f64 = 0.05;
 
-/// What ends a series of runs.
+/// The limits of a series of runs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Until {
-    /// So many runs that show the violation.
+    /// Stop after this many runs have shown the violation.
     pub(crate) hits: usize,
-    /// So many runs altogether.
+    /// Stop after this many runs in total.
     pub(crate) runs: usize,
     /// No run begins later, and the runs under way are ended.
     pub(crate) deadline: Option<Instant>,
-    /// Runs side by side.
+    /// The number of concurrent runs.
     pub(crate) jobs: usize,
 }
 
 /// A series of runs that differ in their seeds.
 #[derive(Debug, Default)]
 pub(crate) struct Trials {
-    /// Runs that were valid or invalid.
+    /// The number of runs that were valid or invalid.
     pub(crate) runs: usize,
-    /// Those that show the violation.
+    /// The runs that show the violation.
     pub(crate) hits: Vec<ChildRun>,
     /// Why runs came to no verdict.
     pub(crate) trouble: Vec<String>,
-    /// The signal that ended it.
+    /// The exit code of the signal that ended the series, if any.
     pub(crate) signalled: Option<Exit>,
 }
 
@@ -115,7 +115,7 @@ impl Trials {
 }
 
 impl Trials {
-    /// The last lines, for a person, about the run of this [name](crate::output::summary::name).
+    /// The final summary as text, for the run with this [name](crate::output::summary::name).
     pub(crate) fn text(&self, run: &str, was_invalid: bool) -> String {
         let again = if was_invalid { "again " } else { "" };
         let mut text = String::new();
@@ -145,7 +145,7 @@ impl Trials {
         text
     }
 
-    /// The same, for a program.
+    /// The final summary as JSON.
     pub(crate) fn document(&self) -> Value {
         let hit = |child: &ChildRun| {
             let anomaly = child.anomaly().expect("an invalid run");
@@ -171,11 +171,11 @@ pub(crate) fn judge(verdict: &Verdict) -> Option<String> {
     (verdict.valid == Valid::False).then(|| parts.next().unwrap_or(verdict).checker.clone())
 }
 
-/// The number of clean runs after which a violation that showed in `hits` of `runs` is gone, with a doubt of at most 5
-/// %.
+/// The number of clean runs needed to conclude, with 95 % confidence, that a violation seen in `hits` of `runs` is
+/// gone.
 ///
-/// Its probability is not known but estimated (Beta(hits + 1, runs - hits + 1), from a uniform prior), so that few runs
-/// before ask for more runs after.
+/// The violation's probability is estimated as Beta(hits + 1, runs - hits + 1), from a uniform prior. So the fewer runs
+/// the estimate is based on, the more clean runs are needed.
 pub(crate) fn clean_runs_needed(hits: usize, runs: usize) -> usize {
     let clean = (runs - hits) as f64;
     let (mut doubt, mut needed) = (1.0, 0);

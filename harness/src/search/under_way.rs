@@ -1,4 +1,4 @@
-//! Notes which runs of a hunt are under way, so that a resumed hunt can remove what a kill left of them.
+//! Records which runs of a hunt are active, so that a hunt that was killed can remove their leftovers when it resumes.
 //!
 //! Each such run has a file in the hunt's folder `under-way`. Its name is the seed, and its content the time of the
 //! draw. Errors are ignored, since a file that stays does no harm.
@@ -40,7 +40,7 @@ pub(crate) fn remove_abandoned(hunt: &Hunt, store: &Store, is_local: bool) {
             run.config()
                 .is_ok_and(|config| seed_hex(config.seed) == seed && config.started.compact() >= drawn)
         };
-        // A later run with this seed is a repetition that somebody asked for.
+        // A later run with this seed is a rerun that the user requested.
         let run = runs.iter().rfind(is_it);
         if run.is_some_and(Run::is_running) {
             continue;

@@ -8,10 +8,10 @@ use super::Judge;
 use crate::registry::Facts;
 use crate::{Budget, History, Op, Process, Type, Value};
 
-/// The size from which a window is cut down. It holds some 30,000 events of registers.
+/// The default size at which the window is trimmed: about 30,000 register events.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// After so many checks in a row that ran out of their budget, the events so far are given up.
+/// After this many consecutive checks that exceed their budget, the events so far are dropped unchecked.
 const OVERRUNS_MAX: u32 = 3;
 
 /// Looks for a violation in the recent events of a run.
@@ -50,7 +50,7 @@ impl<'a> LiveJudge<'a> {
         LiveJudge::with_scope(judge, Scope::of_workload(workload))
     }
 
-    /// Judges a history that begins like `first`, whose events are still to be pushed.
+    /// Creates a live checker for a history that begins with `first`. The caller must still push the events of `first`.
     #[doc(hidden)]
     pub fn of_history(judge: &'a Judge, first: &History) -> LiveJudge<'a> {
         let facts = Facts::of(first);
@@ -87,7 +87,7 @@ impl<'a> LiveJudge<'a> {
         }
     }
 
-    /// The bytes of the events that it holds.
+    /// The memory used by the retained events, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.window.as_ref().map_or(0, |window| window.history.memory_bytes())
     }
@@ -98,7 +98,7 @@ impl<'a> LiveJudge<'a> {
             && self.memory_bytes() >= self.window_bytes.max(2 * self.kept_bytes)
     }
 
-    /// Judges the events that it holds, and then drops the old ones.
+    /// Checks the retained events, and then drops the old ones.
     pub fn check(&mut self, budget: &Budget) -> LiveVerdict {
         let is_full = self.is_full();
         let Some(window) = self.window.as_mut().filter(|_| self.has_new_events) else {
@@ -125,7 +125,7 @@ impl<'a> LiveJudge<'a> {
     }
 }
 
-/// Whether a read of a set must have every element that was added before. A run may promise less.
+/// Whether a set read must contain every element added before it. A run may claim a weaker model.
 fn forbids_stale_sets(judge: &Judge) -> bool {
     let add = Op::new("add").process(Process::Client(0)).value(Value::from(1));
     let read = Op::new("read").process(Process::Client(1));

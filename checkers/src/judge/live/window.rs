@@ -8,7 +8,7 @@ use crate::history::{OpRef, Raw};
 use crate::intern::FastBuild;
 use crate::{History, Op, Process, Type, Value};
 
-/// The part of a history that can be dropped without making it invalid.
+/// The unit that can be dropped from a valid history without making the history invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     /// All operations on a key. Values are `[key, value]`.
@@ -109,12 +109,12 @@ impl Window {
         }
     }
 
-    /// Keeps the operations that are open, and what has been used in the last quarter of the window.
+    /// Keeps only the open operations, and the keys, elements or operations used in the last quarter of the window.
     pub(super) fn drop_old_events(&mut self) {
         self.drop_before(self.history.len() - self.history.len() / 4);
     }
 
-    /// Keeps as little as it can. It goes on with the keys and elements that are yet to come.
+    /// Drops as much as possible. Checking continues with the keys and elements that appear later.
     pub(super) fn drop_everything(&mut self) {
         match self.scope {
             Scope::Keys | Scope::StepsOnKeys => self.drop_keys(|_| false),

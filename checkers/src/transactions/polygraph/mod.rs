@@ -1,9 +1,8 @@
-//! Isolation of transactions over registers, when nobody knows the order of the versions.
+//! Checks the isolation of register transactions when the version order is unknown.
 //!
 //! An operation is a transaction: its value is a list of `["w", key, value]` and `["r", key, value]`, where null is the
-//! initial value. Each value is written to a key at most once, so that a read tells from whom it read; but which of two
-//! writes was the earlier is not recorded. A history is valid if and only if some order of the writes explains every
-//! read.
+//! initial value. Each value is written to a key at most once, so every read identifies its writer. The order of two
+//! writes is not recorded. A history is valid if and only if some order of the writes explains every read.
 //!
 //! **Models**, by the dependencies of Adya (ww, wr, rw) and session order (so), from Cerone and Gotsman, *Analysing
 //! snapshot isolation*, JACM 2018, and Cerone, Gotsman and Yang, *Algebraic laws for weak consistency*, CONCUR 2017:
@@ -20,13 +19,13 @@
 //! it](Polygraph::without_sessions). Where a transaction reads a snapshot, its snapshot and its commit are two events,
 //! and the models are plain acyclicity of a graph of events (Zhang et al., *Viper*, EuroSys 2023).
 //!
-//! **Algorithm.** The graph of what is known grows by all that it implies ([`known`]). What is then left open is
-//! searched, with learning from cycles ([`solver`]), or over the frontiers of sessions ([`frontier`]). In most
-//! histories nothing much is left. For n transactions in k sessions the known graph takes O(n k) memory. The problem is
-//! NP-complete: where it is hard, the verdict is unknown after some number of steps.
+//! **Algorithm.** The graph of known dependencies is extended with every edge that it implies ([`known`]). The
+//! remaining choices are searched, either with learning from cycles ([`solver`]) or over the frontiers of sessions
+//! ([`frontier`]). In most histories few choices remain. For n transactions in k sessions the known graph takes O(n k)
+//! memory. The problem is NP-complete, so on a hard instance the verdict is unknown after a limited number of steps.
 //!
-//! **Outcomes.** Failed transactions must leave no trace. One of unknown outcome committed if a write of it was read;
-//! if not, it is left out. It ends its session.
+//! **Outcomes.** Failed transactions must leave no trace. A transaction with an unknown outcome counts as committed if
+//! one of its writes was read, and is left out otherwise. Such a transaction ends its session.
 //!
 //! ```
 //! use squall_checkers::{Checker, History, Op, Polygraph, PolygraphModel, Process, Type, Valid};
@@ -76,7 +75,7 @@ use crate::transactions::frame;
 use crate::transactions::txn::{Describer, Misread, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
-/// How many anomalies a verdict spells out; its numbers count all.
+/// The maximum number of anomalies that a verdict describes. Its statistics count all of them.
 const SHOWN: usize = 10;
 
 /// The ready-made checkers of this family.
@@ -140,7 +139,7 @@ impl PolygraphModel {
         matches!(self, PolygraphModel::SnapshotIsolation | PolygraphModel::PrefixConsistency)
     }
 
-    /// The event of a transaction that comes after the commits of those whose versions it replaces.
+    /// The event of a transaction that must follow the commits of the versions that the transaction overwrites.
     fn written(self, layout: Layout, txn: u32) -> u32 {
         if self == PolygraphModel::SnapshotIsolation { layout.begin(txn) } else { layout.commit(txn) }
     }
@@ -156,10 +155,10 @@ pub struct Polygraph {
     work_cap: u64,
 }
 
-/// What came out of a history.
+/// The result of analysing a history.
 struct Outcome {
     misreads: Vec<Misread>,
-    /// The committed transactions and whether they have an order, unless reads are wrong by themselves.
+    /// The committed transactions and whether they have a valid order. `None` if some reads are wrong in any order.
     decided: Option<(Problem, Decision)>,
 }
 
@@ -176,13 +175,13 @@ impl Polygraph {
         self
     }
 
-    /// The same checker, for which the order of transactions in a process counts for nothing, unless real time does.
+    /// Ignores the order of transactions within a process, except as far as real time implies it.
     pub fn without_sessions(mut self) -> Polygraph {
         self.sessions = false;
         self
     }
 
-    /// The same checker, for which a transaction comes after all that had completed when it began.
+    /// Also requires each transaction to follow all transactions that had completed when it began.
     pub(crate) fn in_real_time(mut self) -> Polygraph {
         self.real_time = true;
         self
@@ -258,14 +257,14 @@ impl Polygraph {
         let whole = problem.chained(budget)?;
         let decision = decide(&whole, self.model, self.work_cap, budget)?;
         let few = match &decision.answer {
-            // A link of a chain is told as the read that it is.
+            // A link of a chain is reported as the read that it represents.
             Answer::Fails(core) => apart(&whole, core),
             _ => None,
         };
         Ok(few.unwrap_or((whole, decision)))
     }
 
-    /// A few transactions that have no order, if they have none.
+    /// Returns the subproblem with its decision if its transactions have no valid order.
     fn failing(&self, few: Result<Problem, Spent>, budget: &Budget) -> Option<(Problem, Decision)> {
         let few = few.ok()?;
         let decision = decide(&few, self.model, self.work_cap, budget).ok()?;
@@ -305,7 +304,7 @@ impl Polygraph {
             .stat("steps", decision.steps)
     }
 
-    /// There is an order, unless a value that was written twice hides that there is none.
+    /// The verdict when an order was found: valid, or unknown if a value was written twice, which can hide a violation.
     fn holds(&self, txns: &Txns, problem: &Problem) -> Verdict {
         if let Some(reason) = txns.written_twice() {
             return Verdict::unknown(self.name(), reason);

@@ -11,7 +11,7 @@ use crate::Squall;
 use crate::cli::BadArgument;
 use crate::cli::args::CheckArgs;
 
-/// What the command line asks for.
+/// The checkers, models and workloads named on the command line.
 pub(super) struct Choice<'a> {
     squall: &'a Squall,
     checkers: Vec<&'a CheckerEntry>,
@@ -26,7 +26,7 @@ pub(super) struct Chosen {
 }
 
 impl<'a> Choice<'a> {
-    /// Of these arguments; names that there are not are refused.
+    /// Resolves the names in the arguments. An unknown name is an error.
     pub(super) fn new(squall: &'a Squall, args: &'a CheckArgs) -> Result<Choice<'a>, BadArgument> {
         let bad = |error: squall_checkers::Unknown| BadArgument(error.to_string());
         let checkers = args.checker.iter().map(|name| squall.find_checker(name).map_err(bad));
@@ -47,12 +47,13 @@ impl<'a> Choice<'a> {
         Ok(Choice { squall, checkers, models, workloads })
     }
 
-    /// Whether nothing was asked for.
+    /// Whether the user named no checker, model or workload.
     pub(super) fn is_open(&self) -> bool {
         self.checkers.is_empty() && self.models.is_empty() && self.workloads.is_empty()
     }
 
-    /// The judge of the run that recorded the history. Unlike [`Judge::of`], it knows the workloads of a user's crate.
+    /// The judge of the run that recorded the history. Unlike [`Judge::of`], this supports the workloads of a user's
+    /// crate.
     pub(super) fn of_run(&self, origin: &Origin, config: Option<&RunConfig>) -> Result<Chosen, BadArgument> {
         let entry = self.squall.find_workload(&origin.workload).map_err(|error| {
             BadArgument(format!(

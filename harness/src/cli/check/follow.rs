@@ -14,7 +14,8 @@ use squall_checkers::{Budget, History, Judge, LiveJudge, LiveVerdict, Type};
 
 use crate::controller::live_check::{CHECK_MAX, EVERY, PAUSE_FACTOR};
 
-/// Input that arrives without a pause of [`EVERY`] is first judged after this time. It may be a file in a pipe.
+/// Input that arrives without a pause of [`EVERY`] is first checked after this time, because it may be a complete file
+/// sent through a pipe.
 const FIRST_CHECK: Duration = Duration::from_secs(2);
 
 /// Up to this size, each check reads the whole input. Later checks read only the new lines, in batches of this size.
@@ -29,7 +30,7 @@ const HEAD_BYTES: u64 = 4096;
 /// The parts of `squall check` that a watch needs.
 pub(super) struct Watch<'a> {
     pub(super) options: &'a ReadOptions,
-    /// The history as it is judged and its judge, or `None` if the operations so far do not suggest one.
+    /// Returns the normalized history and its judge, or `None` if no judge fits the operations so far.
     pub(super) prepare: &'a dyn Fn(Parsed) -> Option<(History, Judge)>,
     pub(super) must_stop: &'a dyn Fn() -> bool,
 }
@@ -37,14 +38,14 @@ pub(super) struct Watch<'a> {
 /// The input that is to be judged.
 pub(super) struct Followed {
     pub(super) input: Box<dyn Read + Send>,
-    /// Whether it ends after a violation, although the writer has not finished.
+    /// Whether the input was cut off at a violation, before the writer finished.
     pub(super) is_cut_off: bool,
 }
 
 /// Why a watch has ended.
 enum End {
     Violation,
-    /// The input has ended, the user has interrupted the watch, or the beginning of such a history proves nothing.
+    /// The input has ended, the user has interrupted the watch, or this kind of history cannot be judged by a prefix.
     ReadTheRest,
 }
 
@@ -80,7 +81,7 @@ impl Watch<'_> {
                 let live = LiveJudge::of_history(&judge, &history);
                 drop(history);
                 self.check_batches(spool, live)?;
-                // The batches lack the context of the whole history, which decides.
+                // A batch lacks context, so confirm the violation on the whole history.
                 self.check_all(spool)?;
             }
         }
@@ -90,7 +91,7 @@ impl Watch<'_> {
     fn check_all(&self, spool: &Spool) -> Result<Option<(History, Judge)>, End> {
         let text = spool.text(0, spool.lines_end)?;
         let parsed = self.parse(&text)?;
-        // The files of other clients may follow, with the writes that this one has read.
+        // The input may be concatenated per-client files, and a later file may hold the writes that this client read.
         if !has_several_clients(&parsed.history) {
             return Ok(None);
         }
@@ -245,7 +246,7 @@ impl Read for Part {
     }
 }
 
-/// A source that a thread reads, so that a wait for it can time out.
+/// An input that is read on a separate thread, so that waiting for it can time out.
 struct Chunks {
     chunks: Receiver<io::Result<Vec<u8>>>,
     current: Cursor<Vec<u8>>,

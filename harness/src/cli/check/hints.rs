@@ -1,4 +1,4 @@
-//! Warnings where another reading of an external history may give another verdict.
+//! Warnings for cases where another interpretation of an external history could change the verdict.
 
 use squall_checkers::history::{FileFormat, Kind, OpRef, Raw, adds, split_input};
 use squall_checkers::{History, Judge, Type, Valid, Verdict};
@@ -84,8 +84,8 @@ fn nil_read(history: &History, format: FileFormat, judge: &Judge, verdict: &Verd
     )
 }
 
-/// A file without overlaps may be in its true order or be written at the ends of operations: the two differ at equal
-/// times.
+/// In a file without overlapping operations, the lines may be in their true order, or each pair of lines may have been
+/// written when its operation ended. The two interpretations differ when timestamps are equal.
 fn equal_times(history: &History, verdict: &Verdict) -> Option<&'static str> {
     let anomalies = verdict.all_anomalies();
     let witness = &anomalies.first().filter(|_| history.is_timed() && history.has_real_time())?.witness;

@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::exit::Exit;
 
-/// Hears signals, and cancels the checks that are under way.
+/// Handles signals by cancelling the running checks.
 #[derive(Clone, Default)]
 pub(super) struct Interrupt {
     heard: Arc<OnceLock<Exit>>,
@@ -16,8 +16,8 @@ pub(super) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Listens from now on. The first signal cancels, and ends the program where nothing is judged yet; the second ends
-    /// it.
+    /// Installs the signal handlers. The first signal cancels the checks, or exits if none has started. The second
+    /// signal always exits.
     pub(super) fn listen() -> Result<Interrupt> {
         let interrupt = Interrupt::default();
         let heard = interrupt.clone();
@@ -49,7 +49,7 @@ impl Interrupt {
         budgets.iter().for_each(|budget| budget.cancel());
     }
 
-    /// Has this budget cancelled when a signal comes, or now if one came.
+    /// Registers a budget to be cancelled on a signal. Cancels it at once if a signal has already arrived.
     pub(super) fn watch(&self, budget: Budget) -> Arc<Budget> {
         let budget = Arc::new(budget);
         let mut budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,7 +60,7 @@ impl Interrupt {
         budget
     }
 
-    /// How the program ends because of a signal.
+    /// The exit code for the signal that was received, if any.
     pub(super) fn heard(&self) -> Option<Exit> {
         self.heard.get().copied()
     }

@@ -38,7 +38,7 @@ use crate::Squall;
 use crate::exit::Exit;
 use crate::output::try_to_write;
 
-/// How often a wait for input looks whether a signal came.
+/// How often to check for a signal while waiting for input.
 const LISTEN: Duration = Duration::from_millis(50);
 
 /// The default of `--time-cap`.
@@ -70,7 +70,7 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
         }
     }
     let said = if json { documents(&args.histories, &judged)? } else { texts(&args.histories, &judged)? };
-    // The verdict first: what cannot be written must not hide it.
+    // Print the verdict first, so that a failure to write the witness cannot hide it.
     match &witness {
         Some(place) if place.is_output() => crate::print::to(std::io::stderr(), format_args!("{said}")),
         _ => print!("{said}"),
@@ -92,7 +92,7 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     Ok(checking.interrupt.heard().unwrap_or(table::worst(&judged)))
 }
 
-/// Looks at `--report` before anything is judged: it must not overwrite a history, nor one report another.
+/// Validates `--report` before any check starts: a report must not overwrite a history or another report.
 fn check_report(args: &CheckArgs, store: &Store) -> Result<()> {
     let Some(path) = &args.report else { return Ok(()) };
     let shown = path.display();
@@ -107,7 +107,7 @@ fn check_report(args: &CheckArgs, store: &Store) -> Result<()> {
     Ok(())
 }
 
-/// An error with the name of the history, if it does not say it itself.
+/// Formats an error, prefixed with the history's name unless the message already contains it.
 fn of_file(name: &str, error: &Error) -> String {
     let text = format!("{error:#}");
     let says = text.split([' ', ':', ',']).any(|word| word == name);
@@ -127,7 +127,7 @@ struct Checking<'a> {
 /// Histories may take this much memory whatever `--memory-cap` says, so that a small cap limits only the checkers.
 const HISTORY_ALLOWED: usize = 64 << 20;
 
-/// A source that fails once nobody waits for its history any more, which frees the memory that the reader holds.
+/// A reader that fails once the caller has stopped waiting for the history, which frees the parser's memory.
 struct WhileAwaited<R>(R, Weak<()>);
 
 impl<R: Read> Read for WhileAwaited<R> {
@@ -139,14 +139,14 @@ impl<R: Read> Read for WhileAwaited<R> {
 /// A history with its verdict.
 struct Judged {
     data: RunData,
-    /// The format, of a history from elsewhere.
+    /// The file format, for an external history.
     format: Option<FileFormat>,
     /// Whether its operations are transactions, whose parts name their keys.
     of_transactions: bool,
     /// Its checkers and how they were chosen, if the user did not name them.
     why: Option<String>,
     report: Option<String>,
-    /// All models, where they were asked for.
+    /// The results for all models, with `--profile`.
     profile: Option<Profile>,
 }
 
@@ -204,7 +204,7 @@ impl Checking<'_> {
         let must_stop = || is_late() || self.interrupt.heard().is_some();
         let watch = Watch { options: &self.read_options, prepare: &prepare, must_stop: &must_stop };
         let Followed { input, is_cut_off } = watch.follow(io::stdin());
-        // The default limit is for the check, not for the other program's run.
+        // The default time limit covers only the check, not the time that the other program takes to write the history.
         let begun = if self.args.time_cap.is_some() { opened } else { Instant::now() };
         match self.parse(name, self.read_options.clone(), begun, || Ok(input))? {
             Ok(mut parsed) => {
@@ -254,7 +254,7 @@ impl Checking<'_> {
                 }
                 Err(error) => Err(BadArgument(format!("{path} cannot be read: {error}")).into()),
             };
-            // Nobody waits for it after a signal.
+            // After a signal the receiver is gone.
             let _ = read.send(parsed);
         });
         loop {
@@ -379,7 +379,7 @@ impl Checking<'_> {
         })?;
         let begun = Instant::now();
         let mut data = run.load_without_history()?;
-        // What is torn is judged as far as it goes; what is damaged or missing must not replace a verdict.
+        // A torn history is judged up to the tear. A damaged or missing history must not replace the stored verdict.
         if !run.history_path().exists() {
             bail!(NothingRan(format!("{} has no history: it ended before its clients began", run.id())));
         }
@@ -465,14 +465,14 @@ fn run_of_file(file: &Path) -> Option<(Run, RunConfig)> {
 
 /// The run of this name, or in this folder.
 fn find(store: &Store, wanted: &str) -> Result<Run> {
-    // A bare name is one of a run, unless there is a folder of that name here.
+    // A bare name refers to a stored run, unless the current directory has a folder of that name.
     match Path::new(".").join(wanted) {
         folder if folder.is_dir() => store.find(&folder.to_string_lossy()).or_else(|_| store.find(wanted)),
         _ => store.find(wanted),
     }
 }
 
-/// Stores the verdict and writes the report. What cannot be written changes no verdict.
+/// Stores the verdict and writes the report. A write error is only a warning.
 fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
     let warn = |error: anyhow::Error| eprintln!("warning  {error:#}");
     if !run.verdict_path().exists() && data.config.notes.is_empty() {

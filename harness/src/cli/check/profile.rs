@@ -25,7 +25,7 @@ pub(super) fn text(judged: &Judged) -> String {
     said
 }
 
-/// The same for a program.
+/// The profile as JSON.
 pub(super) fn document(judged: &Judged, profile: &Profile) -> Value {
     let models: Vec<Value> = profile
         .levels
@@ -47,9 +47,9 @@ pub(super) fn document(judged: &Judged, profile: &Profile) -> Value {
     })
 }
 
-/// What became of each model, its name, and the reason: for a refuted one the sentence of its witness.
+/// For each model: the result, the model's name and the reason. For a refuted model the reason describes the anomaly.
 fn rows<'a>(judged: &Judged, profile: &'a Profile) -> Vec<(&'static str, &'a str, String)> {
-    // Sentences of runs name the nodes.
+    // For a stored run, the descriptions name the nodes.
     let parts = judged.data.verdict_with_nodes().map(|verdict| verdict.parts).unwrap_or_default();
     let row = |(level, part): (&'a squall_checkers::profile::Level, Verdict)| {
         let word = match part.valid {

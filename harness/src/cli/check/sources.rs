@@ -1,4 +1,4 @@
-//! The files of other tools' runs, and how the flags say that they are to be read.
+//! Finds the histories in other tools' run folders, and turns flags into options for reading them.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader};
@@ -10,7 +10,7 @@ use squall_workloads::workload::MAELSTROM;
 use crate::cli::BadArgument;
 use crate::cli::args::CheckArgs;
 
-/// Jepsen logs its command line among so many first lines.
+/// Jepsen logs its command line within this many lines of the start of its log.
 const LOG_LINES: usize = 200;
 
 /// The options for reading that these flags give.
@@ -32,7 +32,7 @@ pub(super) fn read_options(args: &CheckArgs) -> Result<ReadOptions, BadArgument>
     Ok(args.time_unit.into_iter().fold(options, |options, unit| options.time_unit_ns(unit as u64)))
 }
 
-/// The history in the folder of a run of Jepsen's: the file that tells most.
+/// The most informative history file in the folder of a Jepsen run.
 pub(super) fn jepsen_history(folder: &Path) -> Option<PathBuf> {
     const NAMES: [&str; 5] = ["history.edn", "history.txt", "test.jepsen", "jepsen.log", "history.json"];
     let mut files = NAMES.iter().map(|name| folder.join(name));
@@ -44,7 +44,7 @@ pub(super) fn jepsen_history(folder: &Path) -> Option<PathBuf> {
 pub(super) struct Named {
     /// A workload of Maelstrom. Those of Jepsen's tests share names with ours, but not their meaning.
     pub(super) workload: Option<&'static str>,
-    /// The models that the transactions were to keep.
+    /// The consistency models that the transactions were expected to satisfy.
     pub(super) models: Vec<String>,
 }
 

@@ -9,10 +9,10 @@ use super::Judged;
 use crate::cli::exit_of;
 use crate::exit::Exit;
 
-/// Characters in a line, where the terminal does not say.
+/// The line width in characters if `COLUMNS` is not set.
 const WIDTH: usize = 160;
 
-/// A line for each history, the verdict first, and one that counts them.
+/// One line per history, starting with its verdict, and a final line with the totals.
 pub(super) fn table(names: &[String], judged: &[Result<Judged, Error>]) -> String {
     let mut rows = vec![["VERDICT", "HISTORY", "FORMAT", "OPS", "CHECKER", ""].map(str::to_owned)];
     rows.extend(names.iter().zip(judged).map(|(name, judged)| row(name, judged)));
@@ -54,7 +54,7 @@ fn row(name: &str, judged: &Result<Judged, Error>) -> [String; 6] {
     ]
 }
 
-/// What there is to say in one line.
+/// A one-line summary of the verdict.
 fn sentence(verdict: &Verdict) -> String {
     let anomaly = verdict.all_anomalies().first().map(|anomaly| anomaly.sentence.clone());
     anomaly.or_else(|| verdict.reason.clone()).unwrap_or_else(|| verdict.summary.clone())
@@ -83,7 +83,7 @@ fn counts(judged: &[Result<Judged, Error>]) -> String {
     text
 }
 
-/// The worst way in which one of them ended.
+/// The most severe exit code among the histories.
 pub(super) fn worst(judged: &[Result<Judged, Error>]) -> Exit {
     let severity = |exit: &Exit| match exit {
         Exit::Valid => 0,

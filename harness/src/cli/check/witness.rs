@@ -19,16 +19,16 @@ use crate::output::try_to_write;
 /// A place that a witness can be written to.
 pub(super) enum Place {
     File(PathBuf),
-    /// Standard output, which is then the witness's alone.
+    /// Standard output, which then carries nothing but the witness.
     Output,
 }
 
 impl Place {
-    /// Of `--witness`, looked at before anything is judged: a verdict that took an hour must not end in a file that
-    /// cannot be written, nor a history in its own witness. Nothing is written or emptied.
+    /// Validates `--witness` before any check starts, so that an hour-long check does not end at an unwritable file and
+    /// a witness does not overwrite its history. Does not write or truncate anything.
     pub(super) fn of(args: &CheckArgs, store: &Store, json: bool) -> Result<Option<Place>, BadArgument> {
         let Some(path) = &args.witness else { return Ok(None) };
-        // To open it by a name of its own would empty what was redirected there.
+        // Reopening standard output by path would truncate the file that it is redirected to.
         if path == Path::new("-") || is_same(fs::metadata(path), of_stream(io::stdout())) {
             let clash =
                 "--witness - and --json would both write to standard output: name a file for the witness";
@@ -49,12 +49,12 @@ impl Place {
         Ok(Some(Place::File(path.clone())))
     }
 
-    /// Whether what is said of the histories must go elsewhere.
+    /// Whether the witness goes to standard output, so that the verdicts must go elsewhere.
     pub(super) fn is_output(&self) -> bool {
         matches!(self, Place::Output)
     }
 
-    /// Writes the witness of the first anomaly as a history of its own, and says how it is judged.
+    /// Writes the witness of the first anomaly as a standalone history, and prints the command that checks it.
     pub(super) fn write<'a>(
         &self,
         args: &CheckArgs,
@@ -92,7 +92,7 @@ impl Place {
     }
 }
 
-/// The first anomaly, with the part of the verdict that names it: some checkers are several in one.
+/// The first anomaly and the part of the verdict that reports it. A composite checker has several parts.
 fn first(verdict: &Verdict) -> Option<(&Verdict, &Anomaly)> {
     let own = verdict.anomalies.first().map(|anomaly| (verdict, anomaly));
     own.or_else(|| verdict.parts.iter().find_map(first))
@@ -116,7 +116,7 @@ fn of_stream(stream: impl AsFd) -> io::Result<Metadata> {
     File::from(stream.as_fd().try_clone_to_owned()?).metadata()
 }
 
-/// Whether both are there, and are one.
+/// Whether both files exist and are the same file.
 fn is_same(one: io::Result<Metadata>, other: io::Result<Metadata>) -> bool {
     let place = |file: Metadata| (file.dev(), file.ino());
     matches!((one.map(place), other.map(place)), (Ok(one), Ok(other)) if one == other)

@@ -1,5 +1,5 @@
-//! Rounds in which one node is away while the others go on, and comes back into an election. Its stale log and its old
-//! term do harm if the others have forgotten something meanwhile, or if it wins.
+//! Rounds in which one node is absent while the others continue, and returns during an election. Its stale log and old
+//! term do harm if the others have lost state in the meantime, or if it wins.
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +11,7 @@ use super::script::{Script, Step};
 /// The faults that keep the node away, with their weights.
 const AWAY: [(&str, f64); 3] = [("partition", 3.0), ("kill", 1.0), ("pause", 1.0)];
 
-/// The faults on all other nodes meanwhile. An empty text is no fault.
+/// The faults on all other nodes during the absence. An empty string means no fault.
 const MEANWHILE: [(&str, f64); 3] = [("restart", 3.0), ("power", 1.0), ("", 1.0)];
 
 /// The faults that take the leader away just before the node returns.

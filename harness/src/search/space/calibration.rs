@@ -1,4 +1,4 @@
-//! The speed of a system, from which the lengths of faults, the time-outs and the rates of a hunt follow.
+//! Measures the speed of a system. A hunt derives its fault durations, time-outs and rates from the results.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ const CUTS_S: [u64; 3] = [5, 16, 50];
 /// The interval of a system that fails over at once, or never does.
 const INTERVAL_USUAL: Duration = Duration::from_secs(1);
 
-/// A failover that is shorter is no election: the system has no leader, or its clients just go elsewhere.
+/// A shorter failover involved no election: the system has no leader, or its clients simply switch nodes.
 const AT_ONCE: Duration = Duration::from_millis(200);
 
-/// A cluster that has not recovered after so many failovers will not, if it had at least [`RECOVERY_MIN`].
+/// A cluster is considered stuck if it has not recovered after this many failover times, and at least [`RECOVERY_MIN`].
 const RECOVERY_FAILOVERS: u32 = 30;
 const RECOVERY_MIN: Duration = Duration::from_secs(8);
 
@@ -25,9 +25,9 @@ const FAILOVERS: f64 = 1.5;
 /// The time of a failover, as far as it is known.
 #[derive(Clone, Debug, PartialEq)]
 enum Failover {
-    /// It is still to be measured; so many attempts saw none.
+    /// Not measured yet. Holds the number of attempts that saw no failover.
     Unknown(usize),
-    /// All attempts saw none, or the hunt cannot cause one.
+    /// No attempt saw a failover, or the hunt cannot cause one.
     None,
     Stated(Duration),
     /// The failovers that runs have shown, in ascending order.
@@ -39,7 +39,7 @@ enum Failover {
 pub(super) struct Calibration {
     /// The time that a run takes besides that of its clients: mostly the start of the cluster.
     pub(super) start_up: Option<Duration>,
-    /// The latency that 99 % of the operations keep to under full load.
+    /// The 99th percentile of the latency under full load.
     pub(super) latency: Option<Duration>,
     /// Operations per second under full load.
     pub(super) rate: Option<f64>,
@@ -54,7 +54,7 @@ impl Calibration {
         Calibration { start_up, latency, rate, is_rate_stated: rate.is_some(), failover }
     }
 
-    /// Whether a run under full load would tell something new.
+    /// Whether the latency or the rate still has to be measured under full load.
     pub(super) fn lacks_speed(&self) -> bool {
         self.latency.is_none() || self.rate.is_none()
     }
@@ -65,12 +65,12 @@ impl Calibration {
         Some(Duration::from_secs(CUTS_S[attempts]))
     }
 
-    /// Whether the first attempt to see a failover is still to end.
+    /// Whether the first attempt to measure a failover has not finished yet.
     pub(super) fn is_first_attempt(&self) -> bool {
         self.failover == Failover::Unknown(0)
     }
 
-    /// Takes the figures of a run under full load whose clients ran for `time` and that took `wall` in all.
+    /// Records the figures of a run under full load. Its clients ran for `time`, and the whole run took `wall`.
     pub(super) fn add_speed(&mut self, figures: &Figures, time: Duration, wall: Duration) {
         let ran = Duration::from_nanos(figures.totals.duration_ns);
         self.start_up.get_or_insert(wall.saturating_sub(ran));
@@ -83,7 +83,7 @@ impl Calibration {
         }
     }
 
-    /// Takes a failover that a run has shown.
+    /// Records a failover time observed in a run.
     pub(super) fn add_failover(&mut self, time: Duration) {
         match &mut self.failover {
             Failover::Stated(_) => {}
@@ -92,8 +92,8 @@ impl Calibration {
         }
     }
 
-    /// Takes a cut of this length that was not followed by a failover. If it was longer than the failovers so far, the
-    /// system can take at least that long.
+    /// Records that the leader was cut off for `cut` without a failover. If that exceeds the usual failover time, it
+    /// counts as a sample, since the system can take at least that long.
     pub(super) fn add_missed_failover(&mut self, cut: Duration) {
         if self.failover().is_some_and(|usual| cut > usual) {
             self.add_failover(cut);
@@ -116,7 +116,7 @@ impl Calibration {
         }
     }
 
-    /// The time that three of four failovers keep to.
+    /// The 75th percentile of the failover times, or the time that the target states.
     fn failover(&self) -> Option<Duration> {
         match &self.failover {
             Failover::Unknown(_) | Failover::None => None,
@@ -130,7 +130,7 @@ impl Calibration {
         let most = Duration::from_secs(CUTS_S[CUTS_S.len() - 1]);
         let failover = match self.failover {
             Failover::Stated(time) => time,
-            // It takes longer than the last attempt has waited.
+            // A failover takes longer than the last attempt waited.
             Failover::Unknown(attempts @ 1..) => Duration::from_secs(CUTS_S[attempts - 1]),
             _ => self.failover().unwrap_or_default().min(most),
         };

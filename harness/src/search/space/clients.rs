@@ -12,10 +12,10 @@ use squall_results::Coverage;
 use super::calibration::Calibration;
 use super::dealer::Dealer;
 
-/// Workloads whose checkers see most kinds of violation, and that bear operations of unknown outcome.
+/// Workloads whose checkers detect most kinds of violation and tolerate operations with unknown outcomes.
 const GENERAL: [&str; 3] = ["register", "set", "append"];
 
-/// The workload that sees lost writes and brief stale reads alike.
+/// The workload that detects both lost writes and brief stale reads.
 const SET_READS: &str = "set-reads";
 
 /// The weight of a workload that only judges the operations of another in a different way.
@@ -27,22 +27,23 @@ const SUITED: f64 = 0.85;
 /// A run with faults makes about this many operations at most. More runs find more bugs than more operations.
 const OPERATIONS_MAX: f64 = 9000.0;
 
-/// A longer run mostly waits for failovers. It makes a third of the operations, so that many fit side by side.
+/// A run longer than this mostly waits for failovers. It gets a third of the operations, so that many can run
+/// concurrently.
 const LONG_S: f64 = 12.0;
 
-/// The share of the system's full rate that one of several runs side by side asks for at most.
+/// The largest share of the system's full rate that one of several concurrent runs may request.
 const RATE_SHARE: f64 = 0.3;
 
 /// The workloads that a target serves, each with its weight.
 pub(super) struct Workloads(Vec<(String, f64)>);
 
 impl Workloads {
-    /// Weighs workloads, given with their op sets, by what they can show. The general ones get most runs. One with
-    /// operations of its own reaches other code of the system. One that only judges the same operations in another way
-    /// adds little.
+    /// Weights the workloads, given with their op sets, by how much they can reveal. The general workloads get most
+    /// runs. A workload with a distinct op set exercises other code in the system, whereas one that only checks the
+    /// same operations differently adds little.
     pub(super) fn new(mut served: Vec<(&str, &str)>) -> Workloads {
         if served.iter().all(|(name, _)| *name != "set") {
-            // A system that does not keep the promise of `set` does not keep that of its variant either.
+            // A system that fails the guarantee of `set` also fails that of its variant.
             served.retain(|(name, _)| *name != SET_READS);
         }
         served.sort_by_key(|(name, _)| !GENERAL.contains(name));
@@ -97,7 +98,7 @@ impl Workloads {
         };
         let serves = |best: &&str| self.names().any(|name| name == *best);
         let mut best: Vec<&str> = best.iter().copied().filter(serves).collect();
-        // A register soon overwrites a lost write, whereas a sum keeps it in sight.
+        // A register soon overwrites a lost write, whereas a counter's sum stays wrong.
         if best.is_empty() && symptom == Some(Symptom::LostWrite) {
             best.extend(Some("counter").filter(serves));
         }
@@ -135,14 +136,14 @@ pub(super) struct Conditions<'a> {
     pub(super) workload: &'a str,
     pub(super) nodes: usize,
     pub(super) time_limit: Duration,
-    /// Whether each client is a process of its own, so that a crowd of them would take the whole machine.
+    /// Whether each client is a separate process, in which case many clients would overload the machine.
     pub(super) are_processes: bool,
 }
 
 impl Clients {
-    /// Clients that make this load; `None` is as many operations as the system answers.
+    /// Chooses client settings for this load. `None` means as many operations as the system can handle.
     pub(super) fn draw(load: Option<Load>, fit: &Conditions<'_>, rng: &mut ChaCha8Rng) -> Clients {
-        // An operation that times out is of unknown outcome, and most checkers can judge few of those.
+        // An operation that times out has an unknown outcome, and most checkers can handle only a few of those.
         let bears_time_outs =
             (GENERAL.contains(&fit.workload) || fit.workload == SET_READS) && !fit.are_processes;
         let load =
@@ -160,7 +161,8 @@ impl Clients {
         let most = sustained.min(operations / seconds).max(10.0);
         // Operations take most of the processor time. A quick system gets fewer, so that more runs fit side by side.
         let rate = (rates.choose(rng).expect("not empty") * pace).min(most).round();
-        // Thirty clients for each of 100 nodes would measure only the machine, and a slow system cannot feed a crowd.
+        // Thirty clients for each of 100 nodes would only measure the machine, and a slow system cannot keep many
+        // clients busy.
         let mut clients = (per_node * fit.nodes.min(FEW)).max(2 * fit.nodes);
         if load.is_some() {
             clients = clients.min((rate as usize).max(2 * fit.nodes));

@@ -11,7 +11,7 @@ use super::script::{Script, Step};
 /// Each damage hits one file, and a node has several.
 const DAMAGES: usize = 8;
 
-/// The time in which clients write the data that is to be damaged, and that in which they read it.
+/// The time for clients to write data before the damage, and the time for them to read it afterwards.
 const WRITING_S: f64 = 1.5;
 const READING_S: f64 = 2.0;
 

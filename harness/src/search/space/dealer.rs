@@ -1,21 +1,25 @@
-//! Even choices. Dice take about four times as long to show every item, and starve the rare ones.
+//! Chooses items in turn, in proportion to their weights.
+//!
+//! This is called *dealing*, as with playing cards: every item gets its turn, in a random order. An item's *card* is
+//! its name and its weight. Independent random choices take about four times as long to cover every item, and starve
+//! the rare ones.
 
 use std::collections::HashMap;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 
-/// Deals the item that is furthest behind its share.
+/// Chooses the item that is furthest behind its share.
 #[derive(Default)]
 pub(super) struct Dealer {
-    /// How often each item was dealt, by group and name.
+    /// How often each item was chosen, by group and name.
     dealt: HashMap<(String, String), u64>,
     /// For each item, the random place of its next turn within a round, from 0 to 1.
     places: HashMap<(String, String), f64>,
 }
 
 impl Dealer {
-    /// Deals one of `items`. `card` gives an item's name and its weight; items without weight are never dealt.
+    /// Chooses the next of `items`. `card` returns an item's name and weight. Items of weight zero are never chosen.
     pub(super) fn deal<T>(
         &mut self,
         group: &str,
@@ -36,7 +40,7 @@ impl Dealer {
         Some(item)
     }
 
-    /// Deals one of `items`, which all have the same weight.
+    /// Chooses the next of `items`, which all have the same weight.
     pub(super) fn deal_evenly<T: ToString>(
         &mut self,
         group: &str,
@@ -50,14 +54,14 @@ impl Dealer {
         self.dealt.contains_key(&(group.to_owned(), item.to_owned()))
     }
 
-    /// Counts an item as dealt once less, because it could not be used.
+    /// Undoes one choice of an item that could not be used.
     pub(super) fn take_back(&mut self, group: &str, item: &str) {
         self.dealt
             .entry((group.to_owned(), item.to_owned()))
             .and_modify(|dealt| *dealt = dealt.saturating_sub(1));
     }
 
-    /// Counts an item as dealt so many times more.
+    /// Counts an item as chosen `times` more times.
     pub(super) fn skip(&mut self, group: &str, item: &str, times: u64) {
         *self.dealt.entry((group.to_owned(), item.to_owned())).or_default() += times;
     }

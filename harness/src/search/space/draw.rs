@@ -19,13 +19,13 @@ use crate::spec::{SWARM, TestSpec};
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
 const FULL_LOADS_MAX: usize = 2;
 
-/// The loads of runs whose faults call for none in particular.
+/// The loads for runs whose faults need no particular load.
 const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load::Impatient];
 
 /// Operations per key under full load. Short-lived keys make inserts race, and long-lived ones updates.
 const OPS_PER_KEY: [u32; 3] = [8, 40, 200];
 
-/// The least length of a run that is measured in intervals, and of one with absences.
+/// The minimum length of a run whose length is a number of intervals, and of a run with absences.
 const RUN_MIN: Duration = Duration::from_secs(4);
 
 /// The length of the run that measures latency and rate.
@@ -53,16 +53,16 @@ pub(super) struct Outline {
     /// `None` is full load.
     pub(super) load: Option<Load>,
     pub(super) symptom: Option<Symptom>,
-    /// Whether it has the target's usual workload and options, so that it can measure the system.
+    /// Whether the run uses the target's default workload and options, so that it can measure the system.
     pub(super) is_plain: bool,
-    /// The workload, where it is not to be dealt.
+    /// The workload, or `None` to choose one in turn.
     pub(super) workload: Option<String>,
-    /// The options of the target, where they are not to be drawn.
+    /// The target's options, or `None` to choose them in turn.
     pub(super) options: Option<Vec<String>>,
 }
 
 impl Space<'_> {
-    /// The next run; `None` if one of those under way must end first.
+    /// The next run; `None` if an active run must end first.
     ///
     /// # Errors
     /// The schedule of the run cannot be written.
@@ -88,7 +88,7 @@ impl Space<'_> {
             && !self.is_under_way(|run| run.kind == Kind::Failover)
         {
             let (fault, cut) = (self.fault_for_failover()?, cut.as_secs_f64());
-            // Without knowledge of the leader, each node may be it.
+            // If the leader is unknown, try several nodes.
             let targets = match self.target.primaries() {
                 Some(_) => vec!["primaries".to_owned()],
                 None => (1..=nodes.min(3)).map(|node| format!("n{node}")).collect(),
@@ -166,7 +166,7 @@ impl Space<'_> {
         self.pending.values().filter(|run| run.is_full_load).count() < FULL_LOADS_MAX
     }
 
-    /// A seed with this theme that no other shard has.
+    /// A seed that selects this kind of schedule and that no other shard uses.
     pub(super) fn seed(&self, theme: Theme, rng: &mut ChaCha8Rng) -> u64 {
         let (themes, (index, shards)) = (Theme::all().count(), self.shard);
         let block = rng.random_range(0..u32::MAX as usize / themes / shards) * shards + index;
@@ -220,7 +220,7 @@ impl Space<'_> {
             Duration::from_secs_f64((round + round.min(6.0) + 2.0).max(5.0).max(2.5 * interval));
         outline.faults = Faults::Written(script.schedule());
         if nodes == 1 {
-            // A crash finds most while much is in flight.
+            // A crash reveals the most while many operations are in flight.
             outline.load =
                 Some(Load::Busy).filter(|_| !self.has_room_for_full_load() || rng.random_bool(0.5));
         }
@@ -264,14 +264,14 @@ impl Space<'_> {
         Some(Outline { faults, time_limit, symptom, ..outline })
     }
 
-    /// In turn the smallest replicated cluster and, if the system works that way, a single node.
+    /// Alternates between the smallest replicated cluster and a single node, if the system supports one.
     fn small_size(&mut self, group: &str, rng: &mut ChaCha8Rng) -> Option<usize> {
         let single = (self.single_node == SingleNode::Works).then_some(1);
         self.dealer.deal_evenly(group, self.sizes.first().copied().into_iter().chain(single), rng)
     }
 
-    /// A run in which maintenance operations race with the operations of a workload. Each kind of operation gets the
-    /// same number of these runs, however few it gets of the others.
+    /// A run in which maintenance operations race with the operations of a workload. Each op set gets an equal share of
+    /// these runs, however small its share of the other runs.
     fn maintenance(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
         let nodes = self.small_size("sizes under maintenance", rng)?;
         let workloads = self.workloads.with_own_operations(&self.coverage);
@@ -301,7 +301,7 @@ impl Space<'_> {
         self.dealer = dealer;
         (outline.faults, outline.options) = (Faults::Written(script.schedule()), options);
         outline.time_limit = Duration::from_secs_f64(length);
-        // Each call at a point costs a visit to the agent.
+        // Each call at a crash point costs a round trip to the agent.
         outline.load = Some(Load::Light);
         Some(outline)
     }
@@ -364,7 +364,7 @@ impl Space<'_> {
                 self.calibration.recovery().filter(|&time| time < self.target.ready_within() / 2);
         }
         if !self.is_given("time_limit") || kind == Kind::Failover {
-            // A cluster that is slow to start should not spend most of its time on that.
+            // A run on a cluster that is slow to start should not consist mostly of start-up.
             let start_up = self.calibration.start_up.filter(|_| !is_plain).unwrap_or_default();
             let time_limit = outline.time_limit.max((2 * start_up).min(Duration::from_secs(30)));
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
@@ -389,7 +389,7 @@ impl Space<'_> {
         if !self.is_given("rate") {
             spec.rate = clients.rate;
         }
-        // `overload` takes a time-out at its end for a violation.
+        // `overload` treats a time-out at the end of the run as a violation.
         if !self.is_given("op_timeout") && workload != "overload" {
             spec.op_timeout = clients.op_timeout;
         }

@@ -8,13 +8,13 @@ use squall_targets::target::HuntHints;
 use crate::Squall;
 use crate::exit::BadArgument;
 
-/// Faults that are a kill and no more.
+/// Faults that only kill and restart processes.
 const KILLS: [&str; 3] = ["restart", "rolling", "crash-loop"];
 
 /// Faults that can end a process abruptly, and do more besides.
 const KILLS_AND_MORE: [&str; 3] = ["memory", "power", "flags"];
 
-/// A fault taken apart: `disk:eio-fsync=5%@all` has the kind `disk`, the setting `eio-fsync` and the nodes `all`.
+/// A parsed fault: `disk:eio-fsync=5%@all` has the kind `disk`, the setting `eio-fsync` and the nodes `all`.
 struct Parts<'a> {
     kind: &'a str,
     settings: Vec<&'a str>,
@@ -130,7 +130,7 @@ impl Exclusions {
         }
     }
 
-    /// Whether an entry is exactly this, such as the name of a workload.
+    /// Whether an entry equals this name, such as that of a workload.
     pub(super) fn names(&self, name: &str) -> bool {
         self.without.iter().any(|(known, _)| known == name)
     }

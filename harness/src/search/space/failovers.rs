@@ -16,7 +16,7 @@ const MARGIN_NS: u64 = 200_000_000;
 pub(super) enum Loss {
     /// Another node took over after this time.
     Replaced(Duration),
-    /// None did during a fault of this length.
+    /// No node took over during a fault of this length.
     NotReplaced(Duration),
 }
 
@@ -39,7 +39,7 @@ pub(super) fn lost_leaders(
     let all = faults(&run.faults, end_ns);
     let isolates = |fault: &Fault, leader: &str| {
         let intent = run.faults.iter().find(|event| event.id == fault.id && event.phase == Phase::Intent);
-        // The leader is heard again each time that a flapping partition opens.
+        // A flapping partition does not count, because the leader is reachable again whenever it opens.
         let intent = intent.filter(|intent| !intent.what.contains("flap="));
         let grudge = intent.and_then(|intent| Grudge::deserialize(&intent.args["grudge"]).ok());
         grudge.is_some_and(|grudge| {
@@ -62,7 +62,8 @@ pub(super) fn lost_leaders(
     all.iter().filter(|fault| !fault.failed).filter_map(lost).collect()
 }
 
-/// For a target that does not say who leads: the longest time without a successful write while one node was stopped.
+/// For a target that does not report its leader: the longest time without a successful write while one node was
+/// stopped.
 pub(super) fn longest_outage(history: &History, stops: &[Fault]) -> Option<Loss> {
     let writes = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok && op.f() != "read");
     let times: Vec<u64> = writes.map(|op| op.time_ns()).collect();

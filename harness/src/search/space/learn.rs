@@ -1,4 +1,4 @@
-//! Takes from a finished run what it has measured and reached.
+//! Updates the hunt's calibration and coverage from a finished run.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ use crate::exit::Exit;
 use crate::runner::{ChildRun, RunError};
 
 impl Space<'_> {
-    /// Takes note of a run that has ended. Returns `false` if it does not count, because it has only shown that
-    /// something that the hunt tried is not possible here, such as a single node or a power failure without FUSE.
+    /// Records a finished run. Returns `false` if the run does not count because it only showed that something is
+    /// impossible here, such as a single node or a power failure without FUSE.
     pub(crate) fn learn(&mut self, child: &ChildRun) -> bool {
         let Some(drawn) = child.spec.seed.and_then(|seed| self.pending.remove(&seed)) else { return true };
         let is_invalid = child.verdict(Valid::False).is_some();
@@ -26,20 +26,20 @@ impl Space<'_> {
                 true
             }
         };
-        // The command that repeats a run names the file.
+        // Keep the schedule file if a reported command for repeating the run refers to it.
         let is_told = match &child.outcome {
             Ok(_) => is_invalid || self.keeps_schedules,
             Err(why) => *why != RunError::Stopped,
         };
         let is_named = counts && is_told;
         if let Some(schedule) = drawn.schedule.filter(|_| !is_named) {
-            // A file that stays does no harm.
+            // A leftover file is harmless.
             let _ = std::fs::remove_file(schedule);
         }
         counts
     }
 
-    /// Whether a run failed for something that the hunt has chosen, and can do without from now on.
+    /// Whether a run failed because of a choice that the hunt made and can avoid from now on.
     fn is_impossible(&mut self, child: &ChildRun, drawn: &Pending) -> bool {
         if drawn.nodes == 1 && self.single_node == SingleNode::Untried {
             let works = child.is_decided();
@@ -55,7 +55,7 @@ impl Space<'_> {
             self.coverage.expect(Coverage::LEFT_OUT, "crash points (not available here)");
             return true;
         }
-        // A schedule skips the faults that this machine cannot make, unless nothing is left.
+        // A schedule skips the faults that this machine cannot inject, and fails only if none remain.
         let lacking: Vec<_> =
             drawn.cards.iter().filter(|card| why.contains(&format!("nemesis {}", card.kind))).collect();
         lacking.iter().for_each(|card| self.exclusions.add(card.kind, "not available here"));

@@ -1,7 +1,10 @@
 //! The runs of a hunt: every flag of `squall test` that was not given is drawn here.
 //!
-//! The first runs measure the system ([`calibration`]). After them the kinds of run are dealt in fixed proportions
-//! ([`draw`], [`scenarios`]), and each finished run tells what it has reached ([`learn`]).
+//! The first runs measure the system ([`calibration`]). After that the kinds of run take turns in fixed proportions
+//! ([`draw`], [`scenarios`]), and each finished run updates the coverage ([`learn`]).
+//!
+//! To *deal* is to choose in turn, so that every item gets its share ([`dealer`]). A [`Card`] is a fault that can be
+//! chosen this way, with its setting and its target nodes.
 
 mod absence;
 mod calibration;
@@ -46,7 +49,7 @@ use crate::controller::plan::plan;
 use crate::exit::BadArgument;
 use crate::spec::{SWARM, TestSpec};
 
-/// The sizes of the replicated clusters that a hunt draws, each as often as it stands here.
+/// The sizes of the replicated clusters that a hunt chooses from. A repeated size is chosen more often.
 const SIZES: [usize; 3] = [3, 3, 5];
 
 /// The kinds of run.
@@ -107,10 +110,10 @@ struct Pending {
 /// Whether the system works with one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SingleNode {
-    /// A run without faults will tell.
+    /// Not known yet. A run without faults will test it.
     Untried,
     Works,
-    /// It does not, or the number of nodes is not the hunt's to choose.
+    /// The system does not work with one node, or the hunt may not choose the number of nodes.
     Never,
 }
 
@@ -128,7 +131,7 @@ pub(crate) struct Space<'a> {
     is_running: bool,
     /// Whether the hunt may shorten the time-outs of the system, and its time to recover.
     may_hurry: bool,
-    /// The sizes of cluster for all runs but those on a single node. Empty if the target takes only one node.
+    /// The cluster sizes for all runs except single-node runs. Empty if the target supports only one node.
     sizes: Vec<usize>,
     single_node: SingleNode,
     has_points: bool,
@@ -137,11 +140,11 @@ pub(crate) struct Space<'a> {
     exclusions: Exclusions,
     workloads: Workloads,
     variations: Variations,
-    /// The faults that can be dealt, by the size of the cluster.
+    /// The available faults, by cluster size.
     cards: BTreeMap<usize, Cards>,
     points: Points,
     calibration: Calibration,
-    /// Whether the run that measures latency and rate is still to end.
+    /// Whether the run that measures latency and rate has not finished yet.
     awaits_speed: bool,
     dealer: Dealer,
     coverage: Coverage,
@@ -154,7 +157,8 @@ pub(crate) struct Space<'a> {
 }
 
 impl<'a> Space<'a> {
-    /// Runs like `base` in the flags that are `given`, without the faults and workloads in `without`.
+    /// Creates the space of runs that take the `given` flags from `base` and avoid the faults and workloads in
+    /// `without`.
     ///
     /// # Errors
     /// Mistakes in the flags or in the target's `[hunt]` table.
@@ -207,7 +211,7 @@ impl<'a> Space<'a> {
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
         given.extend(target.serves_one_workload().then(|| "workload".to_owned()));
         if !hints.maintenance.is_empty() {
-            // A mistake in an operation would otherwise only keep all of them from being drawn.
+            // Report a mistake in a maintenance operation now. Otherwise it would silently disable all of them.
             plan(squall, &base.clone().nemesis("maintenance"), store, 0, true)?;
         }
         let anything = Setting::of(None, nodes.max(5), Duration::from_secs(1));
@@ -263,7 +267,7 @@ impl<'a> Space<'a> {
         Ok(space)
     }
 
-    /// Decides what is measured, and enters what can be reached.
+    /// Decides what to measure, and registers the items that the coverage should include.
     fn prepare(&mut self) {
         if self.has_given_faults() || self.is_given("nemesis") {
             self.has_points = false;
@@ -288,7 +292,7 @@ impl<'a> Space<'a> {
         self.variations.all().for_each(|option| _ = self.coverage.expect(Coverage::OPTIONS, option));
     }
 
-    /// Makes the cards of the faults that are allowed now.
+    /// Rebuilds the lists of faults that are currently allowed.
     fn shuffle_cards(&mut self) {
         let single = (self.single_node != SingleNode::Never).then_some(1);
         let cards =
@@ -303,7 +307,8 @@ impl<'a> Space<'a> {
         &self.name
     }
 
-    /// Sets the folder of the schedules that the hunt writes. That of a valid run is removed, unless `keep_all`.
+    /// Sets the folder for the schedules that the hunt writes. The schedule of a valid run is removed unless `keep_all`
+    /// is set.
     pub(crate) fn store_schedules_in(&mut self, dir: PathBuf, keep_all: bool) {
         (self.schedules, self.keeps_schedules) = (dir, keep_all);
     }
@@ -313,7 +318,7 @@ impl<'a> Space<'a> {
         self.shard = (index, count.max(1));
     }
 
-    /// Goes on after the runs of an earlier part of the same hunt.
+    /// Restores the coverage of an earlier part of the same hunt.
     pub(crate) fn resume(&mut self, coverage: &Coverage) {
         self.coverage.merge(coverage);
         for (group, items) in coverage.groups() {
@@ -362,7 +367,7 @@ impl<'a> Space<'a> {
     /// The kind of fault with which a failover is measured. Where the faults are given, it is one of those.
     fn fault_for_failover(&self) -> Option<&'static str> {
         let nodes = *self.sizes.first().filter(|&&nodes| nodes > 1)?;
-        // A leader that is cut off may go on accepting writes, so that only its role tells of the failover.
+        // An isolated leader may keep accepting writes, so a partition works only if the target reports its leader.
         let kinds = &["partition", "pause", "kill"][usize::from(self.target.primaries().is_none())..];
         kinds.iter().copied().find(|&wanted| match self.has_given_faults() {
             true => {

@@ -7,7 +7,7 @@ use squall_targets::target::HuntHints;
 
 use super::dealer::Dealer;
 
-/// The weight of the usual value of a setting, where each other value has 1.
+/// The weight of a setting's default value. Every other value has weight 1.
 const USUAL_WEIGHT: f64 = 1.3;
 
 /// The settings that a hunt varies independently of each other. Each has its choices, and a choice is a list of
@@ -26,7 +26,8 @@ fn is_given(option: &str, given: &[String]) -> bool {
     given.iter().any(|given| given.split('=').next() == option.split('=').next())
 }
 
-/// The options that shorten the target's time-outs. They must fit each other, so there are none if one was `given`.
+/// The options that shorten the target's time-outs. They must be consistent with each other, so the list is empty if
+/// any of them was `given`.
 pub(super) fn quick(hints: &HuntHints, given: &[String]) -> Vec<String> {
     if hints.quick.iter().any(|option| is_given(option, given)) { Vec::new() } else { hints.quick.clone() }
 }
@@ -58,7 +59,7 @@ impl Variations {
         self.0.iter().flat_map(|(_, choices)| choices).flatten()
     }
 
-    /// A choice for each setting. A choice with which no run has come to a verdict is given up.
+    /// Chooses a value for each setting. Skips values with which runs never reach a verdict.
     pub(super) fn deal(&self, coverage: &Coverage, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Vec<String> {
         let is_useless = |option: &String| coverage.get(Coverage::OPTIONS, option).is_futile();
         let mut options = Vec::new();

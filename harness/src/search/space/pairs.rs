@@ -1,5 +1,5 @@
-//! Rounds with two kinds of fault. The kinds, their pairs, their settings and their targets are dealt evenly, and a
-//! fault that only plants damage is followed by one that reveals it.
+//! Rounds with two kinds of fault. The kinds, their pairs, their settings and their targets are chosen in turn. A fault
+//! that only causes latent damage is followed by one that reveals it.
 
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
@@ -17,7 +17,7 @@ const ANY: &[&str] = &["leader", "follower", "majority", "all"];
 /// A majority survives the loss of one node's data, and no more.
 const ONE: &[&str] = &["leader", "follower"];
 
-/// Each built-in kind of fault with its settings and its targets. An empty text leaves the choice to the nemesis.
+/// Each built-in kind of fault with its settings and its targets. An empty string leaves the choice to the nemesis.
 ///
 /// `files:truncate` and `files:restore` are missing because a node that silently forgets what it has saved breaks every
 /// system that counts on a majority. `regions` is a lasting `packets:delay`.
@@ -51,7 +51,7 @@ const KINDS: &[(&str, &[&str], &[&str])] = &[
     ("membership", &[""], ONE),
 ];
 
-/// Built-in nemeses that are no card.
+/// Built-in nemeses that are not used in pairs.
 const NO_CARDS: [&str; 3] = ["none", "regions", "maintenance"];
 
 /// Faults that restart a node on its saved data. Only these can harm a single node by themselves.
@@ -94,7 +94,7 @@ impl Card {
         self.setting().unwrap_or_else(|| self.kind.to_owned()) + &target
     }
 
-    /// Whether what it does shows only when a node reads its disk again.
+    /// Whether the fault's effect appears only when a node reads its disk again.
     pub(super) fn plants_damage(&self) -> bool {
         ["files", "disk"].contains(&self.kind)
     }
@@ -105,14 +105,14 @@ pub(super) fn pair(one: &str, other: &str) -> String {
     format!("{} + {}", one.min(other), one.max(other))
 }
 
-/// The cards that can be played on a cluster of one size.
+/// The faults that are available on a cluster of one size.
 pub(super) struct Cards {
     nodes: usize,
     cards: Vec<Card>,
 }
 
 impl Cards {
-    /// The cards whose faults are `allowed`, with one for each nemesis of the user's own.
+    /// Collects the `allowed` faults, including one for each user-defined nemesis.
     pub(super) fn new(nodes: usize, known: &[Entry], allowed: &dyn Fn(&str) -> bool) -> Cards {
         let is_own = |entry: &&Entry| {
             !NO_CARDS.contains(&entry.name) && KINDS.iter().all(|(kind, ..)| *kind != entry.name)
@@ -142,7 +142,7 @@ impl Cards {
         kinds
     }
 
-    /// The kinds that may follow one in a round.
+    /// The kinds that may follow `first` in a round.
     fn partners(&self, first: &str) -> Vec<&'static str> {
         let loses = |kind: &str| LOSING_A_COPY.contains(&kind) || kind == "disk";
         let fits = |kind: &&str| match self.nodes {
@@ -152,7 +152,7 @@ impl Cards {
         self.kinds().into_iter().filter(fits).collect()
     }
 
-    /// Enters everything that these cards can reach.
+    /// Registers these faults, their settings and their pairs as coverage goals.
     pub(super) fn expect(&self, coverage: &mut Coverage) {
         for card in &self.cards {
             coverage.expect(Coverage::FAULTS, card.kind);
@@ -165,7 +165,7 @@ impl Cards {
         }
     }
 
-    /// The next card of this kind.
+    /// Chooses the next setting and target for this kind of fault.
     pub(super) fn card(&self, kind: &str, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Card> {
         let of_kind = || self.cards.iter().filter(|card| card.kind == kind);
         let name = |name: Option<String>| (name.unwrap_or_else(|| kind.to_owned()), 1.0);
@@ -174,7 +174,7 @@ impl Cards {
         dealer.deal(Coverage::TARGETS, with_setting, |card| name(card.target()), rng).cloned()
     }
 
-    /// The next one or two cards.
+    /// Chooses the next one or two faults.
     pub(super) fn deal(&self, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Vec<Card>> {
         // A disk error and a clock each have several settings that do very different things.
         let weight = |kind: &&str| match *kind {
@@ -195,7 +195,7 @@ impl Cards {
         [first].into_iter().chain(second).map(|kind| self.card(kind, dealer, rng)).collect()
     }
 
-    /// A round with these cards. `interval` is the length in seconds of a fault that leaves time for a failover.
+    /// A round with these faults. `interval` is the length in seconds of a fault that leaves time for a failover.
     pub(super) fn script(
         &self,
         cards: &[Card],
@@ -206,7 +206,7 @@ impl Cards {
         let mut steps: Vec<Step> = Vec::new();
         for card in cards {
             let lasts = self.length(card, interval, rng);
-            // The second fault strikes during the first, or just when it ends.
+            // The second fault starts during the first, or just after it ends.
             let at = match steps.first_mut() {
                 None => interval.min(1.0) * rng.random_range(0.3..0.8),
                 Some(first) if rng.random_bool(0.6) => {
@@ -239,7 +239,7 @@ impl Cards {
         }
     }
 
-    /// Keeps the leader cut off for an interval after the other faults of its time, which may prevent an election.
+    /// Keeps the leader isolated for one more interval after any overlapping faults that may prevent an election.
     fn leave_time_for_failover(cards: &[Card], steps: &mut [Step], interval: f64) {
         let isolates = |card: &Card| card.kind == "partition" && card.target == "leader";
         let Some(at) = cards.iter().position(isolates) else { return };
@@ -271,7 +271,8 @@ impl Cards {
         allowed(&fault).then_some(fault)
     }
 
-    /// How long a fault lasts. Nobody can take over from a majority, and a crash is often over before anybody does.
+    /// The duration of a fault. No failover is possible when a majority is affected, and a crash often ends before one
+    /// happens.
     fn length(&self, card: &Card, interval: f64, rng: &mut ChaCha8Rng) -> f64 {
         let is_crash = CRASHES.contains(&card.kind);
         let is_outage = ["majority", "all"].contains(&card.target) || self.nodes == 1;
@@ -286,7 +287,7 @@ impl Cards {
         }
     }
 
-    /// The steps that reveal what a card has planted.
+    /// The steps that reveal the latent damage of a fault.
     fn reveal(
         &self,
         card: &Card,

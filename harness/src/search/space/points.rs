@@ -10,10 +10,11 @@ use squall_results::CrashPoint;
 use super::dealer::Dealer;
 use super::script::{Script, Step};
 
-/// A run waits at this many points at most. Each is armed for the whole run, so they strike in the order of the calls.
+/// The maximum number of crash points armed in a run. Each stays armed for the whole run, so they trigger in the order
+/// of the calls.
 const ARMED_MAX: usize = 6;
 
-/// The faults at a point, with their weights. An empty text only delays the call.
+/// The faults at a point, with their weights. An empty string only delays the call.
 const ACTS: [(&str, f64); 6] = [
     ("kill@event", 5.0),
     ("power@event", 3.0),
@@ -27,7 +28,7 @@ const ACTS: [(&str, f64); 6] = [
 struct Seen {
     call: String,
     file: String,
-    /// The most calls that one run made there while its clients ran, on one node on average.
+    /// The highest number of calls at this point in one run while its clients were active, averaged over the nodes.
     calls: u64,
     /// The options of the first run that reached it: a rare path may need them.
     options: Vec<String>,
@@ -55,7 +56,7 @@ impl Points {
         }
     }
 
-    /// The options of a run at the points that were tried least, and a step for each of these points.
+    /// Chooses the points that were tried least. Returns the target options that they need, and one step per point.
     pub(super) fn deal(
         &self,
         nodes: usize,
@@ -72,8 +73,8 @@ impl Points {
             .collect();
         let mut stacks: BTreeMap<(&str, &str), f64> = BTreeMap::new();
         left.iter().for_each(|(_, seen)| *stacks.entry((&seen.call, &seen.file)).or_default() += 1.0);
-        // A crash at a frequent call is what a kill at a random time gives anyway, and a lost message is ordinary. The
-        // stacks of one call and file mostly leave the same state behind.
+        // A kill at a random time already covers crashes at frequent calls, and lost messages are common anyway. Points
+        // with the same call and file but different stacks mostly leave the same state behind.
         let card = |(key, seen): &&(&str, &Seen)| {
             let weight =
                 if seen.call == "send" { 0.3 } else { 1.0 } / stacks[&(&*seen.call, &*seen.file)].sqrt();
@@ -107,7 +108,8 @@ impl Points {
     }
 }
 
-/// A run with these steps that lists its points. Restarts bring the nodes to the points of their recovery.
+/// A script with these steps that records its crash points. It includes a restart, so that recovery code is reached
+/// too.
 pub(super) fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -> bool) -> Script {
     if let Some(fault) = ["kill@one", "term@one"].into_iter().find(|fault| allowed(fault)) {
         steps.push(Step::new(length * 0.6, 0.05, fault));

@@ -1,7 +1,7 @@
 //! Draws the runs of the kind `scenarios`: random schedules of `-n swarm`, and rounds of patterns.
 //!
-//! A pattern is an order of faults that replicated systems are known to get wrong. A run plays as many different ones
-//! as fit into it, each with times of its own, so that the first seconds of a hunt try all of them.
+//! A pattern is a scenario: a fixed order of faults that replicated systems are known to get wrong. A run includes as
+//! many different patterns as fit, each with its own timing, so that the first seconds of a hunt try all of them.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::{Kind, Space};
 use crate::search::candidate::named_faults;
 use crate::spec::values::parse_duration;
 
-/// The weight of runs with patterns, where those with a random schedule have 1.
+/// The weight of runs with patterns. Runs with a random schedule have weight 1.
 const PATTERNS_WEIGHT: f64 = 3.5;
 
 /// The chance that a run has the load and the number of nodes that its first pattern is made for.
@@ -30,13 +30,13 @@ const SET_READS_CHANCE: f64 = 0.7;
 /// The longest interval of a system whose hunt begins with one pass through all patterns.
 const FIRST_PASS_INTERVAL: Duration = Duration::from_millis(750);
 
-/// How often the faults of a theme are drawn until all of them are allowed.
+/// The maximum number of attempts to generate a schedule that has only allowed faults.
 const TRIES: usize = 8;
 
 /// The usual time from the end of a round until the cluster has settled, in intervals.
 const SETTLING: f64 = 0.5;
 
-/// The group in which themes are dealt.
+/// The dealer's group for the kinds of schedule.
 const THEMES: &str = "themes";
 
 fn card(theme: &Theme) -> (String, f64) {
@@ -52,7 +52,7 @@ impl Space<'_> {
         has_patterns.then(|| self.patterns(rng)).flatten().or_else(|| self.random_schedule(rng))
     }
 
-    /// The parts of the lines that nodes log at rare events.
+    /// Substrings of the lines that nodes log at rare events.
     fn log_events(&self) -> Vec<&str> {
         let hinted = self.hints.log_events.iter().map(String::as_str);
         self.target.log_events().iter().copied().chain(hinted).collect()
@@ -61,7 +61,7 @@ impl Space<'_> {
     /// Whether the hunt is still on its first pass through the patterns, and the system is so quick that the pass takes
     /// only seconds. Nothing else is drawn meanwhile.
     pub(super) fn is_on_first_pass(&self) -> bool {
-        // A resumed hunt has forgotten which it has dealt, but not how many runs it has made.
+        // A resumed hunt does not remember which patterns it has tried, only how many runs it has made.
         let runs = self.coverage.get(Coverage::RUNS, Kind::Scenario.name()).tried;
         self.calibration.interval() <= FIRST_PASS_INTERVAL
             && runs < Theme::patterns().count() as u64
@@ -87,7 +87,8 @@ impl Space<'_> {
                 let schedule = Schedule::drawn(seed, &setting, &self.squall.nemeses, &self.log_events());
                 let schedule = schedule.parse().ok()?;
                 if self.allows_all(nodes, &schedule) {
-                    // `-n swarm` knows only the events of the target's code, and is refused on a running cluster.
+                    // `-n swarm` supports only the log events defined in the target's code, and is rejected on a
+                    // running cluster.
                     let is_swarm = self.hints.log_events.is_empty() && !self.is_running;
                     let faults = if is_swarm { Faults::Swarm(schedule) } else { Faults::Written(schedule) };
                     return Some(Outline { seed, faults, ..outline });

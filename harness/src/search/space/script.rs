@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use toml::{Table, Value};
 
-/// Faults that strike together in a round. Times are in seconds.
+/// Faults that start together in a round. Times are in seconds.
 #[derive(Clone, Default)]
 pub(super) struct Step {
     pub(super) at: f64,
-    /// `None` is to the end of the round.
+    /// `None` means until the end of the round.
     pub(super) lasts: Option<f64>,
     /// The event that the step waits for.
     pub(super) when: Option<String>,
@@ -80,8 +80,8 @@ fn of_phases(phases: Vec<Table>) -> Table {
     Table::from_iter([("unavailable".to_owned(), "skip".into()), ("phase".to_owned(), phases.into())])
 }
 
-/// A schedule that goes through these rounds again and again. After each it waits `until` the cluster has `recovered`
-/// or `settled`, at most so many seconds.
+/// A schedule that repeats these rounds. After each round it waits `until` the cluster has `recovered` or `settled`,
+/// for at most `within` seconds.
 pub(super) fn repeating(rounds: Vec<Table>, until: &str, within: f64) -> Table {
     let wait = [("name", "recovery".into()), ("until", until.into()), ("within", time(within))];
     let wait = Table::from_iter(wait.map(|(key, value)| (key.to_owned(), value)));
@@ -90,7 +90,8 @@ pub(super) fn repeating(rounds: Vec<Table>, until: &str, within: f64) -> Table {
     schedule
 }
 
-/// Has a fault come and go at this mean interval during the whole of a schedule, except its waits for recovery.
+/// Adds a fault that is injected and healed at this mean interval throughout a schedule, except during waits for
+/// recovery.
 pub(super) fn mix_in(schedule: &mut Table, fault: &str, interval: Duration) {
     let add = |part: &mut Table| {
         if !part.contains_key("mix") {
