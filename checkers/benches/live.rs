@@ -1,4 +1,4 @@
-//! A long run through the live judge: `cargo bench -p squall-checkers --bench live`.
+//! Measures the live checker on a long run: `cargo bench -p squall-checkers --bench live`.
 //!
 //! It feeds 10^8 register operations and 10^7 transactions, or a hundredth of that with `-- --quick`, and plants a
 //! violation at 99 %. It prints the most memory held in the first tenth and in all, and how long the violation took to

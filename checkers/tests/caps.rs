@@ -1,4 +1,4 @@
-//! Caps on memory hold, by the allocator's count, and a check that is cancelled ends.
+//! Memory caps are respected, as measured by the allocator, and a cancelled check stops.
 //!
 //! A row for each checker with an input that is hard for it. More rows are welcome: a name and a history.
 
@@ -100,7 +100,7 @@ fn distinct(more: &'static str, end: &'static str) -> History {
     ops.push(event(0, end, Type::Invoke, json!(3_000_000_000_u64)));
     ops.push(event(0, end, Type::Ok, json!(3_000_000_000_u64)));
     if more == "acquire" {
-        // Nobody has so many permits: give some back first, all at once.
+        // There are not this many permits, so release some first, all concurrently.
         let give = |kind| (100..140).map(move |process| event(process, end, kind, number(process - 100)));
         ops.splice(40..40, give(Type::Invoke));
     }

@@ -21,7 +21,7 @@ use squall_refkv::catalog::BUGS;
 use squall_results::Store;
 use squall_results::hunt::Outcome;
 
-/// What `squall test` says of an invalid run.
+/// The exit code of `squall test` for an invalid run.
 const INVALID: Option<i32> = Some(1);
 /// How often it is looked whether a process has ended.
 const LOOK: Duration = Duration::from_millis(50);
@@ -83,7 +83,7 @@ impl Bug {
 /// A way to look for a bug: whether it was found before the deadline.
 type Way<'a> = (&'a str, Box<dyn Fn(&Bug, Search<'_>) -> bool + 'a>);
 
-/// What bounds a search, and where its runs go.
+/// The limits of a search, and the location of its runs.
 #[derive(Clone, Copy)]
 struct Search<'a> {
     deadline: Instant,

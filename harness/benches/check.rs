@@ -1,5 +1,5 @@
-//! Processor time of the whole `squall check FILE` on large valid histories: prints the table of
-//! `harness/docs/guide/HISTORIES.md`, each row the least of five runs. Ends with 1 if a verdict is not valid.
+//! Measures the processor time of `squall check FILE` on large valid histories. Prints the table of
+//! `harness/docs/guide/HISTORIES.md`, each row the best of five runs. Exits with 1 if a verdict is not valid.
 //!
 //! `cargo bench -p squall --bench check`
 

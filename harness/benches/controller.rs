@@ -1,4 +1,4 @@
-//! What the controller costs: operations a second, on one core, through a client that does nothing.
+//! Measures the controller's overhead: operations per second on one core, with a client that does nothing.
 //!
 //! `cargo bench -p squall --bench controller`; the throughput is in invocations, each with its completion.
 

@@ -1,6 +1,6 @@
-//! Every nemesis on the reference KV, for as long as it takes to bite a few times: prints the table of
-//! `harness/docs/reference/FAULTS.md`, with the median times from the intent to the receipt and from the begin of
-//! healing to its end. Ends with 1 if a run was not valid, or a nemesis never bit.
+//! Runs every nemesis on the reference KV until it has taken effect a few times. Prints the table of
+//! `harness/docs/reference/FAULTS.md`, with the median times from intent to receipt and from the start of healing to
+//! its end. Exits with 1 if a run was not valid or a nemesis never took effect.
 //!
 //! `cargo bench -p squall --bench faults [-- NAME...]`
 

@@ -1,4 +1,4 @@
-//! The interpreter as a library: what it records of good and bad clients, and what it says to bad generators.
+//! The interpreter as a library: how it records good and bad clients, and its errors for bad generators.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -50,7 +50,7 @@ impl Recorded {
         self.ops.iter().filter(|op| op.kind == kind).collect()
     }
 
-    /// What was asked of the nemesis, in order.
+    /// The nemesis's invocations, in order.
     fn nemesis(&self) -> Vec<String> {
         let asked = |op: &&Op| op.process == Process::Nemesis && op.kind == Type::Invoke;
         self.ops.iter().filter(asked).map(|op| format!("{} {}", op.f, op.value)).collect()

@@ -88,7 +88,7 @@ mod tests {
         assert!(all.is_complete() && all.nodes.len() == 3 && all.took_s < 20.0, "{all:?}");
 
         cluster.nodes[1].kill().await.unwrap();
-        // Nobody waits long for what has ended.
+        // The wait for a node that has exited is short.
         let some = recovery(target.as_ref(), &cluster, Duration::from_secs(30)).await;
         assert_eq!(some.nodes.keys().collect::<Vec<_>>(), ["n1", "n3"]);
         assert_eq!(some.silent, [("n2".to_owned(), "it has ended".to_owned())].into());

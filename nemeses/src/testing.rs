@@ -10,7 +10,7 @@ use squall_targets::agent::{Reply, Request, Spawn};
 use squall_targets::cluster::AgentLink;
 use squall_targets::{Client, Cluster, Flags, Membership, Node, NodeHandle, Primaries, Target, Unavailable};
 
-/// What was asked of agents and target, in order: `n1: kill`.
+/// The calls made to the agents and the target, in order, such as `n1: kill`.
 pub(crate) type Calls = Arc<Mutex<Vec<String>>>;
 
 /// The command lines of what runs, by node.
@@ -209,7 +209,7 @@ pub(crate) fn cluster(n: u8, switch: bool) -> (Cluster, Arc<FakeTarget>, Calls) 
     (cluster, Arc::new(target), calls)
 }
 
-/// What was asked since the last time.
+/// Removes and returns the calls recorded so far.
 pub(crate) fn take(calls: &Calls) -> Vec<String> {
     std::mem::take(&mut calls.lock().unwrap())
 }

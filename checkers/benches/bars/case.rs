@@ -1,8 +1,8 @@
-//! One row of the table.
+//! One row of the benchmark table: a checker, its input and its target time.
 
 use squall_checkers::{Checker, History, Valid, Verdict};
 
-/// What is measured: a checker on a generated input of any size, beside the bar that it must reach.
+/// One benchmark: a checker on a generated input of any size, with the target time that it must meet.
 pub(crate) struct Case {
     /// The row's name; `cargo bench -p squall-checkers --bench bars -- TEXT` runs the rows whose names hold the text.
     pub(crate) name: &'static str,
@@ -13,18 +13,18 @@ pub(crate) struct Case {
     pub(crate) input: fn(usize) -> Input,
     /// Makes the checker.
     pub(crate) checker: fn() -> Box<dyn Checker>,
-    /// What the verdict must be.
+    /// The expected verdict.
     pub(crate) valid: Valid,
     /// Milliseconds of one core's time that are allowed at full size, where the design states them.
     pub(crate) bar_ms: Option<f64>,
     /// MiB that are allowed at full size, besides the input.
     pub(crate) bar_mib: Option<f64>,
-    /// What `--quick` allows for each operation: bytes allocated in all, and steps if the checker counts them.
+    /// The limits of `--quick` per operation: total bytes allocated, and steps if the checker counts them.
     pub(crate) quick_bytes_per_op: usize,
     pub(crate) quick_steps_per_op: Option<f64>,
 }
 
-/// What is judged.
+/// The input of a checker.
 pub(crate) enum Input {
     /// Histories in memory: only the check is measured.
     Histories(Vec<History>),

@@ -1,4 +1,4 @@
-//! Queues, stacks, priority queues and sets.
+//! Benchmarks of the checkers for queues, stacks, priority queues and sets.
 
 use squall_checkers::{Collection, Valid};
 

@@ -1,4 +1,4 @@
-//! Bars of the checkers of uses: sets, counters, queues, ids, banks, logs, locks.
+//! Benchmarks of the domain checkers: sets, counters, queues, ids, banks, logs and locks.
 
 use serde_json::{Value, json};
 use squall_checkers::domain::{

@@ -1,4 +1,4 @@
-//! Every checker against its bar: `cargo bench -p squall-checkers --bench bars`.
+//! Measures every checker against its target time ("bar"): `cargo bench -p squall-checkers --bench bars`.
 //!
 //! Prints for each row its size, the time on the CPU of all cores together (the best of a few rounds), wall-clock time,
 //! the most memory held beyond the input, and the bars of the design beside them. `-- TEXT` runs the rows whose names

@@ -1,4 +1,4 @@
-//! Isolation of transactions over registers, when nobody knows the order of versions.
+//! Benchmarks of the isolation checkers for register transactions with an unknown version order.
 
 use squall_checkers::{Polygraph, PolygraphModel, Valid};
 

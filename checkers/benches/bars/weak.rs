@@ -66,7 +66,7 @@ pub(crate) fn cases() -> Vec<Case> {
             quick_bytes_per_op: 20_000,
             ..base
         },
-        // Nobody knows how to decide these fast: what the row shows is what giving up costs.
+        // No fast algorithm is known for these histories, so the row shows the cost of giving up.
         Case {
             name: "sequential consistency, recorded late",
             size: 10_000,

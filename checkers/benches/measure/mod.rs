@@ -1,6 +1,6 @@
 //! Timing for the benches.
 
-/// What this thread has used: other load does not count.
+/// The processor time that this thread has used, which excludes other load on the machine.
 pub(crate) fn cpu_seconds() -> f64 {
     let stat =
         std::fs::read_to_string("/proc/thread-self/schedstat").expect("the kernel counts a thread's time");

@@ -1,4 +1,4 @@
-//! Tests that hold the table against the checkers and against Elle's lattice.
+//! Compares the table of models with the checkers and with Elle's lattice.
 
 use super::*;
 use crate::Consistency;

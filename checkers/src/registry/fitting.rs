@@ -134,7 +134,7 @@ mod tests {
         assert!(name(&[("frobnicate", json!(null))]).unwrap_err().contains("frobnicate"));
     }
 
-    /// What the checker that fits says of these: what is asked and what is told.
+    /// The name and verdict of the checker chosen for these operations, each given with its argument and result.
     fn judged(ops: &[(&'static str, Value, Value)]) -> (&'static str, Valid) {
         let history = asked_and_told(ops);
         let facts = Facts::of(&history);
@@ -223,7 +223,7 @@ mod tests {
                 json!([["x", 1], [5, 6]]),
                 ("set-full", Valid::True),
             ),
-            // Nobody read of key a.
+            // Key a is never read.
             (
                 vec![json!([["x", 1], 5]), json!(["a", 6])],
                 json!([["x", 1], [5]]),

@@ -65,7 +65,7 @@ mod tests {
         events.map(|(f, value, kind)| Op::new(*f).value(value.clone()).kind(kind)).collect()
     }
 
-    /// What a checker says of a history with an initial value: the one that fits if none is named.
+    /// The verdict on a history with an initial value. Without a `name`, the checker is chosen automatically.
     fn judge(history: &History, initial: Value, name: Option<&str>) -> Result<Verdict, String> {
         let (facts, mut history) = (Facts::of(history), history.clone());
         let named = name.and_then(|name| all().find(|entry| entry.name == name));

@@ -1,4 +1,4 @@
-//! The verdicts that others' recorded histories must get.
+//! The expected verdicts on histories recorded by other projects.
 //!
 //! See [`foreign`] for where they are.
 
@@ -39,7 +39,7 @@ fn entry(name: &str) -> Option<&'static CheckerEntry> {
     named(name).or_else(|| named(name.strip_suffix("-full")?))
 }
 
-/// What is wrong with the verdict, and with the witnesses of its anomalies.
+/// Lists the errors in the verdict and in the witnesses of its anomalies.
 fn wrong(checker: &dyn Checker, history: &History, expected: Valid) -> Vec<String> {
     let mut wrong = Vec::new();
     let verdict = checker.check(history);

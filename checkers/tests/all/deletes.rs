@@ -41,7 +41,7 @@ fn a_deleted_value_that_comes_back_is_found() {
     }
 }
 
-/// What causal consistency, its stronger forms and the session guarantees say, if they agree.
+/// The common verdict of causal consistency, its stronger forms and the session guarantees, which must agree.
 fn weaker(ops: &[Done]) -> Valid {
     let history: History = ops.iter().flatten().cloned().collect();
     let models = [CausalModel::Cc, CausalModel::Ccv, CausalModel::Cm, CausalModel::Pram];

@@ -142,7 +142,7 @@ fn a_planted_stale_read_among_few_values_is_found() {
     assert!(found >= 4, "{found}");
 }
 
-/// What never makes a valid history invalid.
+/// These changes never make a valid history invalid.
 #[test]
 fn harmless_changes_keep_a_history_valid() {
     for (seed, shape) in SHAPES.into_iter().enumerate() {
@@ -286,8 +286,7 @@ fn a_sentence_says_what_was_read_and_what_had_been_acknowledged() {
     assert_eq!(check(&failed).anomalies[0].sentence, sentence);
 }
 
-/// What is said of key 4 where each operation follows the one before it, but for those marked as concurrent with the
-/// next.
+/// The checker's message for key 4. The operations are sequential, except those marked as concurrent with the next.
 fn said(ops: &[(u32, &'static str, Value, Value, Type, bool)]) -> String {
     let mut events = Vec::new();
     let mut late: Option<Op> = None;

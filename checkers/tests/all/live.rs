@@ -1,4 +1,4 @@
-//! The judge of a running history: it drops old events, and still finds new violations and no false ones.
+//! Tests that the live checker drops old events, still finds new violations, and reports no false ones.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The checkers through their public functions: large histories, those of others, and every form that people write.
+//! Tests of the checkers' public API: large histories, other projects' histories, and all input formats.
 //!
 //! One test binary, so that it is linked once; `caps` counts its own memory and stands apart.
 

@@ -1,4 +1,4 @@
-//! Histories in which a read does not tell its write, and transactions beside single operations.
+//! Histories in which a read does not identify its write, or that mix transactions with single operations.
 
 use serde_json::{Value, json};
 use squall_checkers::Valid::{False, True, Unknown};

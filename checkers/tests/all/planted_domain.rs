@@ -1,5 +1,5 @@
-//! A violation that is planted in a large valid history of a set, a counter, a log … is found, with a small witness.
-//! Where the history tells nothing of real time, it is found by those checkers only that do without.
+//! A violation planted in a large valid history of a set, counter, log and so on is found, with a small witness. If the
+//! history has no real-time order, only the checkers that do not need one find it.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use squall_checkers::{Checker, History, Op, Process, Type, Valid};
 
 const OPS: usize = 20_000;
 
-/// Who did what, with which argument, and what came of it.
+/// An operation: process, function, argument and result.
 type Done = (u32, &'static str, Value, Value);
 
 struct Case {

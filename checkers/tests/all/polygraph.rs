@@ -1,5 +1,4 @@
-//! Large histories of simulated stores keep what the store promises, and an anomaly that is planted in one is found
-//! where it is.
+//! Large histories of simulated stores satisfy the store's model, and a planted anomaly is found at the right place.
 
 use serde_json::{Value, json};
 use squall_checkers::PolygraphModel::{

@@ -1,4 +1,4 @@
-//! Checkers that judge the beginning of a history: what is wrong there is wrong in the whole history, too.
+//! Checkers that judge prefixes: a violation in a prefix is also a violation in the whole history.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Short ways to write a small history and its verdict.
+//! Helpers for writing small histories and their verdicts concisely.
 
 use squall_checkers::history::{Parsed, read};
 use squall_checkers::{Valid, check, check_model};

@@ -74,7 +74,7 @@ pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts:
     })
 }
 
-/// What a target lacks that cannot tell its primaries.
+/// The message for a target that cannot report its primaries.
 const PRIMARIES: &str = "this target does not say which nodes lead (in a target file, [primaries] does)";
 
 /// The flags of `squall test` that are not part of the test, and so not of the command that repeats it.
@@ -224,7 +224,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
     });
     if let Some(error) = ran.broken {
         let error = error.context("the run broke off; what was recorded until then has been judged");
-        // What was proven stays proven.
+        // A violation that was found is reported despite the error.
         if verdict.valid != Valid::False {
             return Err(error);
         }
@@ -235,7 +235,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         eprintln!("error: the nemesis {nemesis} never acted: {lacks}");
     }
     let judged = match verdict.valid {
-        // What was proven stays proven.
+        // A violation takes precedence over the other outcomes.
         Valid::False => Exit::Invalid,
         _ if !ran.lacking.is_empty() => Exit::Environment,
         valid => valid.into(),
@@ -274,7 +274,7 @@ fn keep(
 ) -> Result<()> {
     dir.write_verdict_with(verdict, Figures::of(&ran.history, &ran.faults)).unwrap_or_else(warn);
     let mut data = dir.load_without_history().unwrap_or_default();
-    // What is on disk may be less.
+    // Use the data in memory, since the files on disk may be incomplete.
     data.history = std::mem::take(&mut ran.history);
     data.faults.clone_from(&ran.faults);
     data.verdict = Some(verdict.clone());

@@ -129,7 +129,7 @@ fn doctor_and_a_run_agree_about_every_disk_fault() {
             assert!(said.stderr.contains(&why), "{why}: {said:#?}");
         }
     }
-    // What is left to chance is chosen among what can be done.
+    // A random disk fault is chosen only among those available.
     let list = "test --nodes 1 --time-limit 5s --interval 300ms -n disk --seed 5";
     let folder = Folder::new();
     without_fuse(&folder, list).0.code(0);

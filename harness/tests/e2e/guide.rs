@@ -99,7 +99,7 @@ fn models_are_broken_as_the_page_says() {
     follow("MODELS.md", &page("MODELS.md"));
 }
 
-/// What a command needs besides squall.
+/// The prerequisites of a command, apart from squall.
 #[derive(PartialEq)]
 enum Needs {
     Nothing,

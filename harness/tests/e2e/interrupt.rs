@@ -1,4 +1,4 @@
-//! Ctrl-C, SIGTERM and SIGKILL at any moment: healed or vanished, nothing left, and what was recorded is kept.
+//! After Ctrl-C, SIGTERM or SIGKILL at any moment, no fault or leftover remains and the recorded data is kept.
 
 use std::fs;
 use std::process::Child;
@@ -199,7 +199,7 @@ fn a_schedule_that_is_interrupted_or_killed_leaves_nothing_in_force() {
 
 #[test]
 fn a_signal_while_the_target_starts_ends_the_run() {
-    // Nobody is elected, so the target never comes up.
+    // No leader is elected, so the target never comes up.
     let running = Running::start("--time-limit 10m -o flag=--election-timeout-ms=600000");
     let run = running.folder.run_with("nodes/n3/refkv.log", "\n");
     kill(running.keeper(), Signal::SIGINT).unwrap();

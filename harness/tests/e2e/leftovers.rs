@@ -1,4 +1,4 @@
-//! What a run may leave behind: nothing but its directory. Looked for on the whole machine.
+//! Searches the whole machine for leftovers. A run may leave nothing behind but its directory.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +12,7 @@ use super::squall::{Folder, until};
 /// The environment variable by which processes are known as ours.
 pub(crate) const MARKER: &str = "E2E_MARKER";
 
-/// What a machine has before a run.
+/// The state of the machine before a run.
 pub(crate) struct Machine {
     interfaces: BTreeSet<String>,
     mounts: BTreeSet<String>,

@@ -6,7 +6,7 @@ use squall_nemeses::registry;
 use super::leftovers::{MARKER, Machine};
 use super::squall::{Folder, SQUALL, ended};
 
-/// What a nemesis draws at random may have nothing to bite, and a busy machine may leave it no time.
+/// A randomly chosen fault may have no effect, and a busy machine may leave it no time.
 const TRIES: u64 = 4;
 
 /// One run: valid, healed and clean. How many of its faults are proven.

@@ -1,4 +1,4 @@
-//! Network faults by the switch on a machine without programs, and by the kernel with `--network kernel`.
+//! Network faults through the switch, which needs no external programs, and with `--network kernel`.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};

@@ -1,4 +1,4 @@
-//! Whether clusters come back after the last fault is part of the verdict.
+//! The verdict includes whether the cluster recovers after the last fault.
 
 use serde_json::Value;
 use squall_checkers::Type;
@@ -37,7 +37,7 @@ fn run(folder: &Folder, more: &str) -> Said {
     folder.squall_until(&args, |_| !folder.run().faults().is_empty())
 }
 
-/// What the run's history says of its last recovery.
+/// The last recovery recorded in the run's history.
 fn last(folder: &Folder) -> FinalRecovery {
     FinalRecovery::last(&folder.run().history()).unwrap()
 }
@@ -104,7 +104,7 @@ fn a_node_that_ends_while_the_cluster_settles_is_named_as_the_reason() {
     let folder = Folder::new();
     let end = folder.path().join("end").display().to_string();
     system(&folder, &format!("until [ {{node}} = n2 ] && [ -e {end} ]; do sleep 0.1; done"), ALWAYS);
-    // The first question whether it has settled ends n2.
+    // The first probe of whether the cluster has settled makes n2 exit.
     let ask = format!("touch {end}; false");
     let target = std::fs::read_to_string(folder.path().join("system.toml")).unwrap();
     folder.write("system.toml", format!("{target}[settled]\neach = {{ run = ['sh', '-c', '{ask}'] }}\n"));
@@ -125,7 +125,7 @@ fn a_hunt_that_ends_at_its_first_finding_ends_a_run_at_a_crash() {
     assert!(folder.run().path("report.html").exists());
 }
 
-/// Nobody started a node that had ended by itself, if no fault had stopped it.
+/// A node that exited by itself must be restarted even though no fault stopped it.
 #[test]
 fn a_node_that_ended_by_itself_is_started_after_the_last_healing() {
     let folder = Folder::new();

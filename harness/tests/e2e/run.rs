@@ -1,4 +1,4 @@
-//! `squall test` on the reference KV: verdicts, exit codes, and a run directory that stands alone.
+//! `squall test` on the reference KV: verdicts, exit codes, and a self-contained run directory.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use squall_workloads::workload::Entry;
 use super::squall::{Folder, RunDir, SQUALL, Said, ended};
 use crate::commands::cli::refused;
 
-/// What every run here has; tests add to it.
+/// The arguments common to all runs here. Tests add more.
 const SHORT: &str = "test --nodes 3 --time-limit 1s";
 
 /// Asserts that a finished run left all that it should, each file readable and true to the others.
@@ -149,20 +149,20 @@ fn every_fault_has_an_intent_first_and_a_receipt_for_what_it_did_and_for_its_hea
             let receipt = event.receipt.as_ref().expect("a receipt");
             assert!(!receipt.evidence.is_empty(), "{event:?}");
         }
-        // What was killed cannot be paused, and its receipt says so.
+        // A killed node cannot be paused, and the receipt of the pause says so.
         let confirmed = events[1].receipt.as_ref().unwrap().confirmed;
         assert!(confirmed || events[1].fault == "pause", "{events:?}");
         assert!(events.is_sorted_by_key(|event| event.time_ns));
         assert!(events.iter().all(|event| event.what == events[0].what && !event.nodes.is_empty()));
     }
-    // What the nemesis did is in the history too, for the checkers and the report.
+    // The nemesis's operations are in the history too, for the checkers and the report.
     let history = run.history();
     let acts = history.iter().filter(|op| op.process() == Process::Nemesis && op.kind() == Type::Invoke);
     assert!(acts.count() >= faults.len());
 }
 
-/// Runs this until the bug is found by the anomaly that shows it best, as the nightly suite does: whether a schedule
-/// bites, and what it shows first, depends on the machine.
+/// Repeats the run until the bug is found through its most typical anomaly, as the nightly suite does. Whether a
+/// schedule triggers the bug, and which anomaly appears first, depends on the machine.
 fn find_bug(folder: &Folder, args: &str, anomaly: &str) -> Said {
     let next = format!("squall explain {anomaly}");
     [3, 3, 3, 6, 12, 24, 48]

@@ -1,4 +1,4 @@
-//! Schedules: from files, printed beforehand, kept to, and done again.
+//! Tests that schedules are loaded from files, previewed, followed and replayed.
 
 use serde_json::Value;
 use squall_checkers::{FaultEvent, Phase, Process, Type};
@@ -31,7 +31,7 @@ mix = ["partition"]
 interval = "300ms"
 "#;
 
-/// What the nemesis was told, in order: seconds, operation, value.
+/// The nemesis's invocations, in order: seconds, operation, value.
 fn acts(run: &RunDir) -> Vec<(f64, String, Value)> {
     let history = run.history();
     let begun = history

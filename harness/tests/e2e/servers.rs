@@ -49,7 +49,7 @@ impl Server {
         server
     }
 
-    /// What it says to this, up to its end or to a moment of silence.
+    /// Sends a request, and reads the reply until the connection closes or is briefly idle.
     pub(crate) fn says(&self, request: &str) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(ANSWERS_MAX)).unwrap();

@@ -1,4 +1,4 @@
-//! A folder with a `squall` in it, and what its runs leave there.
+//! Helpers that run `squall` in a temporary folder and inspect its runs.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -287,7 +287,7 @@ impl Said {
         self
     }
 
-    /// What follows this word at the beginning of a line of the answer: `again`, `report` …
+    /// The rest of the output line that begins with this word, such as `again` or `report`.
     #[track_caller]
     pub(crate) fn line(&self, word: &str) -> &str {
         let found = self.stdout.lines().find_map(|line| line.strip_prefix(word));

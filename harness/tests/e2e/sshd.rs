@@ -185,7 +185,7 @@ impl Machines {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// What is on the machines of a run that is over: rules, processes and files. Empty if nothing is.
+    /// The rules, processes and files that a finished run has left on the machines.
     pub(crate) fn leftovers(&self) -> Vec<String> {
         let mut left = Vec::new();
         for i in 1..=self.n {

@@ -1,4 +1,4 @@
-//! Real systems, as Debian packages them: those that are built in, and one with a client of the user's.
+//! Real systems as Debian packages them: the built-in targets, and one with a user-supplied client.
 
 use std::fs;
 use std::net::TcpStream;
@@ -212,7 +212,7 @@ fn postgres_keeps_what_each_isolation_level_promises_and_no_more() {
     }
 }
 
-/// What is known of a system is compared with what it does; one that is not there is skipped, with the command that
+/// A system's track record is compared with its actual behaviour. A missing system is skipped, with the command that
 /// installs it.
 #[test]
 fn the_track_record_of_a_system_is_run_again() {

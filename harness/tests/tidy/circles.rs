@@ -1,4 +1,4 @@
-//! Modules and folders that import each other in a circle cannot be read, tested or moved one by one.
+//! Forbids import cycles: modules and folders in a cycle cannot be read, tested or moved separately.
 //!
 //! Imports are the paths that begin with `crate`, `super`, `self` or the name of a child; a re-export counts for the
 //! module that defines the item. A folder imports whatever its modules import. Test code does not count, and a module
@@ -58,10 +58,10 @@ fn tree(mut text: &str) -> (Vec<Module>, &str) {
     }
 }
 
-/// Who uses whom in a crate.
+/// The dependencies between the modules of a crate.
 struct Uses<'a> {
     modules: &'a Modules,
-    /// What a module imports, by its name there.
+    /// The imports of each module, by their local names.
     imports: BTreeMap<(&'a Module, String), Module>,
 }
 

@@ -224,7 +224,7 @@ mod tests {
 
     const TAKER: &str = "faults::memory::tests::a_process_that_takes_memory";
 
-    /// What the target sees: run in a process of its own, it takes a MiB for each line and says whether it got it.
+    /// Plays the target in a child process: allocates one MiB per input line and prints whether that succeeded.
     #[test]
     fn a_process_that_takes_memory() {
         if !squall_testkit::is_child("SQUALL_TEST_MEMORY") {

@@ -21,7 +21,7 @@ const SETTING: Setting = Setting {
     interval: Duration::from_secs(1),
 };
 
-/// What an item of a `-n` list does to five nodes of which n4 leads.
+/// The plan for an item of a `-n` list, on five nodes with n4 as the leader.
 async fn plan(text: &str, known: &[Entry]) -> anyhow::Result<Plan> {
     let (cluster, target, _) = cluster(5, true);
     *target.leaders.lock().unwrap() = vec!["n4".to_owned()];

@@ -1,4 +1,4 @@
-//! The target: tells every node its name, over IPv4 and IPv6, and counts what it hears.
+//! The test target: sends its name to every node over IPv4 and IPv6, and counts the messages it receives.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! Clocks, as a program sees them that asks the kernel itself.
+//! Clock faults, as seen by a program that asks the kernel directly for the time.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Disk faults and power failures under a process that tells what it saved.
+//! Disk faults and power failures under a process that reports what it has saved.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -166,14 +166,14 @@ impl Stage<'_> {
         .await?;
         ensure!(self.perform("stop-disk", "").await?.confirmed);
 
-        // Nobody reads.
+        // No process reads during this fault.
         self.perform("start-disk", "eio-read=100%@n2").await?;
         let receipt = self.perform("stop-disk", "").await?;
         ensure!(!receipt.confirmed && receipt.evidence.contains("0 of 0 reads failed"), "{receipt:?}");
         Ok(())
     }
 
-    /// What was wiped does not come back, not even by a power failure.
+    /// Wiped data does not come back, even after a power failure.
     async fn wiped(&self) -> Result<()> {
         let node = self.cluster.node("n3").context("n3")?;
         node.kill().await?;
@@ -229,7 +229,7 @@ impl Stage<'_> {
         bail!("waited in vain for: {what}")
     }
 
-    /// What a shell prints on a node, in the data directory.
+    /// Runs a shell script in a node's data directory, and returns its output.
     async fn sh(&self, node: &str, name: &str, script: &str) -> Result<String> {
         let handle = self.cluster.node(node).context("no such node")?;
         let script = format!("{script}; echo end");

@@ -236,7 +236,7 @@ async fn chat(cluster: &Cluster, cut: &[(usize, usize)]) -> Result<()> {
     bail!("{}", missing.join(", "))
 }
 
-/// What a node heard, once it answers.
+/// Waits until a node answers, and returns its counts of received messages.
 fn heard_soon(node: &NodeHandle) -> Result<Heard> {
     (0..300).map(|_| heard(node)).find(Result::is_ok).unwrap_or_else(|| heard(node))
 }

@@ -227,7 +227,7 @@ fn stale_read() -> RunData {
     }
 }
 
-/// What is left of markup when tags go and each element's text stands on a line of its own.
+/// Strips the tags from markup, and puts each element's text on a separate line.
 fn text(html: &str) -> String {
     let mut lines = Vec::new();
     for piece in html.split('<') {

@@ -1,5 +1,5 @@
-//! Reports and the run browser in a browser, and readers who act on them: each script does what its test says, and
-//! fails on what it did not expect.
+//! Tests reports and the run browser in a real browser. Each script performs the actions of its test, and fails on
+//! anything unexpected.
 
 mod evidence;
 mod reader;

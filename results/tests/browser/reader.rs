@@ -1,4 +1,4 @@
-//! A reader who acts on a report: a script in a browser.
+//! Simulates a user of a report, with a script in a browser.
 
 use serde_json::Value;
 use squall_results::{Report, RunData};
@@ -8,7 +8,7 @@ use squall_testkit::chromium;
 /// Milliseconds that pass for the page, as fast as it can: a script that takes longer has failed.
 pub(crate) const BUDGET_MS: u32 = 60_000;
 
-/// What scripts use to act on a page, and to say what they saw.
+/// The helpers with which scripts act on a page and report what they saw.
 const ACT: &str = include_str!("act.js");
 
 /// A report and the size at which it is read. The address may end in `#anomaly-2`.

@@ -1,4 +1,4 @@
-//! Runs to look at: what clients saw of registers and of transactions, judged by the checkers.
+//! Sample runs for the reports: histories of registers and transactions, with the checkers' verdicts.
 
 use squall_checkers::check;
 use squall_history::History;

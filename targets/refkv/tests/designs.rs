@@ -1,5 +1,5 @@
-//! Every design but those on Raft's log, whose own tests look deeper, under random faults: the correct one keeps its
-//! promise to clients, and each bug breaks it with one of its anomalies.
+//! Tests the designs under random faults: the correct version satisfies its model, and each bug causes one of its
+//! anomalies. The designs based on Raft's log have separate, deeper tests.
 
 mod family;
 
@@ -94,7 +94,7 @@ fn op_set_of(bug: &Bug) -> (&'static str, &'static str) {
         "exactly-once" | "idempotent-retry" => &["jobs"],
         "herd" => &["cached"],
         "session" => &["register-session"],
-        // Whatever the answers are, there must be some at the end.
+        // The answers do not matter, but there must be some at the end.
         "overload" if bug.anomalies.contains(&"still-refused") => return ("register", "answered"),
         "overload" => &["register-delete"],
         other => &[other],

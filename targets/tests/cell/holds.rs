@@ -1,4 +1,4 @@
-//! A target of two processes on a real node: what keeps it down, and what starts it again.
+//! A two-process target on a real node: which faults keep it down, and which actions restart it.
 
 use std::path::Path;
 

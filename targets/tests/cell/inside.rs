@@ -1,4 +1,4 @@
-//! What happens in the cell.
+//! The parts of the tests that run inside the cell.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -34,7 +34,7 @@ pub(crate) fn controller(scenario: &str, logs: &str) -> ExitCode {
     }
 }
 
-/// What `doctor` would show.
+/// Prints the probe results that `doctor` would show.
 pub(crate) fn probe() -> Result<()> {
     println!("{}", serde_json::to_string(&local::probe())?);
     Ok(())

@@ -1,4 +1,4 @@
-//! The cell for real: clusters of namespaces, as root and without.
+//! Tests of the real cell: clusters in namespaces, with and without root.
 //!
 //! A binary of its own, since the cell must be entered before there are threads. It is also the program that runs
 //! inside: as controller, as agent, and as the target's processes.

@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, geteuid};
 use squall_targets::cluster::local::Probe;
 
-/// Who "nobody" is on Linux.
+/// The id of the user "nobody" on Linux.
 const NOBODY: u32 = 65_534;
 const TOKEN: &str = "SQUALL_TEST_TOKEN";
 
@@ -61,7 +61,7 @@ struct Stage {
     before: Host,
 }
 
-/// What a cell might leave behind on the machine.
+/// The host's resources, among which a cell might leave something behind.
 struct Host {
     interfaces: BTreeSet<String>,
     mounts: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! Logs beside a plain definition.
+//! Compares the log checker with a naive implementation of its definition.
 
 use std::collections::BTreeSet;
 

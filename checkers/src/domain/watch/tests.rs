@@ -1,4 +1,4 @@
-//! Watches beside a plain definition.
+//! Compares the watch checker with a naive implementation of its definition.
 
 use std::collections::BTreeSet;
 

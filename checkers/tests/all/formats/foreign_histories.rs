@@ -1,4 +1,4 @@
-//! Histories that others recorded: every file of a format that is read loads, and says what it should.
+//! Histories recorded by other projects: every file in a supported format loads with the expected content.
 //!
 //! See [`foreign`] for where they are.
 

@@ -1,4 +1,4 @@
-//! Histories in the forms in which people have them: each is read for what it says, and gets the same verdict.
+//! The same history in many real-world layouts: each is read correctly and gets the same verdict.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -77,14 +77,14 @@ fn by_end(calls: &[Call]) -> Vec<Event<'_>> {
     .collect()
 }
 
-/// What an event holds besides its time and process: its function and fields with `value` and perhaps `key`.
+/// Returns an event's content apart from time and process: its function, and fields with `value` and perhaps `key`.
 type Fields = fn(&Call, bool) -> (&'static str, Value);
 
 fn f(call: &Call) -> &'static str {
     if call.writes { "write" } else { "read" }
 }
 
-/// What is known of the value by this event.
+/// The value as far as it is known at this event.
 fn known(call: &Call, ends: bool) -> Value {
     if call.writes || ends && call.end == "ok" { call.value.clone() } else { Value::Null }
 }
@@ -340,7 +340,7 @@ fn the_form_of_a_history_changes_no_verdict() {
     assert!(valid > rounds / 10 && valid < rounds * 9 / 10);
 }
 
-/// What is told of a history in such a form, by the model of that name or by the one that fits.
+/// Checks the verdict on a history in each form, under the named model or the automatically chosen one.
 #[test]
 fn each_form_means_what_it_says() {
     let line = |process: u32, kind: &str, f: &str, rest: &str| {

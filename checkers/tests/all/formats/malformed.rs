@@ -1,4 +1,4 @@
-//! Whatever is done to a history's bytes, the readers answer with a history or with a place and a reason.
+//! However a history's bytes are corrupted, the readers return a history or an error with a location and a reason.
 
 use squall_checkers::history::{FileFormat, JsonlWriter, ReadError, read, read_in, write_edn, write_jsonl};
 use squall_testkit::histories::random_history;

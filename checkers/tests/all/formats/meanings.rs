@@ -1,4 +1,4 @@
-//! Small histories that tell a model from a weaker one that was checked in its place.
+//! Small histories that distinguish a model from a weaker one that could be checked by mistake.
 
 use squall_checkers::Valid::{False, True};
 use squall_checkers::{check, check_model};

@@ -1,4 +1,4 @@
-//! Reading and writing histories: every format, the habits of recorders, and damaged input.
+//! Reading and writing histories: every format, the conventions of other recorders, and damaged input.
 
 mod fields;
 mod foreign_histories;

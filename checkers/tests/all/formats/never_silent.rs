@@ -1,4 +1,4 @@
-//! A file is read for what it says, or the verdict says what was not understood.
+//! Either a file is read correctly, or the verdict reports what was not understood.
 
 use serde_json::{Value, json};
 use squall_checkers::history::{Parsed, ReadOptions, read_with};

@@ -1,4 +1,4 @@
-//! Small histories as other recorders write them, each of which was refused or misjudged.
+//! Regression tests with small histories from other recorders that were once rejected or misjudged.
 
 use serde_json::json;
 use squall_checkers::Valid::{False, True, Unknown};

@@ -1,4 +1,4 @@
-//! Written and read again, a history is the same.
+//! A history is unchanged after being written and read back.
 
 use std::io::Write as _;
 

@@ -1,4 +1,4 @@
-//! Tests of the runs that a hunt draws, without making them.
+//! Tests of the runs that a hunt generates, without executing them.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `squall check` as a stranger uses it: what was rough there, and must not be again.
+//! Regression tests for problems that new users had with `squall check`.
 
 use std::os::unix::fs::symlink;
 use std::process::Stdio;
@@ -49,7 +49,7 @@ fn where_a_witness_cannot_go_is_said_before_anything_is_judged() {
     refused(&folder, "check bad.jsonl --witness no/such/folder/w.jsonl", &["no/such/folder/w.jsonl"]);
     refused(&folder, "check bad.jsonl --witness .", &["is a folder"]);
     refused(&folder, "check bad.jsonl --witness - --json", &["standard output", "--json"]);
-    // What is there is neither emptied nor made where there is no witness.
+    // Without a witness, the file is neither truncated nor created.
     folder.write("old.jsonl", "old");
     let said = folder.squall("check good.jsonl --witness old.jsonl").code(0);
     assert!(said.stderr.contains("nothing is written to old.jsonl"), "{said:#?}");

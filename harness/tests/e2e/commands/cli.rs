@@ -1,4 +1,4 @@
-//! What a person reads who mistyped, and what a script sees: texts and exit codes.
+//! The error messages and exit codes for mistakes on the command line.
 
 use crate::squall::{Folder, SQUALL, Said, ended};
 
@@ -87,7 +87,7 @@ fn a_run_that_is_not_there_is_answered_with_those_that_are() {
     assert!(said.stderr.contains("no runs in results/runs"), "{said:#?}");
     assert_eq!(folder.squall("runs list --json").code(4).json(), serde_json::json!([]));
     assert_eq!(folder.squall("heal").code(0).stdout, "nothing to heal\n");
-    // Who forgets --env ssh believed that the machines were healed.
+    // A user who forgets --env ssh must not be led to believe that the machines were healed.
     refused(&folder, "heal --nodes db1,db2", &["machines need --env ssh"]);
     // A typo was answered like a folder in which nothing is open.
     refused(&folder, "heal --results reslts/runs", &["--results reslts/runs", "no such directory"]);
@@ -114,7 +114,7 @@ fn a_run_that_is_not_there_is_answered_with_those_that_are() {
     );
 }
 
-/// Who forgets --env ssh got a run on this machine, without a word about what else was said.
+/// A user who forgets --env ssh must not silently get a local run that ignores the ssh flags.
 #[test]
 fn flags_for_ssh_are_refused_where_nodes_are_local() {
     let folder = Folder::new();
@@ -134,7 +134,7 @@ fn flags_for_ssh_are_refused_where_nodes_are_local() {
     refused(&folder, "heal --env ssh --sudo", &["--env ssh needs its nodes"]);
     assert!(folder.runs().is_empty(), "something ran");
 
-    // What is set for all runs is for those that it suits.
+    // A default in squall.toml applies only to the runs that it suits.
     folder.write("squall.toml", "[test]\nsudo = true\n[heal]\nssh-option = \"Port=23\"\n");
     folder.squall("test --dry-run").code(0);
     let mut heal = folder.command(SQUALL);

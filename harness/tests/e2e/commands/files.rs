@@ -1,4 +1,4 @@
-//! The files that squall writes, held against their schemas.
+//! Validates the files that squall writes against their schemas.
 
 use serde_json::Value;
 use squall_results::schemas;
@@ -14,7 +14,7 @@ fn schema(file: &str) -> Value {
     serde_json::from_str(text).unwrap()
 }
 
-/// What is wrong with a value, by the keywords that the schemas use. Another keyword is a mistake of the schema.
+/// Validates a value, supporting only the keywords that our schemas use. Any other keyword is an error in the schema.
 fn problem(root: &Value, schema: &Value, value: &Value) -> Option<String> {
     let wrong = |what: &str| Some(format!("{what}: {value}"));
     for (keyword, rule) in schema.as_object().unwrap() {
@@ -136,7 +136,7 @@ fn every_file_of_a_run_has_a_schema_that_it_fits() {
         "verdict.json",
     ];
     assert_eq!(seen, expected);
-    // What does not fit is noticed.
+    // The validator rejects a value that violates the schema.
     let schema = schema("verdict.json");
     let mut verdict = run.verdict();
     verdict["totals"]["oks"] = 1.into();

@@ -1,4 +1,4 @@
-//! Many short runs: a violation ends a run, and is searched for, repeated and made smaller.
+//! Many short runs: ending a run at a violation, and hunting for, repeating and shrinking violations.
 
 use serde_json::Value;
 

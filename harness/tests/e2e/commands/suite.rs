@@ -1,4 +1,4 @@
-//! Suites of a user's: expected verdicts, results for CI, and going on after an interruption.
+//! User-defined suites: expected verdicts, results for CI, and resuming after an interruption.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

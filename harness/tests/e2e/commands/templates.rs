@@ -1,5 +1,4 @@
-//! Clients that `squall new client` writes: each works at once, and `squall client` tells what is wrong with one that
-//! does not.
+//! The clients that `squall new client` generates work unchanged, and `squall client` diagnoses a broken client.
 
 use squall_testkit::has;
 use std::fs;

@@ -1,4 +1,5 @@
-//! Logs on the history's clock, reads after healing, data, cores, packets, messages, and runs that stand alone.
+//! The evidence that a run keeps: logs on the history's clock, final reads, data, cores, packets and messages. Also
+//! tests that a run's folder is self-contained.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! The page on the agent's protocol, held against a real agent.
+//! Checks the documentation of the agent's protocol against a real agent.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Where namespaces are forbidden: said at once, with what to do about it, and nothing half-made.
+//! If namespaces are forbidden, squall says so at once, suggests a fix, and leaves nothing half-created.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ fn doctor_finds_nothing_missing_here_and_names_the_remedy_where_something_is() {
     assert!(fine.stdout.contains("squall demo can run"));
     fine.fits_80_columns();
 
-    // What it keeps for a moment stayed for ever when it was killed.
+    // Temporary files must not be left behind when the command is killed.
     let kept = tempfile::tempdir().unwrap();
     for moment_ms in [100, 200, 400] {
         let child = folder.command(SQUALL).arg("doctor").env("TMPDIR", kept.path()).spawn().unwrap();

@@ -1,4 +1,4 @@
-//! `squall` in a virtual machine whose kernel has what the one at hand may lack.
+//! `squall` in a virtual machine whose kernel has features that the host's may lack.
 
 use std::fs;
 use std::process::Command;
@@ -63,7 +63,7 @@ fn day_s() -> f64 {
 fn the_clock_of_a_machine_is_right_again_after_everything_is_killed() {
     const TEST: &str =
         "environments::guest::the_clock_of_a_machine_is_right_again_after_everything_is_killed";
-    // What a machine has that can be logged into, and what squall uses there.
+    // The programs needed to log in to a machine, and those that squall uses there.
     let programs = [
         "sshd",
         "ssh",

@@ -1,4 +1,4 @@
-//! Servers that want a password and encrypt.
+//! Servers that require a password and TLS.
 
 use squall_testkit::has;
 use std::fs;
@@ -48,7 +48,7 @@ fn a_server_with_a_password_and_a_certificate_is_tested_and_its_password_is_kept
         let shows = text.windows(PASSWORD.len()).any(|part| part == PASSWORD.as_bytes());
         assert!(!shows, "{} shows the password", file.path().display());
     }
-    // What it has written is gone, so its client could log in for that, too.
+    // The run's keys are gone, so the clean-up was able to log in too.
     let mut keys = folder.command("redis-cli");
     keys.args(["--tls", "--cacert", "ca.pem", "-h", "localhost", "-p", &server.port.to_string(), "dbsize"]);
     assert_eq!(ended(keys.env("REDISCLI_AUTH", PASSWORD)).code(0).stdout.trim(), "0");

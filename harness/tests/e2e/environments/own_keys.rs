@@ -1,4 +1,4 @@
-//! What a run leaves on a cluster that it did not start: nothing, and what a killed one has left is found and removed.
+//! A run leaves nothing on a cluster that it did not start, and the keys of a killed run are found and removed.
 
 use std::process::Child;
 

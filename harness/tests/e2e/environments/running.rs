@@ -1,4 +1,4 @@
-//! `--running`: a cluster that squall did not start, under a manager of its own, in network namespaces.
+//! `--running`: a cluster that squall did not start, with its own service manager, in network namespaces.
 
 use std::fs;
 use std::process::Command;
@@ -30,7 +30,7 @@ const SUPERVISE: &str = r#"#!/bin/sh
 while [ -e "$1.on" ]; do sh "./$1" & echo $! > "$1.pid"; wait; done
 "#;
 
-/// What a run says of it.
+/// The file that describes the cluster to a run.
 const FILE: &str = r#"[running]
 clients = ["10.94.0.1:8080", "10.94.0.2:8080", "10.94.0.3:8080"]
 nodes = ["db1", "db2", "db3"]
@@ -126,7 +126,7 @@ impl Nodes {
         command
     }
 
-    /// What is not as it was: a node that is down or stands still, and whatever squall has left.
+    /// Describes all changes to the cluster: nodes that are down or paused, and anything that squall has left behind.
     fn changes(&self) -> Vec<String> {
         let mut all = String::new();
         let mut nodes = 0;

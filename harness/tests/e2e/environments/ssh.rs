@@ -157,7 +157,7 @@ fn nothing_is_left_whenever_the_controller_is_killed() {
             print!("seed {seed}, killed after {moment:?}: ");
             machines.until_clean();
         }
-        // What is there to be removed, or nothing was shown.
+        // The test proves nothing unless there were faults to remove.
         let faults: usize = machines.folder.runs().iter().map(|run| run.open_faults().len()).sum();
         println!("{faults} faults were in force");
         assert!(faults >= kills as usize / 4, "{faults} faults");
@@ -353,7 +353,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
             let end = format!("\nsquall test -t refkv {reached} --ssh-config {} can run\n", config.display());
             assert!(fine.stdout.ends_with(&end), "{fine:#?}");
             machines.until_clean();
-            // What it keeps for a moment stayed for ever when it was ended.
+            // Temporary files must not be left behind when the command is terminated.
             let kept = tempfile::tempdir().unwrap();
             let child = machines.command("doctor").env("TMPDIR", kept.path()).spawn().unwrap();
             let is_empty = || kept.path().read_dir().unwrap().next().is_none();
@@ -362,7 +362,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
             said(child).code(143);
             assert!(is_empty(), "something is left");
             machines.until_clean();
-            // Who asks for nothing is told what was tried, and by which way.
+            // Without further flags, the output says what was tried and how it connected.
             let said = machines.squall("doctor --ssh-option Port=23").code(3);
             println!("{}", said.stdout);
             let log_in = format!("`ssh -F {} -o Port=23 10.93.0.2`", config.display());
@@ -506,7 +506,7 @@ fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
             machines.until_clean();
         }
 
-        // Who is killed lives behind a sudo, which passes on signals of its own choice.
+        // The killed process runs under sudo, which forwards only some signals.
         for who in ["the controller", "the agents"] {
             let child = in_the_thick_of_it_with(&machines, 3, &login);
             let agents = processes(Seen::is_agent);
@@ -529,7 +529,7 @@ fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
             until("no sudo", || processes(sudo).is_empty().then_some(()));
         }
 
-        // What is left by a run that was killed with its guards and all is root's.
+        // The leftovers of a run that was killed together with its guards belong to root.
         machines.on(1, "iptables -N squall-cut; iptables -I INPUT -j squall-cut");
         let said = machines.squall(&format!("heal --ssh-option User={}", USER.0)).code(0);
         assert!(said.stdout.contains("n1 (10.93.0.1): nothing was left"), "only root sees it: {said:#?}");

@@ -1,4 +1,4 @@
-//! Builds images of this machine's programs, and runs squall with a cache of images of its own.
+//! Builds images from this machine's programs, and runs squall with a private image cache.
 
 use std::fs;
 use std::path::Path;

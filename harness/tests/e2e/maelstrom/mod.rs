@@ -80,7 +80,7 @@ fn nodes_that_give_out_the_same_ids_are_found() {
     assert!(said.stdout.contains("was given to"), "{said:#?}");
 }
 
-/// What a program says when it ends is told, and what it prints that is no message.
+/// squall reports a program's last output when it exits, and any output that is not a message.
 #[test]
 fn the_mistakes_of_a_program_are_told() {
     let Some(folder) = python_or_skip() else { return };

@@ -1,4 +1,4 @@
-//! Cuts, seen from outside: real packets between network namespaces.
+//! Black-box tests of network cuts, with real packets between network namespaces.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -377,7 +377,8 @@ mod tests {
         assert_eq!(all(&file), [vec![7; 5000], vec![0; 5000]].concat(), "room without data reads as zeros");
     }
 
-    /// What PostgreSQL met in 2018: an fsync fails, the next one succeeds, and the data is on no disk.
+    /// The failure that PostgreSQL met in 2018: an fsync fails, the next one succeeds, and the data never reaches the
+    /// disk.
     #[test]
     fn after_a_failed_fsync_the_next_one_saves_nothing_of_it() {
         let mut file = Content::default();

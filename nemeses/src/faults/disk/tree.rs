@@ -500,7 +500,7 @@ mod tests {
         assert_eq!(read(&tree, dir, "f").unwrap(), b"data");
         assert_eq!((tree.inode(number).unwrap().names, tree.inodes()), (1, 3));
 
-        // What is open lives on without a name, until it is closed.
+        // An open file survives being unlinked until it is closed.
         tree.open(number).unwrap();
         tree.remove(dir, name("f"), false).unwrap();
         tree.save(ROOT);

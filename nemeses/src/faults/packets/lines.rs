@@ -139,7 +139,7 @@ mod tests {
         counts[&FROM].held_us.iter().sum()
     }
 
-    /// What was told was the time for which a packet was to be held, when it had hardly come.
+    /// The counters report how long a packet has actually been held, not its planned delay.
     #[test]
     fn a_packet_was_held_until_it_went_on_or_until_now() {
         let mut lines = Lines::new();
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(held_us(&lines.counts(SECOND * 6)), 4_000_000 + 3_000_000);
     }
 
-    /// Those that came before a fault are not its own, however long they are held still.
+    /// Packets that arrived before a fault do not count for that fault, however long they are still held.
     #[test]
     fn packets_count_for_what_was_in_force_when_they_came() {
         let mut lines = Lines::new();
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(held_us(&lines.counts(SECOND * 21)), 19_000_000 + 19_000_000);
     }
 
-    /// Whatever changed for another sender, the line was free again at once, and passed more than its rate.
+    /// A change for another sender must not reset the line, which would let it exceed its rate.
     #[test]
     fn a_line_that_stays_as_it_was_is_no_sooner_free() {
         let mut lines = Lines::new();

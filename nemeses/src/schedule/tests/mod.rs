@@ -20,7 +20,7 @@ const SETTING: Setting = Setting {
     interval: Duration::from_secs(10),
 };
 
-/// What a schedule does in a minute, and how it heals.
+/// The operations of a schedule during one minute, and its final healing.
 fn played(schedule: Schedule, seed: u64) -> String {
     let composed = schedule.compose(seed);
     let all = composed.generator.time_limit(Duration::from_secs(60)).then(composed.final_generator);
@@ -133,7 +133,7 @@ fn file(text: &str) -> Schedule {
     Schedule::of_file("s.toml", text, &SETTING, &registry::ALL).unwrap_or_else(|error| panic!("{error:#}"))
 }
 
-/// What a file does, a line for each act.
+/// Asserts the forecast of a schedule file, one line per operation.
 #[track_caller]
 fn does(text: &str, limit_s: u64, expected: &str) {
     let forecast = file(text).forecast(1, Duration::from_secs(limit_s)).to_string();
@@ -280,7 +280,7 @@ fn a_swarm_is_a_choice_of_the_seed_once_or_phase_by_phase() {
     let with_kill =
         (0..200).filter(|&seed| phases(seed)[0].split("; ").next().unwrap().contains("kill")).count();
     assert!((80..=130).contains(&with_kill), "{with_kill} of 200");
-    // What is not on does not strike.
+    // A fault that the swarm has not enabled is never injected.
     let text = r#"swarm = ["partition", "kill", "pause", "packets"]"#;
     for seed in 0..20 {
         let forecast = file(text).forecast(seed, Duration::from_secs(200));
@@ -299,7 +299,7 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
         let schedule = Schedule::of_list("swarm", &small, &registry::ALL).unwrap();
         let kinds = schedule.kinds(seed);
         kinds.iter().for_each(|kind| *struck.entry(kind.clone()).or_default() += 1);
-        // What the seed leaves out is not there at all.
+        // The faults that the seed leaves out have no nemesis at all.
         let composed = schedule.compose(seed);
         assert_eq!(composed.nemeses.iter().map(|nemesis| nemesis.fault()).collect::<Vec<_>>(), kinds);
     }
@@ -307,7 +307,7 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
     assert!(!struck.contains_key("partition") && !struck.contains_key("membership"), "{struck:?}");
     let error = Schedule::of_list("swarm,kill", &SETTING, &registry::ALL).err().unwrap().to_string();
     assert!(error.starts_with("swarm cannot be combined in a list"), "{error}");
-    // Nobody sends to itself: such a run had no fault at all.
+    // A node sends no packets to itself, so such a run would have no fault at all.
     let error = Schedule::of_list("packets:loss=5%@n1>n1", &SETTING, &registry::ALL).err().unwrap();
     assert!(format!("{error:#}").contains("from n1 to n1 there are no packets"), "{error:#}");
     let list = Schedule::of_list("swarm", &SETTING, &registry::ALL).unwrap();
@@ -341,7 +341,7 @@ async fn what_cannot_act_is_left_out_of_a_swarm_and_nothing_else_changes() {
         without += left_out.len();
     }
     assert!(without > 5, "{without}");
-    // What is asked for by name is not left out.
+    // A fault that is requested by name is not skipped.
     for text in ["swarm = [\"kill\", \"clock\"]\nmix = [\"clock\"]", "mix = [\"kill\", \"clock\"]"] {
         let error = file(text).probe(0, &on).await.unwrap_err();
         assert_eq!(

@@ -129,7 +129,7 @@ fn a_journal_asks_for_what_its_faults_take() {
     }
 }
 
-/// A fault that could never strike was accepted without a word.
+/// A fault that can never start must not be accepted silently.
 #[test]
 fn what_would_begin_after_the_end_is_told() {
     let never = |text: &str, limit_s| file(text).forecast(1, Duration::from_secs(limit_s)).never;

@@ -44,7 +44,7 @@ impl Generator for Watched {
             self.reports.pop_front();
             report(&self.triggers, at_ms * 1_000_000);
         }
-        // Nobody tells the generator that there is an event: it has to ask to be asked again.
+        // The generator is not notified of events, so it must ask to be polled again.
         self.generator.next(ctx)
     }
 
@@ -53,8 +53,8 @@ impl Generator for Watched {
     }
 }
 
-/// What a schedule does in a minute in which this is reported: tenths of a second, operation, value. And what it
-/// misses.
+/// Plays a schedule for one minute with these reports. Returns its operations (tenths of a second, operation, value)
+/// and its warnings about missed events.
 fn played(text: &str, reports: &[Report]) -> (Vec<(u64, String, Value)>, Vec<String>) {
     let schedule = read(text).unwrap();
     let triggers = schedule.triggers();
@@ -154,7 +154,7 @@ fn steps_wait_for_log_lines_and_recoveries_of_their_phase_and_say_what_never_cam
         (90, "start", json!(null)),
     ];
     assert_eq!(done, acts(&expected));
-    // Nobody has waited yet in a phase that did not begin.
+    // A phase that never began has not waited for any event.
     assert_eq!(missed, ["The schedule waited in vain for the event `log:panic`: kill:one was not injected."]);
 }
 
@@ -215,7 +215,7 @@ fn mistakes_about_events_are_told_with_their_place() {
     assert_eq!(error.to_string(), "s.toml:3:8: this target cannot tell which node leads");
 }
 
-/// Whatever can strike a node can strike that of an event.
+/// Every fault that accepts a node also accepts the node of an event.
 #[test]
 fn every_fault_that_takes_a_node_takes_that_of_an_event() {
     let takes = |entry: &&Entry, nodes: &str| {

@@ -1,4 +1,4 @@
-//! Clients: each does one thing at a time, and some send again what was not answered.
+//! Simulated clients. Each has one operation in flight at a time, and some retry unanswered requests.
 
 use super::history::{ClientOp, Outcome};
 use super::{NAMES, World};

@@ -1,4 +1,4 @@
-//! What clients did and saw, and whether it is linearizable.
+//! Records the clients' operations, and checks them for linearizability.
 //!
 //! Clients append unique values to lists and read them. A list only grows, so the whole history of a key is one
 //! sequence of values, each read is a prefix of it, each append has one position in it, and linearizability is: the
@@ -10,7 +10,7 @@ use squall_refkv::state::machine::Machine;
 use squall_refkv::state::store::{Query, Reply};
 use std::collections::BTreeMap;
 
-/// What became of an operation.
+/// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Outcome {
     /// Not known, or not yet.
@@ -34,7 +34,7 @@ pub(crate) struct ClientOp {
     pub(crate) end_ms: Option<u64>,
     /// How it ended.
     pub(crate) outcome: Outcome,
-    /// What a read saw.
+    /// The value that a read returned.
     pub(crate) seen: Option<Value>,
 }
 

@@ -6,7 +6,7 @@ use squall_refkv::designs::raft::{Entry, LogPos, Node, Output, Payload, Record, 
 use squall_refkv::state::machine::Machine;
 use std::collections::BTreeMap;
 
-/// What one node looked like before a step.
+/// The state of one node before a step.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Before {
     leader_in: Option<u64>,
@@ -108,7 +108,7 @@ impl Ghost {
             let LogPos { index, term } = entry.pos;
             let previous = match entries[..at].iter().rev().find(|earlier| earlier.pos.index == index - 1) {
                 Some(earlier) => Some(earlier.pos.term),
-                // What came before it is gone already.
+                // The preceding entries are already gone.
                 None if entries[at..].iter().any(|later| later.pos.index < index) => None,
                 None => node.log().term_at(index - 1),
             };

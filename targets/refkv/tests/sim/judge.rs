@@ -1,4 +1,4 @@
-//! The end of a run: everything is mended, the cluster has time to recover, and then it is judged.
+//! The end of a run: heals all faults, lets the cluster recover, and checks the result.
 
 use super::{Covered, FINE, Violation, World, history};
 use squall_refkv::designs::raft::{Node, NodeId, Status};

@@ -1,16 +1,16 @@
-//! Asking who the members are.
+//! Simulated membership queries.
 
 use super::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
 use squall_refkv::designs::raft::{Answer, Change, Members, Op};
 
-/// What a node that has missed a change says about the members.
+/// The answer to a membership query from a node that has missed a change.
 #[derive(Debug)]
 pub(crate) struct Told {
-    /// What stood in its own log when it was asked.
+    /// The members according to the node's own log at the time of the query.
     pub(crate) believed: Members,
-    /// What it said.
+    /// The members in the node's answer.
     pub(crate) said: Members,
-    /// What was in force later. Nobody asked for a change meanwhile.
+    /// The members in force later. No change was requested in between.
     pub(crate) in_force: Members,
 }
 

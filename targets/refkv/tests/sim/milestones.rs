@@ -1,4 +1,4 @@
-//! What nodes say of themselves.
+//! The milestones that nodes report about themselves.
 
 use super::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
 use squall_refkv::designs::raft::{Change, Milestone, NodeId};

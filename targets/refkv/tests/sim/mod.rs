@@ -48,7 +48,7 @@ impl Violation {
     }
 }
 
-/// What a run is made of. Chances are per millisecond.
+/// The parameters of a run. Probabilities are per millisecond.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     /// Members at the start; the other names of five wait to be added.
@@ -123,7 +123,7 @@ impl Plan {
     }
 }
 
-/// What a run did: proof that it was not empty.
+/// Counts of a run's activity, which show that the run was not vacuous.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Covered {
     pub(crate) committed: usize,
@@ -170,7 +170,7 @@ pub(crate) struct World {
     /// Answers that no client waits for, by ticket.
     answers: BTreeMap<u64, Answer>,
     covered: Covered,
-    /// What nodes said of themselves.
+    /// The milestones that the nodes reported.
     milestones: Vec<(NodeId, Milestone)>,
 }
 
@@ -405,7 +405,7 @@ impl World {
     }
 }
 
-/// What a clock shows that drifts.
+/// The reading of a drifting clock.
 fn clock(now: u64, drift_ppm: i64) -> u64 {
     now * (1_000_000 + drift_ppm).unsigned_abs() / 1_000_000
 }

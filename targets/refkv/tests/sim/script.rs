@@ -1,4 +1,4 @@
-//! What a script can do to a cluster, and see of it, in fine weather in which nothing else happens.
+//! Lets a script control and inspect a simulated cluster that has no random faults.
 
 use super::clients::SimClient;
 use super::history::{ClientOp, Outcome};
@@ -64,7 +64,7 @@ impl World {
         Ok(self.leader().map(|(leader, _)| leader).unwrap_or_default())
     }
 
-    /// What `id` looks like, if it runs.
+    /// The status of node `id`, if it is running.
     pub(super) fn status(&self, id: &str) -> Option<Status> {
         Some(self.servers.get(id)?.node.as_ref()?.status())
     }
@@ -157,7 +157,7 @@ impl World {
         self.answer_to(ticket)
     }
 
-    /// What `id` answers to a query.
+    /// Sends a query to node `id`, and returns the reply.
     pub(super) fn query(&mut self, id: &str, query: Query) -> Result<Reply, Violation> {
         let ticket = self.request(id, None, Op::Read(query));
         match self.answer_to(ticket)? {

@@ -1,4 +1,4 @@
-//! Handing leadership over.
+//! Simulated leadership transfers.
 
 use super::{ELECTION_TIMEOUT_MS, NAMES, Plan, Violation, World};
 use squall_refkv::designs::raft::{Input, NodeId, Op, Request};

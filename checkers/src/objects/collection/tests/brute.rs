@@ -1,4 +1,4 @@
-//! The oracle: tries every order, on sequential collections of its own.
+//! The oracle: tries every order, on independent implementations of the sequential collections.
 
 use crate::objects::collection::Kind;
 use crate::objects::collection::object::{Act, NEVER, Object, Op};

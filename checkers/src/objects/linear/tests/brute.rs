@@ -21,7 +21,7 @@ fn extend<M: Model>(model: &M, ops: &[Timed<M::Op>], state: &M::State, done: u32
         return true;
     }
     left().any(|at| {
-        // What was over before `at` began must come before it, and if it did not, was left out.
+        // An operation that completed before `at` began must precede it. If it has not been placed yet, it is left out.
         let missed: u32 =
             left().filter(|&other| ops[other].complete < ops[at].invoke).map(|other| 1 << other).sum();
         missed & !optional == 0

@@ -22,7 +22,7 @@ pub(super) fn timed<O: Clone>(intervals: &[(u32, u32)], ops: &[(O, bool)]) -> Ve
     timed
 }
 
-/// What [`random`] makes.
+/// The parameters of the histories that [`random`] generates.
 #[derive(Clone, Copy)]
 pub(super) struct Shape {
     pub(super) ops: usize,

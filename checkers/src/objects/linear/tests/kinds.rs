@@ -1,4 +1,4 @@
-//! The operations out of which histories are made: each with whether it returns.
+//! The operations from which test histories are built, each with whether it returns.
 
 use crate::model::{CounterOp, KvOp, KvValue, MultiRegisterOp, RegisterOp, SemaphoreOp, Symbol};
 

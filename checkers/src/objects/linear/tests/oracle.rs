@@ -46,7 +46,7 @@ where
     expected
 }
 
-/// What was called before `end`; what had not returned by then never does.
+/// The operations invoked before `end`. An operation that had not returned by then never returns.
 fn until<O: Clone>(raw: &[Timed<O>], end: u32) -> Vec<Timed<O>> {
     let cut = |timed: &Timed<O>| {
         let complete = if timed.complete < end { timed.complete } else { NEVER };

@@ -1,4 +1,4 @@
-//! Witnesses against brute force: they fail by themselves, and without any of their operations they do not.
+//! Checks by brute force that a witness is invalid by itself, and valid once any operation is removed.
 
 use super::kinds::{kv_ops, register_ops};
 use super::oracle::{show, solve};
@@ -59,7 +59,8 @@ where
         let needless = |&at: &usize| !brute::linearizable_without(model, &raw, !mask | (1 << at));
         minimal += usize::from(!kept.iter().any(needless));
     }
-    // What was over before a core began is taken to allow more than it did, so a few cores hold an operation too many.
+    // The effect of operations that completed before a core began is over-approximated, so a few cores have one
+    // operation too many.
     assert!(cores > 500 && minimal * 20 > cores * 19, "{minimal} minimal of {cores}");
 }
 
@@ -102,7 +103,7 @@ fn a_contended_lock_has_a_witness_of_which_nothing_can_be_taken() {
     println!("contended locks, operations and those of the witness: {sizes:?}");
 }
 
-/// What a client of a lock does next.
+/// The next action of a lock's client.
 #[derive(Clone, Copy, PartialEq)]
 enum Turn {
     Idle,

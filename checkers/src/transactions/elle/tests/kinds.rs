@@ -1,4 +1,4 @@
-//! Each anomaly by name, and in words.
+//! Tests of the name and the description of each anomaly.
 
 use super::*;
 use crate::{Anomaly, Valid};

@@ -1,4 +1,4 @@
-//! The models straight from their definitions, by trying everything on a tiny history.
+//! The oracle: decides each model from its definition, by exhaustive search on a tiny history.
 //!
 //! Serial models try all orders of transactions. The others of Cerone, Bernardi and Gotsman (CONCUR 2015) try all
 //! arbitrations and visibilities and test the axioms; those of Adya (1999) try all version orders and look at the
@@ -23,7 +23,7 @@ pub(super) struct TinyTxn {
     pub(super) mops: Vec<TinyMop>,
 }
 
-/// What the keys hold.
+/// The type of the values under the keys.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Store {
     Lists,

@@ -1,4 +1,4 @@
-//! Registers: by name, and against the definitions of the models.
+//! Tests of register transactions: named anomalies, and comparison with the definitions of the models.
 
 use super::oracle::{self, Store};
 use super::*;
@@ -104,7 +104,7 @@ fn keys_that_are_sequential_or_linearizable_have_an_order() {
     assert_eq!(kinds_of(&weak.linearizable_keys(), &one([0, 1, 2])), "cyclic-versions");
 }
 
-/// What is compared: models that the oracle knows.
+/// The models to compare: all that the oracle supports.
 fn models() -> impl Iterator<Item = Consistency> {
     let known = |model: &Consistency| oracle::holds(*model, &[], Store::Registers).is_some();
     Consistency::all().filter(known)
@@ -172,7 +172,7 @@ fn no_model_is_called_broken_that_holds() {
         let broken = broken(&verdict);
         for model in models() {
             let says = !broken.contains(&model);
-            // What is said to be broken must be; the rest is counted.
+            // Every reported violation must be real. Missed violations are only counted.
             if says && rng.below(4) > 0 {
                 continue;
             }

@@ -29,7 +29,7 @@ fn more_random_small_histories_agree_with_the_axioms() {
     random_agree(2, 50_000);
 }
 
-/// What can be done in two micro-operations on two keys; a write has the value 0 as long as it is not known.
+/// The transactions of two micro-operations on two keys. The value 0 is a placeholder.
 fn shapes() -> Vec<[TinyMop; 2]> {
     let all = [W(0, 0), W(1, 0), R(0, 0), R(1, 0)];
     all.iter().flat_map(|&a| all.map(|b| [a, b])).collect()

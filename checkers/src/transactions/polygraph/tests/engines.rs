@@ -1,4 +1,4 @@
-//! The engines against each other, and what they need.
+//! Compares the search engines with each other, and tests their resource use.
 
 use super::*;
 use crate::testing::cases;
@@ -6,7 +6,7 @@ use crate::testing::cases;
 /// Events after which a search over frontiers is given up.
 const FRONTIERS: u64 = 20_000;
 
-/// What the search with learning says, and that over frontiers where there is one. Counts the decisions of the first.
+/// The answers of the learning search and, where it applies, of the frontier search. Counts the former's decisions.
 fn both(problem: &Problem, model: PolygraphModel, decisions: &mut u64) -> (bool, Option<bool>) {
     let budget = Budget::default();
     let decision = decide(problem, model, u64::MAX, &budget).unwrap();

@@ -120,7 +120,7 @@ fn fill(rng: &mut Random, txns: &mut [TinyTxn]) {
     }
 }
 
-/// What transactions do.
+/// The micro-operations that generated transactions contain.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Mops {
     /// Reads and writes.

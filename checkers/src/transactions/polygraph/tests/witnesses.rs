@@ -1,4 +1,4 @@
-//! Witnesses, and what must change no verdict.
+//! Tests of witnesses, and of changes that must not affect a verdict.
 
 use super::*;
 

@@ -84,7 +84,7 @@ fn dbcop() -> Vec<u8> {
     out
 }
 
-/// What stands in histories, and what should not.
+/// Tokens that occur in histories, and some that should not.
 const TOKENS: [&[u8]; 36] = [
     b"null",
     b"nil",

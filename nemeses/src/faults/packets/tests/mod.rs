@@ -1,4 +1,4 @@
-//! Seen from outside: real packets between two network namespaces.
+//! Black-box tests of packet faults, with real packets between two network namespaces.
 
 mod figures;
 

@@ -69,7 +69,7 @@ impl Stage {
     }
 }
 
-/// What a scripted nemesis does when it injects or heals.
+/// The behaviour of a scripted nemesis when it injects or heals.
 #[derive(Clone, Copy, PartialEq)]
 enum Does {
     Works,

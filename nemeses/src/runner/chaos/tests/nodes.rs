@@ -1,4 +1,4 @@
-//! Faults that stop, start, add and remove nodes, alone and beside each other.
+//! Faults that stop, start, add and remove nodes, alone and overlapping.
 
 use super::*;
 
@@ -19,7 +19,7 @@ async fn a_rolling_restart_stops_at_a_node_that_does_not_come_back_and_at_no_oth
     assert!(evidence.ends_with(&left.concat()) && value["confirmed"] == false, "{value}");
 }
 
-/// A fault that did not bite on a node ended the one that did, when it was healed.
+/// Healing a fault that had no effect on a node must not undo another fault on that node.
 #[tokio::test]
 async fn what_a_fault_found_dead_is_not_its_to_start() {
     let stage = stage(3, true, vec![Box::new(Kill::default()), Box::new(Term::default())]);
@@ -105,7 +105,7 @@ async fn a_node_runs_when_no_fault_holds_it_down_and_as_all_of_them_want_it() {
     stage.ok("stop-flags", Value::Null).await;
     assert!(stage.target.flags_of("n1").is_empty());
 
-    // One that ended on its disk while another fault struck it was nobody's to start.
+    // A node that exited on a disk error before another fault hit it must still be restarted.
     stage.ok("start-disk", "eio-fsync@all").await;
     stage.target.end("n2");
     stage.ok("power-off", "lost@all").await;
@@ -160,7 +160,7 @@ async fn nodes_leave_at_once_through_different_nodes_and_join_again() {
     assert_eq!(stage.chaos.summary().await.to_string(), "1 membership change (1 not confirmed)");
 }
 
-/// A random pause hit the node that a kill held down, and counted as a fault that did not bite.
+/// A random pause must not choose a node that a kill holds down, where it would have no effect.
 #[tokio::test]
 async fn random_faults_spare_nodes_that_another_fault_holds_down() {
     let stage = everything(5, true);
@@ -177,7 +177,7 @@ async fn random_faults_spare_nodes_that_another_fault_holds_down() {
     let what = |value: String| serde_json::from_str::<Value>(&value).unwrap()["what"].to_string();
     assert_eq!(what(stage.ok("leave", "majority").await), r#""n4,n5""#);
     assert_eq!(what(stage.ok("kill", "live").await), r#""n4,n5""#);
-    // A named node is struck all the same; where no node is live, any is.
+    // A named node gets the fault regardless. If no node is live, any node may be chosen.
     assert_eq!(what(stage.ok("pause", "n1").await), r#""n1""#);
     assert!(what(stage.ok("kill", "one").await).ends_with(r#" (no node is live, so any)""#));
     assert!(what(stage.ok("start-partition", "one").await).ends_with(r#" (no node is live, so any)""#));

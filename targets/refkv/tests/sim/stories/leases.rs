@@ -1,4 +1,4 @@
-//! Leases: in each story another one leads while the old leader trusts its lease.
+//! Lease scenarios: in each, another node leads while the old leader still trusts its lease.
 
 use super::three;
 use crate::sim::{ELECTION_TIMEOUT_MS, Plan, Violation, World};

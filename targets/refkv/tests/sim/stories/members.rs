@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! Scenarios with membership changes.
 
 use super::{LIVENESS, three};
 use crate::sim::{ELECTION_TIMEOUT_MS, Plan, Violation, World};

@@ -1,5 +1,5 @@
-//! Bugs that chance brings out too seldom: what has to happen for each, step by step. A story ends well in the correct
-//! design, for every seed, and badly with its bug.
+//! Scripted scenarios ("stories") for bugs that random runs trigger too rarely. Each passes for every seed with the
+//! correct design, and fails with its bug.
 
 mod leases;
 mod members;
@@ -11,7 +11,7 @@ use super::judge::LIVENESS;
 use super::{Plan, Violation};
 use squall_refkv::catalog::{BugKind, Bugs};
 
-/// What happens, and how it ends.
+/// Plays a scripted scenario, and returns the violation if there is one.
 pub(crate) type Tell = fn(seed: u64, bugs: Bugs) -> Result<(), Violation>;
 
 /// The bug, the property that it breaks, and the story.

@@ -4,8 +4,8 @@ use squall_nemeses::faults::{At, CutOptions, Flow};
 
 use super::*;
 
-/// What the resource definition of Chaos Mesh 2 asks of a `NetworkChaos`, as far as it concerns these: the fields that
-/// there are, a `!` behind those that must be there, and what each may hold.
+/// The relevant part of the `NetworkChaos` resource definition of Chaos Mesh 2: the fields and their allowed values. A
+/// trailing `!` marks a required field.
 fn fields(of: &str) -> &'static [(&'static str, &'static str)] {
     match of {
         "resource" => {
