@@ -7,3 +7,4 @@ mod ports;
 mod product;
 mod skips;
 mod sources;
+mod words;
