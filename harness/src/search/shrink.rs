@@ -88,7 +88,7 @@ impl Shrink<'_> {
                     "the time was up after {runs}, none of them invalid: give it more with --for"
                 )));
             }
-            bail!("it was not invalid again in {runs}: there is nothing to shrink by");
+            bail!("the violation did not reproduce in {runs}: there is nothing to shrink");
         }
         self.deadline = end - counting;
         let allowed = runs_allowed(first.hits.len(), first.runs);

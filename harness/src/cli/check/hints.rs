@@ -55,7 +55,7 @@ fn names(history: &History, verdict: &Verdict) -> Option<&'static str> {
     };
     let witness = &verdict.all_anomalies().first()?.witness;
     witness.iter().any(|&at| is_named(history.get(at))).then(|| match history.is_keyed() {
-        true => "an argument that stands alone was taken for a key; if there is only one object: --key no",
+        true => "a single argument was taken for a key; if there is only one object: --key no",
         false => {
             "all operations were taken for those of one object; if their arguments name objects: --key yes"
         }
