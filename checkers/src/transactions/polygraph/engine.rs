@@ -41,7 +41,7 @@ pub(super) fn decide(
     budget: &Budget,
 ) -> Result<Decision, Spent> {
     let mut known = Known::new(problem, model, budget)?;
-    let acyclic = known.grow(budget)?;
+    let acyclic = known.grow_quickly(budget)?;
     let (edges, steps) = (known.edges.len(), known.steps);
     if !acyclic {
         let cycle = core::cycle(&known);

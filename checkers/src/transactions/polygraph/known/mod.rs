@@ -8,10 +8,12 @@
 //! such writer, so pairs of writers are never enumerated.
 
 mod infer;
+mod windows;
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
+use self::windows::Windows;
 use super::PolygraphModel;
 use super::problem::{INIT, Problem};
 use crate::intern::FastBuild;
@@ -281,8 +283,21 @@ impl<'a> Known<'a> {
         self.carry(budget)
     }
 
+    /// The same as [`grow`](Known::grow), but faster if the problem has real time. The edges may differ, but not the
+    /// order that they imply.
+    pub(super) fn grow_quickly(&mut self, budget: &Budget) -> Result<bool, Spent> {
+        let windows = self.problem.real_time.then(|| Windows::new(self.problem));
+        let _lease = budget.lease(windows.as_ref().map_or(0, Windows::bytes))?;
+        self.implies = true;
+        self.sweep_until_stable(windows.as_ref(), budget)
+    }
+
     /// Computes reachability, without inferring edges unless `implies` is set. Returns `false` if there is a cycle.
     pub(super) fn carry(&mut self, budget: &Budget) -> Result<bool, Spent> {
+        self.sweep_until_stable(None, budget)
+    }
+
+    fn sweep_until_stable(&mut self, windows: Option<&Windows>, budget: &Budget) -> Result<bool, Spent> {
         let mut lease = budget.lease(self.bytes())?;
         self.rows = vec![0; self.nodes() * self.sessions];
         self.dirty = vec![true; self.nodes()];
@@ -290,7 +305,7 @@ impl<'a> Known<'a> {
             if !self.sort(budget)? {
                 return Ok(false);
             }
-            let again = self.sweep(budget, &mut lease)?;
+            let again = self.sweep(windows, budget, &mut lease)?;
             if !again {
                 return Ok(true);
             }
@@ -338,7 +353,12 @@ impl<'a> Known<'a> {
 
     /// Propagates each node's past in topological order, and adds the implied edges. Returns whether another sweep is
     /// needed.
-    fn sweep(&mut self, budget: &Budget, lease: &mut Lease) -> Result<bool, Spent> {
+    fn sweep(
+        &mut self,
+        windows: Option<&Windows>,
+        budget: &Budget,
+        lease: &mut Lease,
+    ) -> Result<bool, Spent> {
         let order = std::mem::take(&mut self.order);
         let mut place = vec![0u32; order.len()];
         for (at, &node) in (0u32..).zip(&order) {
@@ -358,7 +378,7 @@ impl<'a> Known<'a> {
             changed[node as usize] = true;
             let drawn = self.edges.len();
             if self.implies {
-                self.infer(node, &grown);
+                self.infer(node, &grown, windows);
             }
             for edge in &self.edges[drawn..] {
                 self.dirty[edge.to as usize] = true;

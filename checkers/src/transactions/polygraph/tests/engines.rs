@@ -148,3 +148,34 @@ fn the_shortcut_by_times_agrees_with_the_search() {
     });
     assert!(proved.into_inner() > rounds as u64 / 10 && refuted.into_inner() > rounds as u64 / 10);
 }
+
+#[test]
+fn inference_in_windows_of_time_finds_the_same_order() {
+    let budget = Budget::default();
+    let rounds = cases(100_000);
+    let acyclic = each(rounds, 4, |rng| {
+        let count = size(rng);
+        let txns = if rng.below(2) == 0 { nearly(rng, count, Mops::Any) } else { random(rng, 6) };
+        let history = oracle::record(&txns);
+        let parsed = Txns::parse(&history, Shape::Registers, &budget).unwrap();
+        let mut reads = collect(&parsed, false, &budget).unwrap();
+        reads.draft.real_time = true;
+        let problem = Problem::new(&reads.draft, &budget).unwrap();
+        MODELS.map(|model| {
+            let [mut slow, mut quick] =
+                [(); 2].map(|()| known::Known::new(&problem, model, &budget).unwrap());
+            let is_acyclic = slow.grow(&budget).unwrap();
+            assert_eq!(quick.grow_quickly(&budget).unwrap(), is_acyclic, "{model:?} {txns:#?}");
+            let nodes = 0..if is_acyclic { slow.layout.nodes } else { 0 };
+            for (from, to) in nodes.clone().flat_map(|from| nodes.clone().map(move |to| (from, to))) {
+                assert_eq!(
+                    quick.reaches(from, to),
+                    slow.reaches(from, to),
+                    "{model:?} {from} {to} {txns:#?}"
+                );
+            }
+            is_acyclic
+        })
+    });
+    assert!(acyclic.iter().all(|&count| count > rounds / 50));
+}
