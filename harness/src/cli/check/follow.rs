@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
+use squall_checkers::registry::Facts;
 use squall_checkers::{Budget, History, Judge, LiveJudge, LiveVerdict, Type};
 
 use crate::controller::live_check::{CHECK_MAX, EVERY, PAUSE_FACTOR};
@@ -20,6 +21,9 @@ const FIRST_CHECK: Duration = Duration::from_secs(2);
 
 /// Up to this size, each check reads the whole input. Later checks read only the new lines, in batches of this size.
 const BATCH_BYTES: u64 = 1 << 20;
+
+/// The longest wait for the operations that are open at a violation.
+const COMPLETION_MAX: Duration = Duration::from_secs(5);
 
 const CHUNK_BYTES: usize = 1 << 16;
 const CHUNKS_IN_FLIGHT: usize = 64;
@@ -87,22 +91,29 @@ impl Watch<'_> {
         }
     }
 
-    /// Judges all lines so far.
-    fn check_all(&self, spool: &Spool) -> Result<Option<(History, Judge)>, End> {
-        let text = spool.text(0, spool.lines_end)?;
-        let parsed = self.parse(&text)?;
-        // The input may be concatenated per-client files, and a later file may hold the writes that this client read.
-        if !has_several_clients(&parsed.history) {
-            return Ok(None);
-        }
-        let prepared = (self.prepare)(parsed);
-        match &prepared {
-            Some((history, judge))
-                if judge.finds_violation(history, &Budget::default().time(CHECK_MAX * 5)) =>
-            {
-                Err(End::Violation)
+    /// Judges all lines so far. A violation counts once the operations that were open at it have completed, because a
+    /// server may choose the value that one of them writes.
+    fn check_all(&self, spool: &mut Spool) -> Result<Option<(History, Judge)>, End> {
+        let mut suspected = None;
+        loop {
+            let judged = spool.lines_end;
+            let parsed = self.parse(&spool.text(0, judged)?)?;
+            // The files of other clients may follow, with the writes that this one has read.
+            let prepared = has_several_clients(&parsed.history).then(|| (self.prepare)(parsed)).flatten();
+            let Some((history, judge)) = prepared else { return Ok(None) };
+            if !judge.finds_violation(&history, &Budget::default().time(CHECK_MAX * 5)) {
+                return Ok(Some((history, judge)));
             }
-            _ => Ok(prepared),
+            let (since, events) = *suspected.get_or_insert((Instant::now(), history.len()));
+            let (pairs, is_late) = (history.pairs(), || since.elapsed() > COMPLETION_MAX);
+            let mut earlier = history.iter().take(events).filter(|event| event.is_client());
+            if earlier.all(|event| pairs.of(event.index()).is_some()) {
+                return Err(End::Violation);
+            }
+            if let Err(end) = spool.await_lines(&|| is_late() || (self.must_stop)()) {
+                spool.lines_end = judged;
+                return Err(if is_late() { End::Violation } else { end });
+            }
         }
     }
 
@@ -142,6 +153,13 @@ impl Watch<'_> {
             && parsed.history.is_in_file_order();
         if is_plain { Ok(parsed) } else { Err(End::ReadTheRest) }
     }
+}
+
+/// Whether later operations cannot change the checker that these suggest. A counter, for example, is judged by a weaker
+/// model if it has final reads, and a lock if it has fencing tokens.
+pub(super) fn settle_the_checker(facts: &Facts) -> bool {
+    const UPDATES: [&str; 7] = ["write", "put", "cas", "append", "enqueue", "push", "txn"];
+    facts.transactions() || UPDATES.iter().any(|f| facts.fs.contains(*f)) && !facts.fs.contains("acquire")
 }
 
 fn has_several_clients(history: &History) -> bool {

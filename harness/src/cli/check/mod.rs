@@ -196,7 +196,11 @@ impl Checking<'_> {
             return self.read(name, &named, || Ok(io::stdin()));
         }
         let prepare = |mut parsed: Parsed| {
-            let (chosen, _) = self.prepare(&mut parsed, name, &named).ok()?;
+            let (chosen, facts) = self.prepare(&mut parsed, name, &named).ok()?;
+            let is_guessed = self.choice.is_open() && parsed.history.origin().is_none();
+            if is_guessed && !follow::settle_the_checker(&facts) {
+                return None;
+            }
             self.begin_with_initial(&chosen.judge, &mut parsed.history).ok()?;
             Some((parsed.history, chosen.judge))
         };

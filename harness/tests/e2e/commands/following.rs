@@ -63,3 +63,25 @@ fn the_files_of_clients_that_arrive_one_by_one_are_judged_together() {
     let writer = event(0, "invoke", "write", "3", 10) + &event(0, "ok", "write", "3", 20);
     check(&[reader, writer], false).code(0);
 }
+
+#[test]
+fn an_open_write_may_still_explain_a_read() {
+    let first = event(0, "invoke", "write", "1", 1)
+        + &event(0, "ok", "write", "1", 2)
+        + &event(0, "invoke", "write", "null", 3)
+        + &event(1, "invoke", "read", "null", 4)
+        + &event(1, "ok", "read", "7", 5);
+    let said = check(&[first, event(0, "ok", "write", "7", 6)], false);
+    assert!(!said.stdout.contains("still open"), "{said:#?}");
+    said.code(0);
+}
+
+#[test]
+fn a_counter_is_not_judged_before_its_final_reads_could_choose_the_model() {
+    let stale = event(0, "invoke", "add", "1", 1)
+        + &event(0, "ok", "add", "1", 2)
+        + &event(1, "invoke", "read", "null", 3)
+        + &event(1, "ok", "read", "0", 4);
+    let last = event(1, "invoke", "read", "null", 5) + &event(1, "ok", "read", "1", 6);
+    check(&[stale, last.replace('}', ",\"final?\":true}")], false).code(0);
+}
