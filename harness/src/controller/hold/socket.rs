@@ -52,9 +52,13 @@ pub(super) struct Connection(UnixStream);
 
 impl Listener {
     pub(super) fn bind(folder: &Path) -> Result<Listener> {
+        // A socket that does not listen yet looks like that of a killed controller, which `connect` removes.
         let bind = || {
-            let listener = Listener(UnixListener::bind(address(&File::open(folder)?))?, folder.join(NAME));
-            fs::set_permissions(&listener.1, Permissions::from_mode(0o600)).map(|()| listener)
+            let open = File::open(folder)?;
+            let (address, early) = (address(&open), address(&open) + ".new");
+            let listener = UnixListener::bind(&early)?;
+            fs::set_permissions(&early, Permissions::from_mode(0o600))?;
+            fs::rename(&early, address).map(|()| Listener(listener, folder.join(NAME)))
         };
         bind().with_context(|| format!("cannot make the socket {}", folder.join(NAME).display()))
     }

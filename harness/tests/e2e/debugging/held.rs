@@ -45,10 +45,13 @@ impl User {
     /// Starts a command, and waits until its cluster is held.
     fn holds(&self, args: &str) -> Child {
         let mut child = self.command(args).spawn().unwrap();
-        until("a held cluster", || {
-            assert!(child.try_wait().unwrap().is_none(), "{args} has ended");
-            (self.squall("fault").code == 0).then_some(())
+        let is_held = until("a held cluster", || match child.try_wait().unwrap() {
+            Some(_) => Some(false),
+            None => (self.squall("fault").code == 0).then_some(true),
         });
+        if !is_held {
+            panic!("{args} has ended: {:#?}", said(child));
+        }
         child
     }
 }
