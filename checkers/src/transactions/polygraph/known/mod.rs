@@ -366,7 +366,7 @@ impl<'a> Known<'a> {
         }
         self.drawn.clear();
         let (mut again, mut grown) = (false, Vec::new());
-        let mut changed = vec![false; order.len()];
+        let (mut changed, known_before) = (vec![false; order.len()], self.edges.len());
         for (at, &node) in (0u32..).zip(&order) {
             if at % 256 == 0 {
                 budget.ask()?;
@@ -385,6 +385,10 @@ impl<'a> Known<'a> {
                 let (from, to) = (place[edge.from as usize], place[edge.to as usize]);
                 again |= from >= to || to <= at;
             }
+        }
+        // The end of a backward edge may have been refreshed before its start, so the next sweep must do it again.
+        for edge in &self.edges[known_before..] {
+            self.dirty[edge.to as usize] |= place[edge.from as usize] >= place[edge.to as usize];
         }
         self.order = order;
         Ok(again)
