@@ -444,7 +444,7 @@ mod tests {
     async fn each_mistake_is_told_in_words() {
         let stale =
             mistakes("register", |op| (op.f == "read").then(|| Completion::value(json!([1, 9])))).await;
-        assert!(stale[0].ends_with("it is [1,10]"), "{stale:?}");
+        assert!(stale[0].ends_with("imply [1,10]"), "{stale:?}");
         let cas = mistakes("register", |op| (op.f == "cas").then(Completion::ok)).await;
         assert!(cas[0].starts_with("it must fail"), "{cas:?}");
         let add = mistakes("set", |op| (op.f == "add").then(|| Completion::info("timeout"))).await;

@@ -80,6 +80,6 @@ mod tests {
         assert_eq!(words("docker exec  -i {node}").unwrap(), ["docker", "exec", "-i", "db1"]);
         assert_eq!(words("ip netns exec 'my {node}' ''").unwrap(), ["ip", "netns", "exec", "my db1", ""]);
         assert!(words("docker exec -i db1").unwrap_err().contains("{node} is missing"));
-        assert!(words("sh 'a {node}").unwrap_err().contains("open"));
+        assert!(words("sh 'a {node}").unwrap_err().contains("is not closed"));
     }
 }
