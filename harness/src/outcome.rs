@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
-use squall_checkers::Verdict;
+use squall_checkers::{Anomaly, History, Type, Verdict};
 use squall_checkers::history::FinalRecovery;
-use squall_results::{PointHit, Report, RunData, seed_hex};
+use squall_results::{Determinism, PointHit, Report, RunData, seed_hex};
 
 /// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,6 +39,12 @@ pub struct TestOutcome {
     /// good: no node has element 7`. Only a live run can provide this; a stored history cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_healing: Option<String>,
+    /// The schedule of a run with `--deterministic`, and whether a second run had the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub determinism: Option<Determinism>,
+    /// For an invalid deterministic run, the time in seconds at which the last operation of the worst anomaly began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_at_s: Option<f64>,
     /// How the cluster recovered after the last fault.
     pub recovery: Option<FinalRecovery>,
     /// Observations that do not change the verdict, such as a fault that had no effect.
@@ -70,7 +76,11 @@ impl TestOutcome {
         let (outline, near) = Report::new(data).outline_and_nearest_fault();
         let is_ours = !data.config.argv.is_empty();
         let points = verdict.all_anomalies().first().map(|worst| PointHit::before(worst, data));
+        let determinism = data.config.determinism();
+        let worst = verdict.all_anomalies().first().copied().filter(|_| determinism.is_some());
         Ok(TestOutcome {
+            hold_at_s: worst.and_then(|worst| last_invocation_s(worst, &data.history)),
+            determinism,
             word: verdict.valid.word().to_owned(),
             id: data.id.clone(),
             seed: is_ours.then(|| seed_hex(data.config.seed)),
@@ -89,6 +99,14 @@ impl TestOutcome {
             check: None,
         })
     }
+}
+
+/// The time at which the last operation of an anomaly began, rounded down to a millisecond.
+fn last_invocation_s(anomaly: &Anomaly, history: &History) -> Option<f64> {
+    let last = anomaly.witness.iter().copied().filter(|&at| at < history.len()).max()?;
+    let earlier = (0..=last).rev().map(|at| history.get(at));
+    let mut own = earlier.filter(|event| event.is_client() && event.process() == history.get(last).process());
+    Some((own.find(|event| event.kind() == Type::Invoke)?.time_ns() / 1_000_000) as f64 / 1e3)
 }
 
 /// Every document that a run can print to standard output.

@@ -62,7 +62,8 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    /// A stop that is requested by the first signal. `next` is then printed to say what happens next.
+    /// A stop that is requested by the first signal. `next`, unless it is empty, is then printed to say what
+    /// happens next.
     pub(crate) fn on_signal(next: &'static str, second: SecondSignal) -> io::Result<Stop> {
         let (mut signals, mut stop) = (Signals::listen()?, Stop::default());
         let (requested, signal) = (stop.requested.clone(), stop.signal.clone());
@@ -70,7 +71,9 @@ impl Stop {
             let first = signals.next().await;
             signal.get_or_init(|| first);
             let again = if second == SecondSignal::Exit { " (Ctrl-C again to stop at once)" } else { "" };
-            eprintln!("\nstopping: {next}{again}");
+            if !next.is_empty() {
+                eprintln!("\nstopping: {next}{again}");
+            }
             requested.send_replace(true);
             if second == SecondSignal::Exit {
                 std::process::exit(signals.next().await as i32);

@@ -34,6 +34,7 @@ pub use stats::totals::Totals;
 pub use store::clocks::ClockSample;
 pub use store::config::{RunConfig, client_node, seed_hex, shell_quoted};
 pub use store::data::{RunData, RunFile};
+pub use store::determinism::Determinism;
 #[doc(hidden)]
 pub use store::evidence::{
     AfterHealing, Evidence, KeptData, Reruns, line_kinds::line_kind, logs::target_logs,

@@ -8,6 +8,8 @@ mod interface;
 mod isolation;
 mod programs;
 mod registry;
+#[doc(hidden)]
+pub mod supervision;
 mod sys;
 pub mod systems;
 mod unavailable;

@@ -211,6 +211,13 @@ pub(crate) fn child_state(pid: i32) -> io::Result<Option<(i32, i32)>> {
     Ok((found != 0).then_some((info.si_code, status)))
 }
 
+/// A `prctl` call for the supervisor of a deterministic run, which may read and write the buffer.
+pub(crate) fn call_supervisor(option: i32, operation: u64, buffer: &mut [u8]) -> io::Result<usize> {
+    // SAFETY: the kernel rejects the option, and the supervisor accesses at most the buffer.
+    let result = unsafe { libc::prctl(option, operation, buffer.as_mut_ptr(), buffer.len(), 0) };
+    Ok(Errno::result(result)? as usize)
+}
+
 /// Opens a `NETLINK_ROUTE` socket, which stays bound to the current network namespace.
 pub(crate) fn netlink_route_socket() -> io::Result<File> {
     // SAFETY: a plain system call. The descriptor is checked before it is wrapped, and has no other owner.

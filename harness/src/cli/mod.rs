@@ -5,6 +5,7 @@ mod check;
 mod client;
 mod debug;
 mod defaults;
+mod deterministic;
 mod doctor;
 #[cfg(test)]
 mod documented;

@@ -13,7 +13,7 @@ use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
-use super::{BadArgument, Ended, create_results_dir, known};
+use super::{BadArgument, Ended, create_results_dir, deterministic, known};
 use crate::controller::environment::Environment;
 use crate::controller::plan::plan;
 use crate::exit::Exit;
@@ -165,11 +165,22 @@ pub(super) fn rerun(
     let run = store.find(&args.run)?;
     let was_invalid =
         run.load_without_history()?.verdict.is_some_and(|verdict| verdict.valid == Valid::False);
-    let test = spec_of(&run)?;
+    let mut test = spec_of(&run)?;
+    if let Some(at) = args.hold_at {
+        return deterministic::hold(&run, &test, at, store);
+    }
+    let is_repeatable = test.deterministic && args.seed.is_none();
+    let exact = is_repeatable.then(|| deterministic::rerun(squall, &run, &test, store)).transpose()?.flatten();
+    test.deterministic |= args.deterministic;
+    // Report a test that cannot be deterministic once, instead of in every run.
+    if args.deterministic {
+        plan(squall, &test, store, 0, true)?;
+    }
     let until = Until {
         hits: args.hits as usize,
         runs: args.runs as usize,
         deadline: None,
+        first_seed: None,
         jobs: side_by_side(args.jobs, &Environment::of(&test)?),
     };
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh));
@@ -179,7 +190,7 @@ pub(super) fn rerun(
         }
     };
     let trials = search::trials(&test, None, until, &mut rng, squall, store, progress);
-    let trials = super::runtime()?.block_on(trials)?;
+    let trials = exact.map_or_else(|| super::runtime()?.block_on(trials), Ok)?;
     if was_invalid && trials.runs > 0 {
         // For `squall export --to issue`. The run's folder may be read-only.
         let _ = run.add_reruns(Reruns { runs: trials.runs, invalid: trials.hits.len() });
@@ -210,7 +221,8 @@ pub(super) fn shrink(
     let Some(judge) = verdict.as_ref().and_then(search::judge) else {
         return Err(BadArgument(format!("{} is not invalid: there is nothing to shrink", run.id())).into());
     };
-    let before = Candidate::new(spec_of(&run)?)?;
+    let mut before = Candidate::new(spec_of(&run)?)?;
+    before.spec.deterministic |= args.deterministic;
     let progress = |step: &str| {
         if !quiet && !json {
             eprintln!("{step}");

@@ -6,15 +6,17 @@ use anyhow::Result;
 use squall_checkers::{Budget, Judge, Valid, Verdict};
 use squall_results::{Evidence, Figures, Run, RunData, Store, seed_hex};
 use squall_targets::cluster::local::Place;
+use squall_targets::supervision;
 
 use super::args::DemoArgs;
 use super::{BadArgument, Ended, create_results_dir, enter_cell};
 use crate::controller::environment::Environment;
-use crate::controller::hold::Held;
+use crate::controller::hold::{Held, Released};
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::open_cluster::{OpenCluster, store_baseline, store_evidence};
 use crate::controller::plan::{JUDGE_MAX, find_bug, plan};
 use crate::controller::run::{Plan, Ran, run};
+use crate::controller::supervised;
 use crate::exit::Exit;
 use crate::outcome::Document;
 use crate::output::summary::tell;
@@ -66,7 +68,7 @@ pub(super) fn demo(
 
 /// A test that the runner has started. An error is reported to the runner as a document, too.
 pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts: Shortcuts) -> Result<Ended> {
-    let mode = Mode { json: true, quiet: true, hold: false, shortcuts };
+    let mode = Mode { json: true, quiet: true, hold: false, is_child: true, shortcuts };
     let spec = TestSpec::from_flags(flags).map_err(|error| BadArgument(error.to_string()).into());
     spec.and_then(|spec| test(squall, &spec, store, mode)).or_else(|error| {
         Document::Failed { error: format!("{error:#}") }.print()?;
@@ -83,23 +85,36 @@ pub(super) struct Mode {
     pub(super) json: bool,
     pub(super) quiet: bool,
     pub(super) hold: bool,
+    /// Whether the runner has started this process.
+    pub(super) is_child: bool,
     pub(super) shortcuts: Shortcuts,
 }
 
 /// `squall test`.
 pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) -> Result<Ended> {
-    let Mode { json, quiet, hold, shortcuts: Shortcuts { ends_at_crash, .. } } = mode;
+    let Mode { json, quiet, hold, is_child, shortcuts: Shortcuts { ends_at_crash, hold_at, .. } } = mode;
     let seed = spec.seed.unwrap_or_else(seed::fresh);
     // Mistakes in the arguments are found out before the cell is made.
-    let plan = Plan { hold, ends_at_crash, ..plan(squall, spec, store, seed, quiet || json)? };
+    let plan = Plan { hold, hold_at, ends_at_crash, ..plan(squall, spec, store, seed, quiet || json)? };
     if hold && matches!(plan.environment, Environment::Running(_)) {
         let what = "--hold would leave faults in force on a cluster that squall did not start: leave it out";
         return Err(BadArgument(what.to_owned()).into());
     }
+    if hold && spec.deterministic {
+        let what = "--deterministic takes no --hold: run without it, and then use squall rerun RUN --hold-at TIME";
+        return Err(BadArgument(what.to_owned()).into());
+    }
     create_results_dir(store)?;
+    if spec.deterministic && !is_child {
+        return super::deterministic::test(squall, spec.clone().seed(seed), store, json).map(Ended::Exit);
+    }
     if let Environment::Local(_) = plan.environment
         && let Place::Outside { code } = enter_cell(plan.target.as_ref())?
     {
+        return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
+    }
+    if spec.deterministic && !supervision::is_active() {
+        let code = supervised::supervise(&plan.config)?;
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }
     eprintln!("seed     {}", seed_hex(seed));
@@ -148,6 +163,10 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         (plan.judge.clone(), plan.hold, plan.schedule.preparations(plan.config.seed));
     let planned = plan.config.clone();
     let (mut ran, open) = match (run(plan, &dir, stop.subscribe()).await, stop.signal()) {
+        (Err(error), _) if error.is::<Released>() => {
+            std::fs::remove_dir_all(dir.dir()).unwrap_or_else(|error| warn(error.into()));
+            return Ok(Exit::Valid);
+        }
         (Err(error), Some(exit)) => {
             eprintln!("stopped before it began: {error:#}");
             if json {

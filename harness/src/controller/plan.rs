@@ -8,7 +8,7 @@ use anyhow::Result;
 use squall_checkers::{Judge, Unknown};
 use squall_nemeses::{Forecast, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
-use squall_results::{Run, RunConfig, Store, Timestamp};
+use squall_results::{Run, RunConfig, Store};
 use squall_targets::systems::file::{IN_PLACE, is_compose};
 use squall_targets::target::TargetOptions;
 use squall_targets::{Target, systems};
@@ -17,6 +17,7 @@ use squall_workloads::workload::Options;
 use super::environment::Environment;
 use super::key_cleanup::OwnKeys;
 use super::run::Plan;
+use super::supervised;
 use crate::Squall;
 use crate::exit::BadArgument;
 use crate::spec::values::parse_concurrency;
@@ -91,7 +92,9 @@ fn schedule(
             Ok((schedule.map_err(|error| bad(error.context(format!("--replay {run}"))))?, String::new()))
         }
         Faults::List(list) if list == SWARM => {
-            of_file(SWARM, Schedule::drawn(seed, setting, &squall.nemeses, target.log_events()))
+            let mut nemeses = squall.nemeses.clone();
+            nemeses.retain(|entry| !(spec.deterministic && supervised::UNSUPPORTED_FAULTS.contains(&entry.name)));
+            of_file(SWARM, Schedule::drawn(seed, setting, &nemeses, target.log_events()))
         }
         Faults::List(list) if list == RECIPE => {
             let [name] = spec.bugs.as_slice() else {
@@ -260,6 +263,9 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     if spec.points {
         schedule.record_points();
     }
+    if spec.deterministic {
+        supervised::check(spec, &environment, &schedule.kinds(seed), schedule.records_points())?;
+    }
     let environment = match environment {
         Environment::Running(_) if schedule.records_points() => {
             let why =
@@ -280,7 +286,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         version: env!("CARGO_PKG_VERSION").to_owned(),
         argv: stored.command_line(),
         seed,
-        started: Timestamp::now(),
+        started: supervised::started(),
         target: target_name,
         workload: wanted,
         nemeses: schedule.kinds(seed),
@@ -330,6 +336,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         availability: spec.availability,
         quiet,
         hold: false,
+        hold_at: None,
         ends_at_crash: false,
         pcap: spec.pcap,
         data_cap: spec.data_cap,

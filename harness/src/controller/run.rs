@@ -33,7 +33,7 @@ use super::recorder::Recorder;
 use super::run_log::RunLog;
 use super::watcher::Watcher;
 use super::write_probe::Operations;
-use super::{clocks, hold, overtime, port_owner, secrets};
+use super::{clocks, hold, overtime, port_owner, secrets, supervised};
 use crate::event::{All, Event, Sink};
 use crate::exit::NothingRan;
 use crate::interpreter::{Crew, Interpreter};
@@ -78,6 +78,8 @@ pub(crate) struct Plan {
     pub(crate) availability: Option<f64>,
     /// Whether the faults stay active after a violation.
     pub(crate) hold: bool,
+    /// The time at which a deterministic run stops its target for the user.
+    pub(crate) hold_at: Option<Duration>,
     /// Whether a crash that is a finding ends the run, as a violation does.
     pub(crate) ends_at_crash: bool,
     /// Whether the packets between nodes are captured.
@@ -129,6 +131,7 @@ pub(crate) async fn run(
     secrets::register(&plan.secrets);
     let log_watch = secrets::LogWatch::start(&logs);
     let prepare = plan.schedule.preparations(plan.config.seed);
+    supervised::record(run)?;
     let cluster = plan.environment.start(run.id(), &logs, &prepare).await?;
     display.event(Event::Phase(starting));
     let mut open = OpenCluster {
@@ -137,6 +140,7 @@ pub(crate) async fn run(
         environment: plan.environment.clone(),
         unhealed: None,
         run: run.clone(),
+        name_for_keys: supervised::name_for_keys(run, &plan.config),
         op_set: plan.workload.op_set.clone(),
         op_timeout: plan.op_timeout,
         data_cap: plan.data_cap,
@@ -164,7 +168,7 @@ pub(crate) async fn run(
             open.end_progress();
             open.display = Display::new(Duration::ZERO, true);
             open.close().await.iter().for_each(|warning| eprintln!("warning  {warning}"));
-            return Err(with_missing_file(error, &plan));
+            return Err(supervised::with_warnings(with_missing_file(error, &plan)));
         }
     };
     stage.notes.extend(record_version(plan.target.as_ref(), &cluster, &mut plan.config).await);
@@ -177,7 +181,16 @@ pub(crate) async fn run(
     };
     let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
-    let ended = stage.perform(plan, run, &cluster, client, &ending, &mut sinks).await;
+    let held = supervised::hold_after(plan.hold_at);
+    let ended = tokio::select! {
+        biased;
+        held = held => {
+            held?;
+            hold::hold_stopped(&cluster, run, ending.stop.clone()).await?;
+            return Err(hold::Released.into());
+        }
+        ended = stage.perform(plan, run, &cluster, client, &ending, &mut sinks) => ended,
+    };
     stage.notes.extend(live_check.and_then(|live_check| live_check.warning()));
     stage.notes.extend(open.target.warnings());
     stage.notes.extend(network::warning(&cluster).await);
@@ -189,6 +202,7 @@ pub(crate) async fn run(
         stage.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
     }
     let recorded = recorder.finish(is_cut_off)?;
+    stage.notes.extend(supervised::finish(run, &recorded.history)?);
     // A failure to store the history also breaks the run: a verdict that cannot be rechecked is of little use.
     let broken = failure.or(ended.err()).or(recorded.on_disk.err());
     let Stage { faults, notes, lacking, unhealed } = stage;
@@ -249,7 +263,7 @@ async fn begin(
             bail!("interrupted while the target was starting{}", why.map(|why| format!(": {why}")).unwrap_or_default())
         }
     }
-    let client = plan.target.client_of_run(&plan.workload.op_set, run.id(), logs)?;
+    let client = plan.target.client_of_run(&plan.workload.op_set, &supervised::name_for_keys(run, &plan.config), logs)?;
     let client = ValidatedClient::of(client, &plan.workload.op_set);
     let client = TimeoutClient::new(Box::new(client), plan.op_timeout);
     let nodes = client_nodes(&plan.config, cluster);

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 use squall_checkers::Valid;
 use squall_checkers::history::sentence::{Sentence, Sentences};
-use squall_checkers::history::text::{count, printable};
+use squall_checkers::history::text::{count, printable, thousands};
 use squall_results::RunData;
 
 use crate::explain;
@@ -82,6 +82,7 @@ impl TestOutcome {
         if let Some(version) = &self.server_version {
             let _ = writeln!(text, "server   version {}", printable(version));
         }
+        self.steps(&mut text);
         if let Some(report) = &self.report {
             let anchor = if anomalies.is_empty() { "" } else { "#anomaly-1" };
             let _ = writeln!(text, "report   {report}{anchor}");
@@ -90,13 +91,30 @@ impl TestOutcome {
             let _ = writeln!(text, "again    {again}");
             if let Some(folder) = self.folder().filter(|_| verdict.valid == Valid::False) {
                 let _ = writeln!(text, "why?     squall logs {} --around anomaly-1", name(folder));
-                let _ = writeln!(text, "often?   squall rerun {}", name(folder));
+                let repeats = self.determinism.as_ref().is_some_and(|it| it.repeats == Some(true));
+                let _ = match self.hold_at_s.filter(|_| repeats) {
+                    Some(at_s) => writeln!(text, "debug    squall rerun {} --hold-at {at_s:.3}s", name(folder)),
+                    None => writeln!(text, "often?   squall rerun {}", name(folder)),
+                };
             }
         }
         if let Some(topic) = anomalies.first().and_then(|anomaly| explain::topic(&anomaly.kind)) {
             let _ = writeln!(text, "next     squall explain {}", topic.name);
         }
         text
+    }
+
+    /// Appends the steps of a deterministic run, and whether a second run had the same.
+    fn steps(&self, text: &mut String) {
+        let Some(determinism) = &self.determinism else { return };
+        let steps = format!("{} steps, hash {}", thousands(determinism.steps), determinism.hash);
+        let _ = match (determinism.repeats, &determinism.difference) {
+            (_, Some(difference)) => {
+                writeln!(text, "warning  This run is not deterministic. In a second run, {difference}.")
+            }
+            (Some(true), None) => writeln!(text, "exact    a second run was the same: {steps}"),
+            _ => writeln!(text, "schedule {steps}"),
+        };
     }
 
     /// Appends the messages per operation and the stable latencies, if the run's target counts messages.

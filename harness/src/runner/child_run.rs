@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use squall_checkers::{Anomaly, Valid, Verdict};
-use squall_results::{Run, Store, Totals};
+use squall_results::{Determinism, Run, Store, Totals};
 
-use super::ProcessEnd;
+use super::{ProcessEnd, repetition};
 use crate::outcome::Document;
 use crate::{Exit, TestOutcome, TestSpec};
 
@@ -117,6 +117,25 @@ impl ChildRun {
     /// The shell command that repeats the run, if it has a verdict.
     pub(crate) fn again(&self) -> &str {
         self.outcome.iter().find_map(|outcome| outcome.again.as_deref()).unwrap_or_default()
+    }
+
+    /// A sentence about the first difference between this deterministic run and an earlier one; `None` if there is
+    /// none.
+    pub(crate) fn difference_from(&self, earlier: &Run) -> Option<String> {
+        match (&self.run, &self.outcome) {
+            (Some(run), Ok(_)) => repetition::difference(earlier, run),
+            (_, outcome) => outcome.as_ref().err().map(|error| format!("the run has no verdict: {error}")),
+        }
+    }
+
+    /// Stores the result of comparing this run with another of the same test, and returns what is stored.
+    pub(crate) fn note_repetition(&self, difference: Option<String>) -> anyhow::Result<Option<Determinism>> {
+        let Some(run) = &self.run else { return Ok(None) };
+        let mut config = run.config()?;
+        let Some(mut determinism) = config.determinism() else { return Ok(None) };
+        (determinism.repeats, determinism.difference) = (Some(difference.is_none()), difference);
+        config.set_determinism(&determinism);
+        run.write_config(&config).map(|()| Some(determinism))
     }
 
     /// Removes the folder of the run.

@@ -6,6 +6,7 @@
 
 mod child_run;
 mod hunt;
+mod repetition;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +43,8 @@ pub(crate) enum Caller {
     Search(Shortcuts),
     /// `suite` and `compare`. They keep runs that are stopped.
     Batch,
+    /// `test --deterministic`. Like `Batch`, but it shares standard error with the child.
+    Command,
     /// A test written in Rust. The process keeps its own signal handlers, and shares standard error with the child.
     Library,
 }
@@ -55,6 +58,9 @@ pub(crate) struct Shortcuts {
     /// End at the first crash that is a finding, without looking for its consequences.
     #[arg(long)]
     pub(crate) ends_at_crash: bool,
+    /// Stop the target of a deterministic run at this time, and hold the cluster.
+    #[arg(long, value_parser = parse_duration)]
+    pub(crate) hold_at: Option<Duration>,
 }
 
 /// Runs any number of tests in parallel.
@@ -71,26 +77,55 @@ impl<'a> Runner<'a> {
     pub(crate) fn new(squall: &'a Squall, store: &'a Store, caller: Caller) -> io::Result<Runner<'a>> {
         let stop = match caller {
             Caller::Search(_) => Stop::on_signal("the runs under way heal and end", SecondSignal::Ignore)?,
+            // The child says what happens next.
+            Caller::Command => Stop::on_signal("", SecondSignal::Exit)?,
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
             Caller::Library => Stop::default(),
         };
         Ok(Runner { squall, store, caller, stop })
     }
 
-    /// Runs a test until it ends, exceeds its time limit, or is stopped.
+    /// Runs a test until it ends, exceeds its time limit, or is stopped. An invalid deterministic run is then repeated,
+    /// and records whether the second run was the same.
     ///
     /// # Errors
     /// The process could not be started. A test without a verdict is a [`ChildRun`] with a [`RunError`].
-    pub(crate) async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
+    pub(crate) async fn run(&self, mut spec: TestSpec) -> Result<ChildRun> {
+        if spec.deterministic {
+            spec.seed.get_or_insert_with(crate::seed::fresh);
+        }
+        let mut first = self.run_once(spec).await?;
+        if let Some(run) = first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some()) {
+            let second = self.start(first.spec.clone(), false).await?;
+            if !self.stop.is_requested() {
+                let noted = first.note_repetition(second.difference_from(run))?;
+                first.outcome.iter_mut().for_each(|outcome| outcome.determinism.clone_from(&noted));
+            }
+            second.forget();
+        }
+        Ok(first)
+    }
+
+    /// Like [`run`](Runner::run), without a second run.
+    pub(crate) async fn run_once(&self, spec: TestSpec) -> Result<ChildRun> {
+        self.start(spec, matches!(self.caller, Caller::Command | Caller::Library)).await
+    }
+
+    async fn start(&self, spec: TestSpec, shares_errors: bool) -> Result<ChildRun> {
         let mut command = own_program()?;
         command.args(["child", "--results"]).arg(self.store.dir());
-        if let Caller::Search(Shortcuts { discarded, ends_at_crash }) = self.caller {
+        if let Caller::Search(Shortcuts { discarded, ends_at_crash, .. }) = self.caller {
+            // A deterministic run must end where the command that repeats it would.
+            let ends_at_crash = ends_at_crash && !spec.deterministic;
             command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
         }
         command.arg("--").args(spec.flags());
         if self.caller != Caller::Library {
             // Use a separate process group, so that Ctrl-C reaches only this process, which forwards it once.
-            command.process_group(0).stderr(Stdio::piped());
+            command.process_group(0);
+        }
+        if !shares_errors {
+            command.stderr(Stdio::piped());
         }
         let grace = Duration::from_secs(if matches!(self.caller, Caller::Search(_)) { 20 } else { 120 });
         let ended = supervise(command, self.time_limit(&spec)?, grace, &self.stop).await;
@@ -106,6 +141,15 @@ impl<'a> Runner<'a> {
             }
         }
     }
+}
+
+/// Replaces this process by a child run that is held at this time. Returns only if that fails.
+pub(crate) fn become_held_child(spec: &TestSpec, at: Duration, store: &Store) -> io::Error {
+    let at = format!("--hold-at={}ns", at.as_nanos());
+    own_program().map_or_else(
+        |error| error,
+        |mut command| command.args(["child", &at, "--results"]).arg(store.dir()).arg("--").args(spec.flags()).exec(),
+    )
 }
 
 /// A command that starts this program again.

@@ -55,7 +55,7 @@ pub(crate) async fn hunt(
     let header = &tally.stored.hunt.header;
     // If the hunt continues after a crash, the rest of the crashed run may reveal another finding.
     let ends_at_crash = !plan.keep_going && header.known.is_empty();
-    let shortcuts = Shortcuts { discarded: !plan.keep_runs, ends_at_crash };
+    let shortcuts = Shortcuts { discarded: !plan.keep_runs, ends_at_crash, hold_at: None };
     let runner = Runner::new(squall, store, Caller::Search(shortcuts))?;
     plan.space.store_schedules_in(tally.stored.hunt.schedules_dir(), plan.keep_runs);
     plan.space.resume(&header.coverage);

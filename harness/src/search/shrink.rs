@@ -29,6 +29,10 @@ const FIRST_RUNS: usize = 40;
 /// would often pass.
 const HITS_TO_KEEP: usize = 2;
 
+/// The least number of seeds with which a smaller deterministic test is tried. It has a different history, so the seed
+/// of the larger one is only the most likely to show the violation.
+const SEEDS_MIN: usize = 8;
+
 /// The maximum number of runs for a smaller candidate.
 const RUNS_MAX: usize = 30;
 
@@ -79,7 +83,10 @@ impl Shrink<'_> {
         let scratch = self.scratch.clone();
         let end = self.deadline;
         let counting = COUNTING_MAX.min(end.saturating_duration_since(Instant::now()) / 5);
-        let first = self.trials(&before, judge, (HITS, FIRST_RUNS), &scratch).await?;
+        // One invalid deterministic run is proof, since its seed repeats it.
+        let is_exact = before.spec.deterministic;
+        let (hits, hits_to_keep) = if is_exact { (1, 1) } else { (HITS, HITS_TO_KEEP) };
+        let first = self.trials(&before, judge, (hits, FIRST_RUNS), &scratch).await?;
         if first.hits.is_empty() {
             let _ = std::fs::remove_file(&scratch);
             let runs = count(first.runs, "run");
@@ -90,10 +97,11 @@ impl Shrink<'_> {
             }
             bail!("the violation did not reproduce in {runs}: there is nothing to shrink");
         }
-        self.deadline = end - counting;
-        let allowed = runs_allowed(first.hits.len(), first.runs);
+        self.deadline = if is_exact { end } else { end - counting };
+        let allowed = runs_allowed(first.hits.len(), first.runs).max(if is_exact { SEEDS_MIN } else { 0 });
         let mut signalled = first.signalled;
         let mut best = before.for_time(self.time_for(&first, &before));
+        best.spec.seed = first.hits[0].spec.seed;
         // The runs that showed the violation with the best candidate, once there is a smaller one.
         let mut proof: Option<Trials> = None;
         for part in Part::ALL {
@@ -111,10 +119,11 @@ impl Shrink<'_> {
                     _ => String::new(),
                 };
                 (self.progress)(&format!("trying {}{detail}", smaller.described()));
-                let tried = self.trials(&smaller, judge, (HITS_TO_KEEP, allowed), &scratch).await?;
+                let tried = self.trials(&smaller, judge, (hits_to_keep, allowed), &scratch).await?;
                 signalled = tried.signalled;
-                if tried.hits.len() == HITS_TO_KEEP {
+                if tried.hits.len() == hits_to_keep {
                     (best, at) = (smaller, 0);
+                    best.spec.seed = tried.hits[0].spec.seed;
                     proof.replace(tried).iter().flat_map(|older| &older.hits).for_each(ChildRun::forget);
                 } else {
                     tried.hits.iter().for_each(ChildRun::forget);
@@ -133,7 +142,7 @@ impl Shrink<'_> {
         (self.progress)(&format!("counting how often {} shows it", best.described()));
         self.deadline = end;
         let schedule = self.schedule.clone();
-        let last = self.trials(&best, judge, (HITS, FIRST_RUNS), &schedule).await?;
+        let last = self.trials(&best, judge, (hits, FIRST_RUNS), &schedule).await?;
         // A rare violation may not appear in the final trials. In that case, also count the runs that got the candidate
         // accepted.
         let last = if last.hits.is_empty() {
@@ -160,7 +169,8 @@ impl Shrink<'_> {
         schedule: &Path,
     ) -> Result<Trials> {
         let spec = candidate.written_to(schedule)?;
-        let until = Until { hits, runs, deadline: Some(self.deadline), jobs: self.jobs };
+        let first_seed = spec.seed.filter(|_| spec.deterministic);
+        let until = Until { hits, runs, deadline: Some(self.deadline), jobs: self.jobs, first_seed };
         trials(&spec, Some(judge), until, &mut self.rng, self.squall, self.store, |_| {}).await
     }
 

@@ -9,7 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_checkers::history::text::count;
+use squall_checkers::history::text::{count, thousands};
 use squall_checkers::{Valid, Verdict};
 use squall_results::{Run, Store, seed_hex};
 
@@ -31,6 +31,8 @@ pub(crate) struct Until {
     pub(crate) deadline: Option<Instant>,
     /// The number of concurrent runs.
     pub(crate) jobs: usize,
+    /// The seed of the first run, instead of a fresh one.
+    pub(crate) first_seed: Option<u64>,
 }
 
 /// A series of runs that differ in their seeds.
@@ -44,6 +46,8 @@ pub(crate) struct Trials {
     pub(crate) trouble: Vec<String>,
     /// The exit code of the signal that ended the series, if any.
     pub(crate) signalled: Option<Exit>,
+    /// If the only run has repeated a deterministic one exactly, the number of its steps.
+    pub(crate) exact_steps: Option<u64>,
 }
 
 /// Repeats a run with fresh seeds. A violation that this checker finds counts, or any if none is given.
@@ -72,7 +76,8 @@ pub(crate) async fn trials(
             runner.stop.request();
         }
         while !runner.stop.is_requested() && children.len() < until.jobs && begun < until.runs {
-            let child = runner.run(spec.clone().seed(rng.random::<u32>().into()));
+            let seed = until.first_seed.filter(|_| begun == 0).unwrap_or_else(|| rng.random::<u32>().into());
+            let child = runner.run_once(spec.clone().seed(seed));
             children.push(async move { (begun, child.await) });
             begun += 1;
         }
@@ -97,7 +102,8 @@ pub(crate) async fn trials(
 }
 
 impl Trials {
-    fn add(&mut self, child: ChildRun, judge: Option<&str>) {
+    /// Counts a run. A violation that this checker finds is a hit, or any if none is given.
+    pub(crate) fn add(&mut self, child: ChildRun, judge: Option<&str>) {
         if let Err(why) = &child.outcome {
             self.trouble.push(why.to_string());
             return;
@@ -120,6 +126,7 @@ impl Trials {
         let again = if was_invalid { "again " } else { "" };
         let mut text = String::new();
         let (hits, runs) = (self.hits.len(), count(self.runs, "run"));
+        let exactly = self.exact_steps.map(|steps| format!("exact    the same {} steps and the same history\n", thousands(steps)));
         match self.hits.iter().min_by_key(|child| child.totals.duration_ns) {
             Some(shortest) => {
                 let anomaly = shortest.anomaly().expect("an invalid run");
@@ -129,16 +136,17 @@ impl Trials {
                     let _ = writeln!(text, "report   {}", run.report_path().display());
                 }
                 let clean = clean_runs_needed(hits, self.runs);
-                let _ = writeln!(
-                    text,
-                    "fixed?   after {clean} clean runs in a row: squall rerun {run} --runs {clean}"
-                );
+                let _ = match exactly {
+                    Some(_) => writeln!(text, "fixed?   after a change, this command also tries other seeds"),
+                    None => writeln!(text, "fixed?   after {clean} clean runs in a row: squall rerun {run} --runs {clean}"),
+                };
             }
             None => {
                 let word = if self.trouble.is_empty() { "VALID" } else { "UNKNOWN" };
                 let _ = writeln!(text, "{word}  not invalid {again}in {runs}");
             }
         }
+        text.extend(exactly);
         for why in &self.trouble {
             let _ = writeln!(text, "error    a run without a verdict: {why}");
         }
@@ -156,12 +164,16 @@ impl Trials {
                 "sentence": anomaly.sentence,
             })
         };
-        json!({
+        let mut document = json!({
             "runs": self.runs,
             "hits": self.hits.iter().map(hit).collect::<Vec<_>>(),
             "clean_runs_needed": (!self.hits.is_empty()).then(|| clean_runs_needed(self.hits.len(), self.runs)),
             "trouble": self.trouble,
-        })
+        });
+        if let Some(steps) = self.exact_steps {
+            document["exact_steps"] = steps.into();
+        }
+        document
     }
 }
 

@@ -22,7 +22,7 @@ const SHORT: [(&str, &str); 4] = [("-t", "target"), ("-w", "workload"), ("-n", "
 const SHORT_READ: [(&str, &str); 2] = [("-c", "concurrency"), ("-r", "rate")];
 
 /// Flags without a value.
-const SWITCHES: [&str; 7] = ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points", "pcap"];
+const SWITCHES: [&str; 8] = ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points", "pcap", "deterministic"];
 
 /// An error in the flags or TOML that describe a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,6 +175,7 @@ impl TestSpec {
             "allow-unrecovered" => self.allow_unrecovered = switch()?,
             "points" => self.points = switch()?,
             "pcap" => self.pcap = switch()?,
+            "deterministic" => self.deterministic = switch()?,
             "data-cap" => self.data_cap = parse_cap(text).map_err(bad)?,
             "seed" => self.seed = Some(parse_seed(text).map_err(bad)?),
             _ => {
@@ -187,7 +188,7 @@ impl TestSpec {
     }
 
     /// Every long flag with its values, in the order of the command lines that runs record.
-    fn values(&self) -> [(&'static str, Vec<String>); 36] {
+    fn values(&self) -> [(&'static str, Vec<String>); 37] {
         let one = |value: &dyn ToString| vec![value.to_string()];
         let time = |time: Duration| vec![humantime::format_duration(time).to_string().replace(' ', "")];
         let path = |path: Option<&PathBuf>| Vec::from_iter(path.map(|path| path.display().to_string()));
@@ -235,6 +236,7 @@ impl TestSpec {
             ("points", one(&self.points)),
             ("pcap", one(&self.pcap)),
             ("data-cap", vec![format_size(self.data_cap)]),
+            ("deterministic", one(&self.deterministic)),
             ("seed", Vec::from_iter(self.seed.map(seed_hex))),
         ]
     }

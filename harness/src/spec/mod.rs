@@ -73,6 +73,7 @@ pub struct TestSpec {
     pub(crate) allow_unrecovered: bool,
     pub(crate) points: bool,
     pub(crate) pcap: bool,
+    pub(crate) deterministic: bool,
     /// The maximum number of bytes of the nodes' data that an invalid run keeps.
     pub(crate) data_cap: u64,
 }
@@ -181,6 +182,7 @@ impl Default for TestSpec {
             allow_unrecovered: false,
             points: false,
             pcap: false,
+            deterministic: false,
             data_cap: 256 << 20,
         }
     }

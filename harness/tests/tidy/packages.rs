@@ -16,6 +16,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("squall-targets", &["squall-history", "squall-workloads"]),
     ("squall-nemeses", &["squall-history", "squall-workloads", "squall-targets"]),
     ("squall-results", &["squall-history"]),
+    ("squall-determinism", &["squall-targets", "squall-nemeses"]),
     (
         "squall",
         &[
@@ -25,6 +26,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "squall-refkv",
             "squall-nemeses",
             "squall-results",
+            "squall-determinism",
         ],
     ),
 ];

@@ -11,6 +11,8 @@ mod packets;
 mod processes;
 pub(crate) mod settings;
 mod signal;
+#[doc(hidden)]
+pub mod simulated;
 mod switch;
 #[cfg(test)]
 pub(crate) mod testnet;
@@ -38,7 +40,7 @@ pub fn all() -> Vec<Box<dyn NodeFault>> {
     let [packets, regions] = Packets::both();
     let switch = switch::Switch::default();
     let [switch_packets, switch_regions] = SwitchPackets::both(&switch);
-    vec![
+    let mut all: Vec<Box<dyn NodeFault>> = vec![
         Box::new(Clock::default()),
         Box::new(MachineClock::default()),
         Box::new(switch.cut()),
@@ -55,5 +57,11 @@ pub fn all() -> Vec<Box<dyn NodeFault>> {
         Box::new(switch::Tracing(switch.clone())),
         Box::new(switch::Counting::new(switch.clone())),
         Box::new(switch),
-    ]
+    ];
+    if squall_targets::supervision::is_active() {
+        let simulated = simulated::faults();
+        all.retain(|fault| simulated.iter().all(|other| other.kind() != fault.kind()));
+        all.extend(simulated);
+    }
+    all
 }

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result};
 use nix::errno::Errno;
 use nix::sys::signal::{self, Signal as Sig};
 use nix::unistd::Pid;
+use squall_targets::supervision;
 
 /// The faults that keep each process stopped. A process resumes when the last of them releases it.
 static HOLDS: Mutex<BTreeMap<i32, BTreeSet<&'static str>>> = Mutex::new(BTreeMap::new());
@@ -65,7 +66,16 @@ pub(super) fn state(pid: i32) -> Option<char> {
 pub(super) fn stat(pid: i32) -> Option<(char, i32)> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let mut fields = stat[stat.rfind(')')? + 1..].split_whitespace();
-    Some((fields.next()?.chars().next()?, fields.next()?.parse().ok()?))
+    let (state, parent) = (fields.next()?.chars().next()?, fields.next()?.parse().ok()?);
+    Some((if state == 't' && supervision::is_active() { supervised_state(pid)? } else { state }, parent))
+}
+
+/// In a deterministic run, every process that waits for its turn is stopped by the tracer. It is paused for as long as
+/// SIGSTOP is pending.
+fn supervised_state(pid: i32) -> Option<char> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let pending = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("ShdPnd:")?.trim(), 16).ok())?;
+    Some(if pending >> (Sig::SIGSTOP as i32 - 1) & 1 == 1 { 'T' } else { 'S' })
 }
 
 #[cfg(test)]

@@ -197,6 +197,7 @@ pub(crate) fn files(data: &RunData, evidence: &Evidence) -> Markup {
         "squall.log" => "what the controller did, ",
         "evidence.json" => "the reads after healing, ",
         "traffic.json" => "packets per link, ",
+        "steps.log.zst" => "everything that was scheduled, ",
         "packets.pcapng" => "for Wireshark, ",
         _ if path.ends_with("/core") => "a core dump, ",
         _ => "",

@@ -225,7 +225,7 @@ fn looks_like_a_run(run: &Run) -> bool {
 }
 
 /// The entries of a run's folder that `check_origin` does not get from a method of [`Run`].
-const OTHER_FILES: [&str; 9] = [
+const OTHER_FILES: [&str; 10] = [
     "evidence.json",
     "inputs",
     "manual-faults",
@@ -234,6 +234,7 @@ const OTHER_FILES: [&str; 9] = [
     "points.json",
     "remarks.toml",
     "roles.jsonl",
+    "steps.log.zst",
     "traffic.json",
 ];
 
@@ -279,6 +280,7 @@ fn sort_key(id: &str) -> (&str, usize, &str) {
 pub(crate) mod clocks;
 pub(crate) mod config;
 pub(crate) mod data;
+pub(crate) mod determinism;
 pub(crate) mod evidence;
 pub(crate) mod files;
 pub(crate) mod index;

@@ -81,7 +81,8 @@ pub fn enter() -> anyhow::Result<Place> {
 
 /// Whether this process is in a cell.
 pub(crate) fn inside() -> bool {
-    INSIDE.load(Ordering::Relaxed)
+    // A supervised controller is a new program in the cell of its supervisor.
+    INSIDE.load(Ordering::Relaxed) || crate::supervision::is_active()
 }
 
 fn become_init(lifeline: &PipeReader) -> anyhow::Result<()> {

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rtnl::Rtnl;
 use super::{mounts, namespaces, neighbours};
-use crate::sys;
+use crate::{supervision, sys};
 use crate::unavailable::Unavailable;
 
 /// The settings from which an agent creates the namespaces of a local node.
@@ -45,6 +45,7 @@ impl LocalNode {
             | CloneFlags::CLONE_NEWIPC
             | CloneFlags::CLONE_NEWPID;
         unshare(node).map_err(namespaces::forbidden)?;
+        supervision::tell(&supervision::Request::Join { node: self.ip.octets()[3] })?;
         sethostname(&self.name).context("setting the host name")?;
         self.connect(&mut outside)?;
         drop(outside);

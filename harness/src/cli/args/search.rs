@@ -122,6 +122,12 @@ pub(crate) struct RerunArgs {
     /// Seed from which the seeds of the runs are derived (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
+    /// Use deterministic runs, although the stored run was not one.
+    #[arg(long)]
+    pub(crate) deterministic: bool,
+    /// Repeat a deterministic run up to this time of its history, and stop its target there for a shell or a debugger.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["seed", "deterministic"])]
+    pub(crate) hold_at: Option<Duration>,
 }
 
 /// `squall shrink`.
@@ -139,6 +145,9 @@ pub(crate) struct ShrinkArgs {
     /// Seed from which the seeds of the runs are derived (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
+    /// Use deterministic runs, although the stored run was not one.
+    #[arg(long)]
+    pub(crate) deterministic: bool,
 }
 
 /// `squall suite`.

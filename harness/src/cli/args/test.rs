@@ -116,6 +116,10 @@ pub(crate) struct TestArgs {
     /// Seed of all random choices, in hexadecimal. Each run prints its own.
     #[arg(long, env = "SQUALL_SEED", value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,
+    /// Run one thread at a time, in virtual time, so that the same seed gives the same history: see
+    /// `squall explain deterministic`.
+    #[arg(long, env = "SQUALL_DETERMINISTIC")]
+    pub(crate) deterministic: bool,
     /// Switch on a bug of the reference KV: see `squall list bugs`.
     #[arg(long, env = "SQUALL_BUG", value_name = "NAME,..", value_parser = parse_bug, value_delimiter = ',')]
     pub(crate) bug: Vec<String>,
@@ -212,6 +216,7 @@ impl TestArgs {
             allow_unrecovered: args.allow_unrecovered,
             points: args.points,
             pcap: args.pcap,
+            deterministic: args.deterministic,
             data_cap: args.data_cap,
         };
         for (name, value) in [

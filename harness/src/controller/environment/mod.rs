@@ -8,7 +8,7 @@ use squall_nemeses::network;
 use squall_results::RunConfig;
 use squall_targets::cluster::local::{LocalCluster, NODES_MAX as LOCAL_NODES_MAX};
 use squall_targets::cluster::ssh::{self, Access, SshAddress, SshOptions};
-use squall_targets::{Cluster, Target};
+use squall_targets::{Cluster, Target, supervision};
 
 use crate::exit::BadArgument;
 use crate::spec::{EnvironmentSpec, LOCAL_NODES, Network, TestSpec};
@@ -63,6 +63,8 @@ impl Local {
         match self.network {
             Some(Network::Switch) => network::use_switch(&cluster).await?,
             Some(Network::Kernel) => network::use_kernel(&cluster).await?,
+            // The supervisor is the network, so the switch must not start.
+            None if supervision::is_active() => network::use_kernel(&cluster).await?,
             None => {}
         }
         Ok(cluster)

@@ -60,12 +60,9 @@ impl Held<'_> {
     }
 
     fn introduce(&self, in_force: &[String], is_local: bool) {
-        let (first, folder) = (self.cluster.nodes[0].name(), self.run.dir());
+        let first = self.cluster.nodes[0].name();
         let in_force = if in_force.is_empty() { "no fault".to_owned() } else { in_force.join(", ") };
-        let flag = match folder.starts_with(crate::output::summary::RESULTS) {
-            true => String::new(),
-            false => format!(" --cluster {}", shell_quoted(&folder.to_string_lossy())),
-        };
+        let flag = cluster_flag(self.run);
         let on_node = [format!("shell {first}{flag}"), format!("exec {first}{flag} -- COMMAND")];
         let faults = [format!("fault pause:{first}{flag}"), format!("fault heal{flag}")];
         let commands = on_node.iter().filter(|_| is_local).chain(&faults);
@@ -73,6 +70,52 @@ impl Held<'_> {
         eprintln!(
             "holding  the cluster until Ctrl-C, with {in_force} in force. In another terminal:{commands}"
         );
+    }
+}
+
+/// The flag with which `squall shell` finds the cluster of this run, if it needs one.
+fn cluster_flag(run: &Run) -> String {
+    match run.dir().starts_with(crate::output::summary::RESULTS) {
+        true => String::new(),
+        false => format!(" --cluster {}", shell_quoted(&run.dir().to_string_lossy())),
+    }
+}
+
+/// The end of a run that was held by `--hold-at`. Its target cannot continue, so it has no verdict.
+#[derive(Debug)]
+pub(crate) struct Released;
+
+impl std::fmt::Display for Released {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the held run was ended")
+    }
+}
+
+impl std::error::Error for Released {}
+
+/// Serves `squall shell` and `exec` for a deterministic run whose target is stopped, until `stop` turns true.
+pub(super) async fn hold_stopped(cluster: &Cluster, run: &Run, mut stop: watch::Receiver<bool>) -> Result<()> {
+    let listener = Listener::bind(run.dir())?;
+    eprintln!("holding  the cluster until Ctrl-C. Its processes are stopped, and its logs are in {}", run.dir().display());
+    for node in &cluster.nodes {
+        let commands = node.commands().await?;
+        let process = |(pid, argv): &(i32, Vec<String>)| format!("pid {pid} ({})", argv.first().map_or("", |it| it));
+        let processes = Vec::from_iter(commands.iter().map(process)).join(", ");
+        eprintln!("{:<8} {}", node.name(), if commands.is_empty() { "no process" } else { &processes });
+    }
+    let (first, flag) = (cluster.nodes[0].name(), cluster_flag(run));
+    eprintln!("next     squall shell {first}{flag}\n         squall exec {first}{flag} -- gdb -p PID");
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            _ = stop.wait_for(|&stop| stop) => return Ok(()),
+        };
+        let Some((request, connection)) = accepted else { continue };
+        let done = match request {
+            Request::Enter => Ok(Vec::new()),
+            _ => Err("the target is stopped by --hold-at, so faults cannot be listed or changed".to_owned()),
+        };
+        connection.answer(&Reply { nodes: cluster.names(), is_local: true, done }).await;
     }
 }
 

@@ -12,7 +12,7 @@ use squall_checkers::{Anomaly, FaultEvent, History};
 use squall_nemeses::{Chaos, network};
 use squall_results::{Evidence, KeptData, Run, RunConfig};
 use squall_targets::agent::LogStamps;
-use squall_targets::{Cluster, Target};
+use squall_targets::{Cluster, Target, supervision};
 use squall_workloads::Client;
 
 use super::environment::Environment;
@@ -31,6 +31,8 @@ pub(crate) struct OpenCluster {
     /// The still active faults of a run whose cluster will be held.
     pub(crate) unhealed: Option<(Chaos, RecoveryWait)>,
     pub(super) run: Run,
+    /// The name from which clients derive their keys.
+    pub(super) name_for_keys: String,
     pub(super) op_set: String,
     pub(super) op_timeout: Duration,
     /// The maximum number of bytes of data to keep, summed over all nodes.
@@ -55,7 +57,8 @@ impl OpenCluster {
         let mut warnings =
             Vec::from_iter(failed.map(|error| format!("The log lines have no times: {error:#}.")));
         let capture = pcap.then(|| std::path::absolute(self.run.pcap_path())).transpose()?;
-        if matches!(self.environment, Environment::Local(_)) && (self.cluster.nodes.len() > 1 || pcap) {
+        let has_packets = matches!(self.environment, Environment::Local(_)) && !supervision::is_active();
+        if has_packets && (self.cluster.nodes.len() > 1 || pcap) {
             match network::count_traffic(&self.cluster, capture.as_deref()).await {
                 Err(error) if pcap => return Err(error.context("--pcap")),
                 Err(error) => warnings.push(format!("The packets between nodes are not counted: {error:#}.")),
@@ -136,7 +139,7 @@ impl OpenCluster {
     }
 
     fn client(&self) -> Result<Box<dyn Client>> {
-        self.target.client_of_run(&self.op_set, self.run.id(), &self.run.dir().join("nodes"))
+        self.target.client_of_run(&self.op_set, &self.name_for_keys, &self.run.dir().join("nodes"))
     }
 
     async fn store_traffic(&self) -> Option<String> {

@@ -46,6 +46,7 @@ use self::points::Points;
 use crate::Squall;
 use crate::controller::environment::Environment;
 use crate::controller::plan::plan;
+use crate::controller::supervised::UNSUPPORTED_FAULTS;
 use crate::exit::BadArgument;
 use crate::spec::{SWARM, TestSpec};
 
@@ -216,7 +217,10 @@ impl<'a> Space<'a> {
         }
         let anything = Setting::of(None, nodes.max(5), Duration::from_secs(1));
         let is_valid = |fault: &str| squall.schedule_of_list(fault, &anything).map(drop);
-        let exclusions = Exclusions::new(without, &hints, squall, is_valid)?;
+        let mut exclusions = Exclusions::new(without, &hints, squall, is_valid)?;
+        if base.deterministic {
+            UNSUPPORTED_FAULTS.iter().for_each(|fault| exclusions.add(fault, "--deterministic"));
+        }
         let serves = |workload: &&crate::WorkloadEntry| {
             // No weaker model bounds the age of reads.
             let promise = base.model.as_deref().or(target.promises(workload.op_set));
@@ -230,7 +234,7 @@ impl<'a> Space<'a> {
             variations,
             calibration: Calibration::new(&hints),
             awaits_speed: false,
-            has_points: !is_running,
+            has_points: !is_running && !base.deterministic,
             has_maintenance: false,
             cards: BTreeMap::new(),
             points: Points::default(),

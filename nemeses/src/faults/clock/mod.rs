@@ -27,6 +27,7 @@ pub use elsewhere::Clock;
 pub use fault::Clock;
 pub use machine::{MACHINE_CLOCK, MachineClock, MachineClockArgs};
 pub use skew::{Clocks, Skew};
+pub(super) use words::ahead;
 
 /// The kind of the fault, as packages ask for it.
 pub const CLOCK: &str = "clock";

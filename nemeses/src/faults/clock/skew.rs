@@ -47,8 +47,7 @@ impl Clocks {
         [("real", Clocks::Real), ("monotonic", Clocks::Monotonic), ("both", Clocks::Both)];
 
     /// Whether the real-time clock and the monotonic clock are selected, in that order.
-    #[cfg(target_arch = "x86_64")]
-    pub(super) fn each(self) -> [bool; 2] {
+    pub(in crate::faults) fn each(self) -> [bool; 2] {
         [self != Clocks::Monotonic, self != Clocks::Real]
     }
 
@@ -151,7 +150,7 @@ impl Skew {
     }
 
     /// The skewed time minus the true time, `after_ns` after the skew began.
-    pub(super) fn error_ns(&self, after_ns: i64) -> i64 {
+    pub(in crate::faults) fn error_ns(&self, after_ns: i64) -> i64 {
         let drift = (i128::from(after_ns) * i128::from(self.drift_ppm) / 1_000_000) as i64;
         let strobes = self.strobe_period_ns > 0 && after_ns / self.strobe_period_ns % 2 == 1;
         self.offset_ns + drift + if strobes { self.strobe_ns } else { 0 }

@@ -100,19 +100,26 @@ pub struct Cut {
     flapper: Option<Flapper>,
     filter: Option<Placed>,
     asked: usize,
-    /// Opens a filter that is tried before netfilter, for cuts [`At::Switch`].
+    /// Opens a filter that is tried before netfilter.
     preferred: Option<Box<Opener>>,
 }
 
-type Opener = dyn Fn() -> Option<Box<dyn Filter>> + Send + Sync;
+type Opener = dyn Fn(At) -> Option<Box<dyn Filter>> + Send + Sync;
 
 impl Cut {
+    /// Tries this filter before netfilter for cuts [`At::Switch`].
     pub(super) fn preferring(open: impl Fn() -> Option<Box<dyn Filter>> + Send + Sync + 'static) -> Cut {
+        let open = move |at| if at == At::Switch { open() } else { None };
         Cut { preferred: Some(Box::new(open)), ..Cut::default() }
     }
 
+    /// Uses this filter for all cuts.
+    pub(super) fn only(open: fn() -> Box<dyn Filter>) -> Cut {
+        Cut { preferred: Some(Box::new(move |_| Some(open()))), ..Cut::default() }
+    }
+
     fn preferred(&self, at: At) -> Option<Box<dyn Filter>> {
-        self.preferred.as_ref().filter(|_| at == At::Switch)?()
+        self.preferred.as_ref()?(at)
     }
 
     fn filter(&mut self, at: At) -> Result<&Shared> {

@@ -21,6 +21,7 @@ use nix::sys::stat::{major, minor};
 use serde::{Deserialize, Serialize};
 use squall_targets::Unavailable;
 use squall_targets::agent::helper;
+use squall_targets::supervision::{self, Request};
 
 use super::content::Lost;
 use super::fs::Fs;
@@ -81,6 +82,10 @@ impl Server {
             .spawn()
             .context("starting the file system")?;
         let mut server = Server { child, line: Some(BufReader::new(own)) };
+        if supervision::is_active() {
+            // The server needs one turn, in which it leaves the schedule.
+            std::thread::sleep(Duration::from_millis(10));
+        }
         match server.ask(&Ask::Mount(data.to_owned()))? {
             Answer::Mounted => Ok(server),
             other => bail!("the file system answered {other:?}"),
@@ -92,7 +97,8 @@ impl Server {
         let mut text = serde_json::to_string(ask)?;
         text.push('\n');
         let mut said = String::new();
-        let asked = line.get_mut().write_all(text.as_bytes()).and_then(|()| line.read_line(&mut said));
+        let exchange = || line.get_mut().write_all(text.as_bytes()).and_then(|()| line.read_line(&mut said));
+        let asked = supervision::directly(exchange)?;
         if asked.context("asking the file system")? == 0 {
             bail!("the file system process has exited: see agent.log");
         }
@@ -113,12 +119,13 @@ impl Drop for Server {
     fn drop(&mut self) {
         // The server exits when its input is closed.
         self.line = None;
-        let _ = self.child.wait();
+        let _ = supervision::directly(|| self.child.wait());
     }
 }
 
 /// The server's main loop: answers requests until standard input closes, and then unmounts the file system.
 pub(super) fn serve() -> Result<()> {
+    supervision::tell(&Request::BecomeDevice)?;
     let line = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut mounted: Option<Mounted> = None;
     for ask in BufReader::new(line.try_clone()?).lines() {
@@ -145,6 +152,8 @@ fn answer(mounted: &mut Option<Mounted>, ask: Ask) -> Result<Answer> {
             Answer::Mounted
         }
         Ask::Set { profile, seed } => Answer::Was(disk?.set(profile, seed)),
+        // In a deterministic run no fsync is in progress while the agent has its turn, and none may be held.
+        Ask::Fade if supervision::is_active() => Answer::Fades,
         Ask::Fade => {
             disk?.fade();
             Answer::Fades

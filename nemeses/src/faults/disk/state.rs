@@ -11,6 +11,7 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use serde::{Deserialize, Serialize};
+use squall_targets::supervision::{self, Request};
 
 use super::content::Lost;
 use super::profile::Profile;
@@ -195,6 +196,12 @@ impl Disk {
     {
         let failures = state.failures;
         if delay.is_zero() {
+            return done(&mut state, false);
+        }
+        // In a deterministic run the caller keeps its turn while it waits here, so it is delayed afterwards.
+        if supervision::is_active() && supervision::tell(&Request::DelayCaller(delay)).is_ok() {
+            state.counts.held[deed as usize] += 1;
+            state.counts.held_us += delay.as_micros() as u64;
             return done(&mut state, false);
         }
         let number = state.waiting.begin();

@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::{AddAssign, Sub};
 
+use serde::{Deserialize, Serialize};
+
 /// The packet counters of each sender.
 pub(in crate::faults) type BySender = BTreeMap<IpAddr, Counts>;
 
 /// Counts of the packets that were seen and affected.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::faults) struct Counts {
-    pub(super) seen: u64,
-    pub(super) lost: u64,
-    pub(super) delayed: u64,
+    pub(in crate::faults) seen: u64,
+    pub(in crate::faults) lost: u64,
+    pub(in crate::faults) delayed: u64,
     /// The total time that packets were held, if known, with one entry per configuration under which they arrived.
-    pub(super) held_us: Vec<u64>,
-    pub(super) doubled: u64,
-    pub(super) corrupted: u64,
+    pub(in crate::faults) held_us: Vec<u64>,
+    pub(in crate::faults) doubled: u64,
+    pub(in crate::faults) corrupted: u64,
 }
 
 impl AddAssign for Counts {

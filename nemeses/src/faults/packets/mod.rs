@@ -23,8 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, Result, ensure};
 pub(super) use backlog::{Backlog, Decision};
-pub(super) use counts::BySender;
-use counts::Counts;
+pub(super) use counts::{BySender, Counts};
 pub(super) use mechanism::Mechanism;
 use netem::Netem;
 pub(super) use packet::Packet;
@@ -35,6 +34,7 @@ use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text::{count, thousands};
 use squall_targets::agent::NodeFault;
+pub(super) use shaper::{Fate, Shaper};
 use wire::Wire;
 
 /// The probe argument that requires support for bit flips. Without it, any mechanism is accepted.

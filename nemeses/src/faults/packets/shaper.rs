@@ -9,7 +9,7 @@ use super::profile::{Gilbert, Profile, Spread};
 /// Decides the fate of one flow's packets, as a pure function of the profile, the seed and the packets. Modelled on `tc
 /// netem` (Hemminger, *Network Emulation with NetEm*, 2005).
 #[derive(Debug)]
-pub(super) struct Shaper {
+pub(in crate::faults) struct Shaper {
     profile: Profile,
     rng: ChaCha8Rng,
     /// The last random number drawn for a loss decision, which a correlated decision reuses.
@@ -22,7 +22,7 @@ pub(super) struct Shaper {
 
 /// The decision about one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(in crate::faults) enum Fate {
     /// The packet is dropped.
     Lost,
     /// The packet is delivered.
@@ -37,7 +37,7 @@ pub(super) enum Fate {
 }
 
 impl Shaper {
-    pub(super) fn new(profile: Profile, seed: u64) -> Shaper {
+    pub(in crate::faults) fn new(profile: Profile, seed: u64) -> Shaper {
         let rng = ChaCha8Rng::seed_from_u64(seed);
         Shaper { profile, rng, last_loss: 1.0, is_bad: false, free_ns: 0 }
     }
@@ -57,7 +57,7 @@ impl Shaper {
     }
 
     /// The fate of a packet that came at `now_ns` and has `bytes`, of which `payload` follow the IP header.
-    pub(super) fn fate(&mut self, now_ns: u64, bytes: usize, payload: usize) -> Fate {
+    pub(in crate::faults) fn fate(&mut self, now_ns: u64, bytes: usize, payload: usize) -> Fate {
         if self.loses() {
             return Fate::Lost;
         }

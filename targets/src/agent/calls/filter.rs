@@ -51,12 +51,22 @@ const NEXT: u8 = u8::MAX;
 
 /// Builds a filter that intercepts the `watched` calls and allows all others, including calls of other architectures.
 pub(super) fn program(watched: &[Watched]) -> Vec<sock_filter> {
+    with_action(watched, libc::SECCOMP_RET_USER_NOTIF)
+}
+
+/// A filter that stops a process for its tracer at the `watched` calls. Shared with `squall-determinism`; not stable.
+#[doc(hidden)]
+pub fn tracing_filter(watched: &[Watched]) -> Vec<sock_filter> {
+    with_action(watched, libc::SECCOMP_RET_TRACE)
+}
+
+fn with_action(watched: &[Watched], action: u32) -> Vec<sock_filter> {
     const ALLOW: sock_filter = statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW);
     let mut program = vec![load(offset_of!(seccomp_data, arch)), equal(ARCHITECTURE, 1, 0), ALLOW];
     for call in watched {
         let mut block = vec![load(offset_of!(seccomp_data, nr)), equal(call.number as u32, 0, NEXT)];
         call.tests.iter().for_each(|test| block.extend(test.code()));
-        block.push(statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_USER_NOTIF));
+        block.push(statement(libc::BPF_RET | libc::BPF_K, action));
         let length = block.len();
         for (at, line) in block.iter_mut().enumerate() {
             let far = (length - at - 1) as u8;

@@ -22,6 +22,8 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
+#[doc(hidden)]
+pub use self::filter::tracing_filter;
 pub use self::filter::{Test, Watched};
 use crate::sys;
 use crate::unavailable::Unavailable;

@@ -1,0 +1,245 @@
+//! Calls that wait for descriptors: reads, writes, `poll`, `select` and `epoll_wait`.
+
+use std::os::fd::{AsFd as _, OwnedFd};
+
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::libc;
+use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::sys::epoll::EpollFlags;
+use nix::sys::socket::{getsockopt, sockopt};
+use nix::sys::time::TimeValLike as _;
+
+use super::time::{read_time, split};
+use super::{Entry, Handled, Next, Outcome, Then, Wait, entries, unsupported};
+use crate::state::{Call, World};
+use crate::sys;
+use crate::tracee::{Descriptor, Tid};
+
+/// The most bytes that one call receives from a random device.
+const RANDOM_MAX: u64 = 1 << 20;
+
+/// The most descriptors that one call can wait for.
+const DESCRIPTORS_MAX: u64 = 1 << 20;
+
+pub(super) const CALLS: &[Entry] = entries! {
+    SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg => read,
+    SYS_write | SYS_writev | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_sendfile => write,
+    SYS_poll | SYS_ppoll => poll,
+    SYS_select | SYS_pselect6 => select,
+    SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 => epoll_wait,
+    SYS_getrandom => |world, call| fill_randomly(world, call, call.args()[0], call.args()[1]),
+    SYS_io_uring_setup => |world, call| unsupported(world, call, "io_uring"),
+    SYS_io_setup => |world, call| unsupported(world, call, "asynchronous I/O (io_setup)"),
+    SYS_signalfd | SYS_signalfd4 => |world, call| unsupported(world, call, "a signalfd"),
+};
+
+pub(super) fn copy(world: &mut World, thread: Tid, number: i32) -> nix::Result<OwnedFd> {
+    sys::copy_descriptor(&world.process_of(thread).pidfd, number)
+}
+
+pub(super) fn blocks(descriptor: &OwnedFd) -> nix::Result<bool> {
+    Ok(fcntl(descriptor, FcntlArg::F_GETFL)? & libc::O_NONBLOCK == 0)
+}
+
+/// The events that a descriptor has now, of `events` and of those that are always reported.
+fn ready(descriptor: &OwnedFd, events: PollFlags) -> PollFlags {
+    let mut asked = [PollFd::new(descriptor.as_fd(), events)];
+    while nix::poll::poll(&mut asked, PollTimeout::ZERO) == Err(Errno::EINTR) {}
+    PollFlags::from_bits_retain(asked[0].revents().map_or(libc::POLLHUP, |happened| happened.bits()))
+}
+
+/// The wait of a blocking call for one descriptor, or `None` if that is ready.
+///
+/// # Errors
+/// EAGAIN once the socket's own time-out has passed.
+pub(super) fn wait_for(world: &World, call: &Call, descriptor: OwnedFd, events: PollFlags) -> nix::Result<Option<Wait>> {
+    if !ready(&descriptor, events).is_empty() {
+        return Ok(None);
+    }
+    let timeout = match events {
+        PollFlags::POLLIN => getsockopt(&descriptor, sockopt::ReceiveTimeout),
+        _ => getsockopt(&descriptor, sockopt::SendTimeout),
+    };
+    let timeout_ns = timeout.map_or(0, |timeout| timeout.num_microseconds() as u64).saturating_mul(1_000);
+    let until_ns = (timeout_ns > 0).then(|| call.since_ns.saturating_add(timeout_ns));
+    if until_ns.is_some_and(|until_ns| until_ns <= world.now_ns) {
+        return Err(Errno::EAGAIN);
+    }
+    Ok(Some(Wait { until_ns, descriptors: vec![(descriptor, for_epoll(events))], ..Wait::default() }))
+}
+
+/// The two kinds of flags have the same values.
+fn for_epoll(events: PollFlags) -> EpollFlags {
+    EpollFlags::from_bits_retain(i32::from(events.bits() as u16))
+}
+
+/// A copy of the descriptor of a read or a write, if the call can block on it.
+fn blocking_descriptor(world: &mut World, call: &Call, kind: Descriptor) -> nix::Result<Option<OwnedFd>> {
+    let args = call.args();
+    let flags = match call.number() {
+        libc::SYS_recvmsg | libc::SYS_sendmsg => args[2],
+        libc::SYS_recvfrom | libc::SYS_sendto | libc::SYS_recvmmsg | libc::SYS_sendmmsg => args[3],
+        _ => 0,
+    };
+    if matches!(kind, Descriptor::File | Descriptor::Random) || flags as i32 & libc::MSG_DONTWAIT != 0 {
+        return Ok(None);
+    }
+    let descriptor = copy(world, call.thread, args[0] as i32)?;
+    Ok(blocks(&descriptor)?.then_some(descriptor))
+}
+
+fn fill_randomly(world: &mut World, call: &Call, address: u64, length: u64) -> Handled {
+    let bytes = world.thread(call.thread).random.take(length.min(RANDOM_MAX) as usize);
+    call.thread.write(address, &bytes)?;
+    Ok(Outcome::Return(bytes.len() as i64))
+}
+
+fn read(world: &mut World, call: &Call) -> Handled {
+    let [number, address, length, ..] = call.args();
+    let kind = call.thread.descriptor(number as i32)?;
+    if kind == Descriptor::Random && call.number() == libc::SYS_read {
+        return fill_randomly(world, call, address, length);
+    }
+    let Some(descriptor) = blocking_descriptor(world, call, kind)? else { return Ok(Outcome::Pass) };
+    Ok(wait_for(world, call, descriptor, PollFlags::POLLIN)?.map_or(Outcome::Pass, Outcome::Wait))
+}
+
+fn write(world: &mut World, call: &Call) -> Handled {
+    let [number, _, length, ..] = call.args();
+    // The reader of the controller's output is not supervised, so it is waited for in real time.
+    if number <= 2 && world.threads[&call.thread].process == world.controller {
+        return Ok(Outcome::Pass);
+    }
+    let kind = call.thread.descriptor(number as i32)?;
+    let Some(descriptor) = blocking_descriptor(world, call, kind)? else { return Ok(Outcome::Pass) };
+    let own = descriptor.try_clone().map_err(|_| Errno::ENFILE)?;
+    if let Some(wait) = wait_for(world, call, descriptor, PollFlags::POLLOUT)? {
+        return Ok(Outcome::Wait(wait));
+    }
+    if [libc::SYS_write, libc::SYS_sendto].contains(&call.number()) && length <= libc::PIPE_BUF as u64 {
+        return Ok(Outcome::Pass);
+    }
+    // A longer write could block halfway. It returns early instead, as it does after a signal.
+    let flags = OFlag::from_bits_retain(fcntl(&own, FcntlArg::F_GETFL)?);
+    fcntl(&own, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
+    let restore = move |_: &mut World, _, _| {
+        let _ = fcntl(&own, FcntlArg::F_SETFL(flags));
+        Next::Resume
+    };
+    Ok(Outcome::Execute(call.registers.into(), Then::new(restore)))
+}
+
+/// Polls descriptors of a thread. Returns the events of each, and the wait for any of them.
+fn poll_all(world: &mut World, thread: Tid, asked: &[(i32, PollFlags)]) -> (Vec<PollFlags>, Wait) {
+    let mut wait = Wait::default();
+    let mut poll_one = |&(number, events): &(i32, PollFlags)| match thread.descriptor(number) {
+        _ if number < 0 => PollFlags::empty(),
+        Ok(Descriptor::File | Descriptor::Random) => events & (PollFlags::POLLIN | PollFlags::POLLOUT),
+        Ok(_) => copy(world, thread, number).map_or(PollFlags::POLLNVAL, |descriptor| {
+            let happened = ready(&descriptor, events);
+            if happened.is_empty() {
+                wait.descriptors.push((descriptor, for_epoll(events)));
+            }
+            happened
+        }),
+        Err(_) => PollFlags::POLLNVAL,
+    };
+    (asked.iter().map(&mut poll_one).collect(), wait)
+}
+
+/// A time-out in milliseconds, where a negative one means none.
+fn millis(timeout: u64) -> Option<u64> {
+    u64::try_from(timeout as i32).ok().map(|ms| ms * 1_000_000)
+}
+
+fn read_mask(thread: Tid, address: u64) -> nix::Result<Option<u64>> {
+    (address != 0).then(|| thread.read_words(address).map(|[mask]| mask)).transpose()
+}
+
+/// The time at which a call times out, and whether that has come.
+fn deadline(world: &World, call: &Call, timeout_ns: Option<u64>) -> (Option<u64>, bool) {
+    let until_ns = timeout_ns.map(|ns| call.since_ns.saturating_add(ns));
+    (until_ns, until_ns.is_some_and(|until_ns| until_ns <= world.now_ns))
+}
+
+fn poll(world: &mut World, call: &Call) -> Handled {
+    let ([address, count, timeout, mask_at, ..], thread) = (call.args(), call.thread);
+    let (timeout_ns, mask) = match call.number() {
+        libc::SYS_poll => (millis(timeout), None),
+        _ => (read_time(thread, timeout, 1)?, read_mask(thread, mask_at)?),
+    };
+    if count > DESCRIPTORS_MAX {
+        return Err(Errno::EINVAL);
+    }
+    // Each `pollfd` holds a descriptor in 4 bytes, the events asked for in 2, and the events found in 2.
+    let mut bytes = thread.read(address, 8 * count as usize)?;
+    let entries = bytes.as_chunks_mut::<8>().0;
+    let parse = |&[a, b, c, d, e, f, ..]: &[u8; 8]| {
+        (i32::from_ne_bytes([a, b, c, d]), PollFlags::from_bits_retain(i16::from_ne_bytes([e, f])))
+    };
+    let (found, wait) = poll_all(world, thread, &Vec::from_iter(entries.iter().map(parse)));
+    let (ready, (until_ns, is_over)) = (found.iter().filter(|it| !it.is_empty()).count(), deadline(world, call, timeout_ns));
+    if ready == 0 && !is_over {
+        return Ok(Outcome::Wait(Wait { until_ns, mask, ..wait }));
+    }
+    entries.iter_mut().zip(found).for_each(|(entry, found)| entry[6..].copy_from_slice(&found.bits().to_ne_bytes()));
+    thread.write(address, &bytes)?;
+    Ok(Outcome::Return(ready as i64))
+}
+
+fn select(world: &mut World, call: &Call) -> Handled {
+    const ASKED: [PollFlags; 3] = [PollFlags::POLLIN, PollFlags::POLLOUT, PollFlags::POLLPRI];
+    const ALSO: [PollFlags; 3] =
+        [PollFlags::POLLHUP.union(PollFlags::POLLERR), PollFlags::POLLERR, PollFlags::empty()];
+    let ([count, reads, writes, exceptions, timeout_at, masks_at], thread) = (call.args(), call.thread);
+    let (count, addresses) = (u64::from(count as u32).min(DESCRIPTORS_MAX) as usize, [reads, writes, exceptions]);
+    let (unit_ns, mask) = match call.number() {
+        libc::SYS_select => (1_000, None),
+        _ => (1, read_mask(thread, read_mask(thread, masks_at)?.unwrap_or_default())?),
+    };
+    let length = 8 * count.div_ceil(64);
+    let mut asked = Vec::new();
+    for (set, address) in addresses.into_iter().enumerate().filter(|it| it.1 != 0) {
+        let bits = thread.read(address, length)?;
+        asked.extend((0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1).map(|number| (set, number)));
+    }
+    let polled = Vec::from_iter(asked.iter().map(|&(set, number)| (number as i32, ASKED[set])));
+    let (found, wait) = poll_all(world, thread, &polled);
+    if found.contains(&PollFlags::POLLNVAL) {
+        return Err(Errno::EBADF);
+    }
+    let ready = asked.iter().zip(found).filter(|((set, _), found)| found.intersects(ASKED[*set] | ALSO[*set]));
+    let ready = Vec::from_iter(ready.map(|(asked, _)| *asked));
+    let (until_ns, is_over) = deadline(world, call, read_time(thread, timeout_at, unit_ns)?);
+    if ready.is_empty() && !is_over {
+        return Ok(Outcome::Wait(Wait { until_ns, mask, ..wait }));
+    }
+    for (set, address) in addresses.into_iter().enumerate().filter(|it| it.1 != 0) {
+        let mut bits = vec![0; length];
+        ready.iter().filter(|it| it.0 == set).for_each(|(_, number)| bits[number / 8] |= 1 << (number % 8));
+        thread.write(address, &bits)?;
+    }
+    thread.write_words(timeout_at, &split(until_ns.unwrap_or_default().saturating_sub(world.now_ns), unit_ns))?;
+    Ok(Outcome::Return(ready.len() as i64))
+}
+
+fn epoll_wait(world: &mut World, call: &Call) -> Handled {
+    let ([number, _, _, timeout, mask_at, _], thread) = (call.args(), call.thread);
+    let (timeout_ns, mask) = match call.number() {
+        libc::SYS_epoll_wait => (millis(timeout), None),
+        libc::SYS_epoll_pwait => (millis(timeout), read_mask(thread, mask_at)?),
+        _ => (read_time(thread, timeout, 1)?, read_mask(thread, mask_at)?),
+    };
+    if timeout_ns == Some(0) {
+        return Ok(Outcome::Pass);
+    }
+    let descriptor = copy(world, thread, number as i32)?;
+    Ok(match deadline(world, call, timeout_ns) {
+        _ if !ready(&descriptor, PollFlags::POLLIN).is_empty() => Outcome::Pass,
+        (_, true) => Outcome::Return(0),
+        (until_ns, false) => {
+            Outcome::Wait(Wait { until_ns, mask, descriptors: vec![(descriptor, EpollFlags::EPOLLIN)], ..Wait::default() })
+        }
+    })
+}

@@ -1,0 +1,252 @@
+//! The system calls that the supervisor intercepts.
+//!
+//! A thread that must wait stays stopped at the entry of its call. The call's handler runs again each time that the
+//! thread is woken, and decides anew, so the kernel only ever executes calls that return at once.
+
+mod descriptors;
+mod futex;
+mod processes;
+mod requests;
+mod sockets;
+mod time;
+
+use std::os::fd::OwnedFd;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::libc::{self, user_regs_struct};
+use nix::sys::epoll::EpollFlags;
+use squall_targets::agent::calls::{Watched, tracing_filter};
+
+pub(crate) use self::time::{BOOTED_NS, ring_alarm};
+use crate::state::{Call, Futex, FutexWaiter, Role, State, World};
+use crate::sys;
+use crate::tracee::Tid;
+
+/// A thread may make this many calls without waiting. Further calls take time, so that a loop which polls a clock or a
+/// descriptor lets the clock advance and other threads run.
+const FREE_CALLS: u64 = 2_000;
+const CALL_NS_MAX: u64 = 50_000;
+
+/// The longest turn, in real time, once the history is complete.
+const JUDGING_TURN: Duration = Duration::from_millis(20);
+
+/// The length of the `syscall` instruction.
+const SYSCALL_BYTES: u64 = 2;
+
+/// A handler's decision. An error makes the call fail with it.
+enum Outcome {
+    /// The kernel executes the call, which will not block.
+    Pass,
+    /// The call returns this value without being executed.
+    Return(i64),
+    /// Like `Return`, but other threads may run before the caller continues.
+    ReturnAndYield(i64),
+    Wait(Wait),
+    /// The kernel executes the call with these registers, and the supervisor then completes it.
+    Execute(Box<user_regs_struct>, Then),
+    /// The handler has ended the turn.
+    Yielded,
+}
+
+type Handled = nix::Result<Outcome>;
+
+/// The end of a wait, besides a signal.
+#[derive(Default)]
+struct Wait {
+    until_ns: Option<u64>,
+    descriptors: Vec<(OwnedFd, EpollFlags)>,
+    futex: Option<(Futex, u32)>,
+    /// The signal mask that the call installs while it waits.
+    mask: Option<u64>,
+    interruption: Interruption,
+}
+
+/// The effect of a signal on a wait.
+#[derive(Clone, Copy, Default)]
+enum Interruption {
+    /// The kernel executes the call, sees the signal, and restarts the call or makes it fail.
+    #[default]
+    ByKernel,
+    /// The call fails with EINTR, and stores the remaining time at this address unless it is null.
+    Fails { remaining_at: u64 },
+    /// The wait goes on.
+    None,
+}
+
+/// The supervisor's next action for the running thread.
+pub(crate) enum Next {
+    Resume,
+    /// Resume it until its call returns.
+    Return(Then),
+    /// Its turn is over.
+    Yield,
+}
+
+type Finish = dyn FnOnce(&mut World, Tid, user_regs_struct) -> Next;
+
+/// The rest of a call, after the kernel has executed it.
+pub(crate) struct Then {
+    may_kill: bool,
+    finish: Box<Finish>,
+}
+
+impl Then {
+    /// `finish` receives the thread's registers at the return of the call.
+    fn new(finish: impl FnOnce(&mut World, Tid, user_regs_struct) -> Next + 'static) -> Then {
+        Then { may_kill: false, finish: Box::new(finish) }
+    }
+
+    /// Whether threads may have received SIGKILL.
+    pub(crate) fn may_kill(&self) -> bool {
+        self.may_kill
+    }
+
+    pub(crate) fn finish(self, world: &mut World, thread: Tid) -> Next {
+        thread.registers().map_or(Next::Resume, |registers| (self.finish)(world, thread, registers))
+    }
+}
+
+struct Entry {
+    number: i64,
+    name: &'static str,
+    handler: fn(&mut World, &Call) -> Handled,
+}
+
+/// Builds the entries of a module from lines such as `SYS_read | SYS_readv => read`.
+macro_rules! entries {
+    ($($($number:ident)|+ => $handler:expr,)*) => {
+        &[$($($crate::calls::Entry {
+            number: nix::libc::$number,
+            name: stringify!($number).split_at("SYS_".len()).1,
+            handler: $handler,
+        }),+),*]
+    };
+}
+use entries;
+
+/// Every intercepted call, indexed by its number.
+static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
+    let modules =
+        [descriptors::CALLS, futex::CALLS, processes::CALLS, requests::CALLS, sockets::CALLS, time::CALLS];
+    let mut by_number = vec![None; 512];
+    modules.into_iter().flatten().for_each(|entry| by_number[entry.number as usize] = Some(entry));
+    by_number
+});
+
+pub(crate) fn filter() -> Vec<libc::sock_filter> {
+    tracing_filter(&Vec::from_iter(ENTRIES.iter().flatten().map(|entry| Watched::every(entry.number))))
+}
+
+/// `None` for a call that only a program's own seccomp filter has stopped.
+fn entry(call: &Call) -> Option<&'static Entry> {
+    *ENTRIES.get(call.number() as usize)?
+}
+
+/// Handles a thread that has stopped at the entry of a call.
+pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
+    let Ok(registers) = id.registers() else { return Next::Resume };
+    let mut call = Box::new(Call { thread: id, registers, since_ns: world.now_ns, has_waited: false, is_woken: false });
+    if world.process_of(id).role == Role::Device || world.thread(id).is_direct {
+        const NEVER_WAIT: [i64; 3] = [libc::SYS_clock_gettime, libc::SYS_getrandom, libc::SYS_prctl];
+        return if NEVER_WAIT.contains(&call.number()) { evaluate(world, call) } else { Next::Resume };
+    }
+    let judged = world.turn_began.map(|began| sys::real_time() - began);
+    let thread = world.thread(id);
+    thread.calls += 1;
+    let polling_ns = if thread.calls > FREE_CALLS { CALL_NS_MAX.min(5 * thread.calls) } else { 0 };
+    let delay_ns = match judged {
+        Some(turn) if turn > JUDGING_TURN => turn.as_nanos() as u64,
+        Some(_) => 0,
+        None => polling_ns + std::mem::take(&mut thread.owed_ns),
+    };
+    if delay_ns == 0 {
+        return evaluate(world, call);
+    }
+    call.since_ns += delay_ns;
+    world.run_at(id, call.since_ns);
+    world.thread(id).state = State::InCall(call);
+    Next::Yield
+}
+
+/// Decides whether a call returns or waits.
+pub(crate) fn evaluate(world: &mut World, call: Box<Call>) -> Next {
+    let (thread, Some(entry)) = (call.thread, entry(&call)) else { return Next::Resume };
+    if call.since_ns > world.now_ns {
+        // A signal has woken it before its delay was over.
+        world.run_at(thread, call.since_ns);
+        world.thread(thread).state = State::InCall(call);
+        return Next::Yield;
+    }
+    if call.has_waited {
+        world.thread(thread).calls = 0;
+    }
+    match (entry.handler)(world, &call) {
+        Ok(Outcome::Pass) => Next::Resume,
+        Ok(Outcome::Return(value)) => skip(&call, value),
+        Err(errno) => skip(&call, -(errno as i64)),
+        Ok(Outcome::ReturnAndYield(value)) => {
+            skip(&call, value);
+            world.record(thread, entry.name);
+            world.wake(thread);
+            Next::Yield
+        }
+        Ok(Outcome::Wait(wait)) => begin_wait(world, call, wait, entry.name),
+        Ok(Outcome::Execute(registers, then)) => {
+            thread.set_registers(*registers);
+            Next::Return(then)
+        }
+        Ok(Outcome::Yielded) => Next::Yield,
+    }
+}
+
+/// Makes a call return this value without being executed.
+fn skip(call: &Call, value: i64) -> Next {
+    call.thread.set_registers(user_regs_struct { orig_rax: u64::MAX, rax: value as u64, ..call.registers });
+    Next::Resume
+}
+
+/// The registers with which a thread makes the same call again.
+fn restarted(entry: user_regs_struct) -> user_regs_struct {
+    user_regs_struct { rip: entry.rip - SYSCALL_BYTES, rax: entry.orig_rax, orig_rax: u64::MAX, ..entry }
+}
+
+fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) -> Next {
+    let thread = call.thread;
+    if world.thread(thread).may_be_signalled || wait.mask.is_some() {
+        let signals = thread.signals();
+        world.thread(thread).may_be_signalled = signals.pending != 0;
+        match wait.interruption {
+            _ if !signals.interrupts(wait.mask.unwrap_or(signals.blocked)) => {}
+            Interruption::ByKernel => return Next::Resume,
+            Interruption::Fails { remaining_at } => {
+                let remaining_ns = wait.until_ns.unwrap_or_default().saturating_sub(world.now_ns);
+                let _ = thread.write_words(remaining_at, &time::split(remaining_ns, 1));
+                return skip(&call, -(Errno::EINTR as i64));
+            }
+            Interruption::None => {}
+        }
+    }
+    if let Err(errno) = world.watch(thread, wait.descriptors) {
+        world.stop_waiting(thread);
+        return skip(&call, -(errno as i64));
+    }
+    world.futex_waiters.extend(wait.futex.map(|(futex, bits)| FutexWaiter { thread, futex, bits }));
+    if let Some(until_ns) = wait.until_ns {
+        world.wake_at(thread, until_ns);
+    }
+    if !std::mem::replace(&mut call.has_waited, true) {
+        world.record(thread, name);
+    }
+    world.thread(thread).state = State::InCall(call);
+    Next::Yield
+}
+
+/// Fails a call that needs a feature which is not simulated, and tells the user.
+fn unsupported(world: &mut World, call: &Call, feature: &str) -> Handled {
+    let program = &world.process_of(call.thread).program;
+    let warning = format!("{program} asked for {feature}, which a deterministic run lacks: the call failed with ENOSYS.");
+    world.warnings.insert(warning);
+    Err(Errno::ENOSYS)
+}

@@ -1,0 +1,131 @@
+//! Signals, child processes and processors.
+
+use nix::errno::Errno;
+use nix::libc::{self, user_regs_struct};
+
+use super::time::read_time;
+use super::{Entry, Handled, Next, Outcome, Then, Wait, entries, restarted};
+use crate::network::CONTROLLER;
+use crate::state::{Call, State, World};
+use crate::tracee::Tid;
+
+/// The offset of `si_pid` in `siginfo_t`.
+const SI_PID: u64 = 16;
+
+/// The interval at which a thread tries again to lock a file.
+const LOCK_RETRY_NS: u64 = 1_000_000;
+
+pub(super) const CALLS: &[Entry] = entries! {
+    SYS_kill | SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo | SYS_rt_tgsigqueueinfo | SYS_pidfd_send_signal => send_signal,
+    SYS_pause => |_, _| Ok(Outcome::Wait(Wait::default())),
+    SYS_rt_sigsuspend => sigsuspend,
+    SYS_rt_sigtimedwait => sigtimedwait,
+    SYS_wait4 | SYS_waitid => wait_for_child,
+    SYS_flock => flock,
+    SYS_exit => exit,
+    // Programs see one processor, number 0, so that they do not spin while another thread must run.
+    SYS_sched_getaffinity => |_, call| call.thread.write_words(call.args()[2], &[1]).map(|()| Outcome::Return(8)),
+    SYS_sched_setaffinity => |_, _| Ok(Outcome::Return(0)),
+    SYS_getcpu => getcpu,
+    SYS_rseq => |_, _| Err(Errno::ENOSYS),
+};
+
+fn send_signal(world: &mut World, call: &Call) -> Handled {
+    let [first, second, third, ..] = call.args();
+    let is_for_thread = [libc::SYS_tgkill, libc::SYS_rt_tgsigqueueinfo].contains(&call.number());
+    let signal = if is_for_thread { third } else { second } as i32;
+    if signal == 0 {
+        return Ok(Outcome::Pass);
+    }
+    let (own, host) = (world.thread(call.thread).process, world.process_of(call.thread).host);
+    // Go signals its own threads all the time. The last of a process's ids is the one that it knows.
+    let status = if is_for_thread { own.proc_file("status") } else { String::new() };
+    let known_as = status.lines().find(|line| line.starts_with("NStgid:")).and_then(|ids| ids.rsplit('\t').next());
+    let is_own = known_as.is_some_and(|id| id.parse() == Ok(first as i32));
+    let finish = move |world: &mut World, thread, _| {
+        world.notice_signals(|id, process| if is_own { id == own } else { host == CONTROLLER || process.host == host });
+        if !world.process_of(thread).is_paused {
+            return Next::Resume;
+        }
+        world.wake(thread);
+        Next::Yield
+    };
+    Ok(Outcome::Execute(call.registers.into(), Then { may_kill: signal == libc::SIGKILL, ..Then::new(finish) }))
+}
+
+fn sigsuspend(_: &mut World, call: &Call) -> Handled {
+    let [mask] = call.thread.read_words(call.args()[0])?;
+    Ok(Outcome::Wait(Wait { mask: Some(mask), ..Wait::default() }))
+}
+
+fn sigtimedwait(world: &mut World, call: &Call) -> Handled {
+    let [awaited_at, _, timeout_at, ..] = call.args();
+    let [awaited] = call.thread.read_words(awaited_at)?;
+    if call.thread.signals().pending & awaited != 0 {
+        return Ok(Outcome::Pass);
+    }
+    let until_ns = read_time(call.thread, timeout_at, 1)?.map(|ns| call.since_ns.saturating_add(ns));
+    if until_ns.is_some_and(|until_ns| until_ns <= world.now_ns) {
+        return Err(Errno::EAGAIN);
+    }
+    Ok(Outcome::Wait(Wait { until_ns, ..Wait::default() }))
+}
+
+/// Makes the call without blocking. If no child has ended, the thread makes the call again after one has.
+fn wait_for_child(_: &mut World, call: &Call) -> Handled {
+    let (entry, is_waitid) = (call.registers, call.number() == libc::SYS_waitid);
+    let mut changed = entry;
+    let options = if is_waitid { &mut changed.r10 } else { &mut changed.rdx };
+    if *options as i32 & libc::WNOHANG != 0 {
+        return Ok(Outcome::Pass);
+    }
+    *options |= libc::WNOHANG as u64;
+    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+        if returned.rax != 0 || is_waitid && thread.read_int(entry.rdx + SI_PID) != Ok(0) {
+            thread.set_registers(user_regs_struct { rax: returned.rax, ..entry });
+            return Next::Resume;
+        }
+        thread.set_registers(restarted(entry));
+        world.thread(thread).state = State::AwaitsChild;
+        if std::mem::take(&mut world.thread(thread).may_be_signalled) {
+            world.wake(thread);
+        }
+        Next::Yield
+    };
+    Ok(Outcome::Execute(changed.into(), Then::new(finish)))
+}
+
+/// Makes the call without blocking, and again a little later while another process holds the lock.
+fn flock(_: &mut World, call: &Call) -> Handled {
+    let entry = call.registers;
+    if entry.rsi as i32 & libc::LOCK_NB != 0 {
+        return Ok(Outcome::Pass);
+    }
+    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+        if returned.rax as i64 != -(Errno::EWOULDBLOCK as i64) {
+            thread.set_registers(user_regs_struct { rax: returned.rax, ..entry });
+            return Next::Resume;
+        }
+        thread.set_registers(restarted(entry));
+        world.wake_at(thread, world.now_ns + LOCK_RETRY_NS);
+        Next::Yield
+    };
+    let changed = user_regs_struct { rsi: entry.rsi | libc::LOCK_NB as u64, ..entry };
+    Ok(Outcome::Execute(changed.into(), Then::new(finish)))
+}
+
+fn exit(world: &mut World, call: &Call) -> Handled {
+    world.record(call.thread, "exit");
+    if !world.threads.iter().any(|(&id, thread)| thread.process == call.thread && id != call.thread) {
+        return Ok(Outcome::Pass);
+    }
+    world.thread(call.thread).state = State::Zombie;
+    Ok(Outcome::Yielded)
+}
+
+fn getcpu(_: &mut World, call: &Call) -> Handled {
+    for address in call.args().into_iter().take(2).filter(|&address| address != 0) {
+        call.thread.write(address, &[0; 4])?;
+    }
+    Ok(Outcome::Return(0))
+}

@@ -1,0 +1,160 @@
+//! Clocks, sleeps and timers.
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::signal::{Signal, kill};
+use squall_targets::supervision::EPOCH_UNIX_S;
+
+use super::{Entry, Handled, Interruption, Outcome, Wait, entries, unsupported};
+use crate::chance;
+use crate::state::{Call, Role, World};
+use crate::tracee::Tid;
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// The monotonic time at the start of a run. Programs subtract time-outs from it, so it is not zero.
+pub(crate) const BOOTED_NS: u64 = 100_000 * SECOND_NS;
+
+/// The shortest time that an fsync takes.
+const FSYNC_NS: u64 = 100_000;
+
+pub(super) const CALLS: &[Entry] = entries! {
+    SYS_clock_gettime => clock_gettime,
+    SYS_gettimeofday => gettimeofday,
+    SYS_time => time,
+    SYS_times => times,
+    SYS_getrusage => |_, call| call.thread.write_words(call.args()[1], &[0; 18]).map(|()| Outcome::Return(0)),
+    SYS_nanosleep | SYS_clock_nanosleep => sleep,
+    SYS_sched_yield => |_, _| Ok(Outcome::ReturnAndYield(0)),
+    SYS_fsync | SYS_fdatasync => fsync,
+    SYS_alarm => alarm,
+    SYS_setitimer => setitimer,
+    SYS_timerfd_create => |world, call| unsupported(world, call, "a timerfd"),
+    SYS_timer_create => |world, call| unsupported(world, call, "a POSIX timer"),
+};
+
+/// Seconds, and the rest in units of `unit_ns`: a `timespec` for 1, and a `timeval` for 1,000.
+pub(super) fn split(ns: u64, unit_ns: u64) -> [u64; 2] {
+    [ns / SECOND_NS, ns % SECOND_NS / unit_ns]
+}
+
+/// Reads a `timespec` or a `timeval`, as for [`split`]. `None` if the address is null.
+pub(super) fn read_time(thread: Tid, address: u64, unit_ns: u64) -> nix::Result<Option<u64>> {
+    if address == 0 {
+        return Ok(None);
+    }
+    let [seconds, rest] = thread.read_words(address)?;
+    if seconds.cast_signed() < 0 || rest.cast_signed() < 0 {
+        return Err(Errno::EINVAL);
+    }
+    Ok(Some(seconds.saturating_mul(SECOND_NS).saturating_add(rest.saturating_mul(unit_ns))))
+}
+
+/// The time of a clock, as this thread sees it.
+fn read_clock(world: &mut World, thread: Tid, clock: i32) -> u64 {
+    let (now_ns, process) = (world.now_ns, world.process_of(thread));
+    let (is_monotonic, true_ns) = match clock {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_REALTIME_ALARM | libc::CLOCK_TAI => {
+            (false, EPOCH_UNIX_S * SECOND_NS + now_ns)
+        }
+        // The CPU time of a process or thread: a tenth of its age.
+        ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID => {
+            return (now_ns - process.started_ns) / 10;
+        }
+        _ => (true, BOOTED_NS + now_ns),
+    };
+    let (host, is_target) = (process.host, process.role == Role::Target);
+    let error_ns = if is_target { world.faults.read_clock(host.0, is_monotonic, now_ns) } else { 0 };
+    true_ns.saturating_add_signed(error_ns)
+}
+
+/// The virtual time at which a clock shows `deadline_ns`, if it runs at the true rate from now on.
+pub(super) fn when_clock_shows(world: &mut World, thread: Tid, clock: i32, deadline_ns: u64) -> u64 {
+    deadline_ns.saturating_sub(read_clock(world, thread, clock)).saturating_add(world.now_ns)
+}
+
+fn clock_gettime(world: &mut World, call: &Call) -> Handled {
+    let [clock, address, ..] = call.args();
+    call.thread.write_words(address, &split(read_clock(world, call.thread, clock as i32), 1))?;
+    Ok(Outcome::Return(0))
+}
+
+fn gettimeofday(world: &mut World, call: &Call) -> Handled {
+    let [time, zone, ..] = call.args();
+    call.thread.write_words(time, &split(read_clock(world, call.thread, libc::CLOCK_REALTIME), 1_000))?;
+    call.thread.write_words(zone, &[0])?;
+    Ok(Outcome::Return(0))
+}
+
+fn time(world: &mut World, call: &Call) -> Handled {
+    let seconds = read_clock(world, call.thread, libc::CLOCK_REALTIME) / SECOND_NS;
+    call.thread.write_words(call.args()[0], &[seconds])?;
+    Ok(Outcome::Return(seconds as i64))
+}
+
+fn times(world: &mut World, call: &Call) -> Handled {
+    call.thread.write_words(call.args()[0], &[0; 4])?;
+    Ok(Outcome::Return((read_clock(world, call.thread, libc::CLOCK_MONOTONIC) / 10_000_000) as i64))
+}
+
+fn sleep(world: &mut World, call: &Call) -> Handled {
+    let [clock, flags, asked_at, remaining_at] = match (call.number(), call.args()) {
+        (libc::SYS_nanosleep, [asked_at, remaining_at, ..]) => [0, 0, asked_at, remaining_at],
+        (_, [clock, flags, asked_at, remaining_at, ..]) => [clock, flags, asked_at, remaining_at],
+    };
+    let asked_ns = read_time(call.thread, asked_at, 1)?.ok_or(Errno::EFAULT)?;
+    let (until_ns, remaining_at) = match flags as i32 & libc::TIMER_ABSTIME {
+        0 => (call.since_ns.saturating_add(asked_ns), remaining_at),
+        _ => (when_clock_shows(world, call.thread, clock as i32, asked_ns), 0),
+    };
+    if until_ns <= world.now_ns {
+        return Ok(Outcome::Return(0));
+    }
+    let interruption = Interruption::Fails { remaining_at };
+    Ok(Outcome::Wait(Wait { until_ns: Some(until_ns), interruption, ..Wait::default() }))
+}
+
+/// An fsync of the target takes time, in which other threads run and faults can come before the data is durable.
+fn fsync(world: &mut World, call: &Call) -> Handled {
+    let until_ns = call.since_ns + chance::delay_ns(world.chance(call.thread), FSYNC_NS);
+    if call.has_waited || world.process_of(call.thread).role != Role::Target {
+        return Ok(Outcome::Pass);
+    }
+    Ok(Outcome::Wait(Wait { until_ns: Some(until_ns), interruption: Interruption::None, ..Wait::default() }))
+}
+
+/// Replaces a process's alarm, and returns the remaining time and the interval of the old one.
+fn set_alarm(world: &mut World, thread: Tid, [after_ns, interval_ns]: [u64; 2]) -> [u64; 2] {
+    let process = world.thread(thread).process;
+    let old = match after_ns {
+        0 => world.alarms.remove(&process),
+        _ => world.alarms.insert(process, [world.now_ns.saturating_add(after_ns), interval_ns]),
+    };
+    old.map_or([0, 0], |[at_ns, interval_ns]| [at_ns.saturating_sub(world.now_ns), interval_ns])
+}
+
+fn alarm(world: &mut World, call: &Call) -> Handled {
+    let [remaining_ns, _] = set_alarm(world, call.thread, [u64::from(call.args()[0] as u32) * SECOND_NS, 0]);
+    Ok(Outcome::Return(remaining_ns.div_ceil(SECOND_NS) as i64))
+}
+
+fn setitimer(world: &mut World, call: &Call) -> Handled {
+    let [timer, new_at, old_at, ..] = call.args();
+    let mut old = [0, 0];
+    // The other timers count CPU time, and never expire here.
+    if timer as i32 == libc::ITIMER_REAL && new_at != 0 {
+        let read = |address| read_time(call.thread, address, 1_000).map(Option::unwrap_or_default);
+        old = set_alarm(world, call.thread, [read(new_at + 16)?, read(new_at)?]);
+    }
+    call.thread.write_words(old_at, [split(old[1], 1_000), split(old[0], 1_000)].as_flattened())?;
+    Ok(Outcome::Return(0))
+}
+
+pub(crate) fn ring_alarm(world: &mut World, process: Tid) {
+    if let Some([at_ns, interval_ns @ (1..)]) = world.alarms.remove(&process) {
+        world.alarms.insert(process, [at_ns.saturating_add(interval_ns), interval_ns]);
+    }
+    // It fails only if the process has just been killed.
+    let _ = kill(process.pid(), Signal::SIGALRM);
+    world.notice_signals(|id, _| id == process);
+}

@@ -1,0 +1,23 @@
+//! The supervisor of `squall test --deterministic`. This crate is part of the `squall` command and has no stable API.
+//!
+//! The supervisor traces the controller, the agents and the target (ptrace(2)), and a seccomp filter stops them at each
+//! system call that waits or whose result could vary. One thread runs at a time, until it waits. The clock advances
+//! only when no thread can run, and TCP connections go through a simulated network. The seed decides all delays and all
+//! random bytes, so a run depends on nothing else.
+
+#![cfg(target_arch = "x86_64")]
+
+mod calls;
+mod chance;
+mod network;
+mod processor;
+mod program;
+mod state;
+mod steps;
+mod supervisor;
+mod sys;
+mod tracee;
+mod watchdog;
+
+#[doc(hidden)]
+pub use supervisor::supervise;

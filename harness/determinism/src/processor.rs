@@ -1,0 +1,61 @@
+//! Keeps the supervisor and its tracees on one processor. They take turns, and a wake-up on another processor costs
+//! several times as much.
+
+use std::collections::BTreeMap;
+
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::unistd::Pid;
+
+use crate::tracee::Tid;
+
+/// A processor counts as free if it was idle for this many hundredths of a second between two looks.
+const FREE_TICKS: u64 = 15;
+
+pub(crate) struct Processor {
+    allowed: CpuSet,
+    /// The idle time of each processor at the last look.
+    idle: BTreeMap<usize, u64>,
+}
+
+impl Processor {
+    /// Binds this process, and so its future children, to the processor that it is on.
+    pub(crate) fn bind() -> nix::Result<Processor> {
+        let allowed = sched_getaffinity(Pid::from_raw(0))?;
+        move_to(sched_getcpu()?, []);
+        Ok(Processor { allowed, idle: idle_times() })
+    }
+
+    /// Moves everything to a free processor, if there is one, since runs side by side may have begun on the same. It
+    /// does so only half of the time, or two runs would always move together.
+    pub(crate) fn balance(&mut self, threads: impl IntoIterator<Item = Tid>) {
+        let before = std::mem::replace(&mut self.idle, idle_times());
+        let is_free = |(number, idle): &(&usize, &u64)| {
+            self.allowed.is_set(**number) == Ok(true)
+                && before.get(number).is_some_and(|before| **idle >= before + FREE_TICKS)
+        };
+        let free = Vec::from_iter(self.idle.iter().filter(is_free).map(|(&number, _)| number));
+        let chance = crate::sys::real_time().subsec_micros() as usize;
+        if let Some(&number) = free.get(chance % (2 * free.len()).max(1)) {
+            move_to(number, threads);
+        }
+    }
+}
+
+/// A failure only costs time.
+fn move_to(number: usize, threads: impl IntoIterator<Item = Tid>) {
+    let mut set = CpuSet::new();
+    if set.set(number).is_ok() {
+        for thread in threads.into_iter().chain([Tid(0)]) {
+            let _ = sched_setaffinity(thread.pid(), &set);
+        }
+    }
+}
+
+fn idle_times() -> BTreeMap<usize, u64> {
+    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let row = |line: &str| {
+        let mut fields = line.strip_prefix("cpu")?.split(' ');
+        Some((fields.next()?.parse().ok()?, fields.nth(3)?.parse().ok()?))
+    };
+    stat.lines().filter_map(row).collect()
+}

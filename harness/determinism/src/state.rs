@@ -1,0 +1,366 @@
+//! The state of a supervised run: its clock, its processes and threads, and the time at which each thread runs next.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::os::fd::OwnedFd;
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::Result;
+use nix::libc::user_regs_struct;
+use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
+use squall_nemeses::faults::simulated::Faults;
+
+use crate::chance::{self, Bytes, mix};
+use crate::network::{CONTROLLER, Host, Network};
+use crate::steps::Steps;
+use crate::sys;
+use crate::tracee::{Tid, bit};
+
+/// The shortest time from the event that wakes a thread of the target until the thread runs.
+const WAKE_NS: u64 = 5_000;
+
+/// Marks the epoll tokens of waiting threads. The other tokens belong to the network.
+pub(crate) const THREAD_TOKEN: u64 = 1 << 63;
+
+pub(crate) struct World {
+    /// The virtual time since the supervisor started.
+    pub(crate) now_ns: u64,
+    /// The first process.
+    pub(crate) controller: Tid,
+    pub(crate) processes: BTreeMap<Tid, Process>,
+    pub(crate) threads: BTreeMap<Tid, Thread>,
+    /// The threads that have a time at which they run next.
+    pub(crate) agenda: BTreeSet<(Due, Tid)>,
+    /// The threads that wait for a futex, the earliest first.
+    pub(crate) futex_waiters: Vec<FutexWaiter>,
+    /// The time and the interval of each process's `ITIMER_REAL`.
+    pub(crate) alarms: BTreeMap<Tid, [u64; 2]>,
+    /// Reports the descriptors for which threads wait, and the sockets of the network.
+    pub(crate) epoll: Rc<Epoll>,
+    pub(crate) network: Network,
+    pub(crate) faults: Faults,
+    pub(crate) steps: Steps,
+    pub(crate) phase: Phase,
+    /// The thread whose turn it is.
+    pub(crate) turn: Option<Tid>,
+    /// The real time at which the turn began. `None` while the history is recorded.
+    pub(crate) turn_began: Option<Duration>,
+    /// The unsupported features that programs asked for, as sentences.
+    pub(crate) warnings: BTreeSet<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// Real time has no effect.
+    Recording,
+    /// The history is complete. Computing takes virtual time now, so that the checkers' time limits apply.
+    Judging,
+    /// The target is stopped for the user, and virtual time follows real time.
+    Held,
+}
+
+/// A virtual time, and a random rank among the threads that have the same.
+pub(crate) type Due = (u64, u64);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// The controller or an agent.
+    Harness,
+    /// A program that an agent has started.
+    Target,
+    /// A FUSE server. It runs outside the schedule, as a device would, while its caller keeps the turn.
+    Device,
+}
+
+pub(crate) struct Process {
+    /// A function of the seed and of the process's place in the process tree. Unlike the pid, it is the same in every
+    /// run.
+    pub(crate) key: u64,
+    pub(crate) host: Host,
+    pub(crate) role: Role,
+    pub(crate) program: String,
+    pub(crate) pidfd: OwnedFd,
+    pub(crate) started_ns: u64,
+    /// Whether SIGSTOP is pending. The process is not scheduled then, so the signal is never delivered, and SIGCONT
+    /// removes it.
+    pub(crate) is_paused: bool,
+    /// The thread that called `vfork`, and waits until this process starts a program or ends.
+    pub(crate) suspended_parent: Option<Tid>,
+    /// The numbers of threads, child processes and sockets that it has created.
+    pub(crate) threads: u64,
+    pub(crate) children: u64,
+    pub(crate) sockets: u64,
+}
+
+impl Process {
+    pub(crate) fn new(pid: Tid, key: u64, now_ns: u64) -> nix::Result<Process> {
+        Ok(Process {
+            key,
+            host: CONTROLLER,
+            role: Role::Harness,
+            program: String::new(),
+            pidfd: sys::open_process(pid.0)?,
+            started_ns: now_ns,
+            is_paused: false,
+            suspended_parent: None,
+            threads: 0,
+            children: 0,
+            sockets: 0,
+        })
+    }
+}
+
+pub(crate) struct Thread {
+    pub(crate) process: Tid,
+    /// Its number in the process, from 1.
+    pub(crate) number: u64,
+    key: u64,
+    pub(crate) random: Bytes,
+    pub(crate) state: State,
+    due: Option<Due>,
+    /// Copies of the descriptors for which it waits.
+    watched: Vec<OwnedFd>,
+    /// Whether its time came while its process was paused.
+    pub(crate) is_overdue: bool,
+    /// Whether a signal may have become pending since this was last checked.
+    pub(crate) may_be_signalled: bool,
+    /// The number of intercepted calls since it last waited.
+    pub(crate) calls: u64,
+    /// The time that its next intercepted call is delayed, for a slow disk.
+    pub(crate) owed_ns: u64,
+    /// Whether the kernel executes its calls unchanged, while it talks to a [`Role::Device`].
+    pub(crate) is_direct: bool,
+    /// The answer to its last request to the supervisor, until it has been fetched.
+    pub(crate) answer: Vec<u8>,
+}
+
+pub(crate) enum State {
+    /// It runs, or continues with its next instruction at its next turn.
+    Runnable,
+    /// It is stopped at the entry of a call, which is evaluated at its next turn.
+    InCall(Box<Call>),
+    /// It waits for a child process, and makes the call again at its next turn.
+    AwaitsChild,
+    /// It waits for its child after `vfork`.
+    Suspended,
+    /// It has exited, but it is the first thread of a process that has others.
+    Zombie,
+}
+
+/// An intercepted system call.
+pub(crate) struct Call {
+    pub(crate) thread: Tid,
+    pub(crate) registers: user_regs_struct,
+    /// The time from which its time-out counts.
+    pub(crate) since_ns: u64,
+    /// Whether it has been evaluated before.
+    pub(crate) has_waited: bool,
+    /// Whether another thread has woken it from a futex.
+    pub(crate) is_woken: bool,
+}
+
+impl Call {
+    pub(crate) fn number(&self) -> i64 {
+        self.registers.orig_rax as i64
+    }
+
+    pub(crate) fn args(&self) -> [u64; 6] {
+        let registers = &self.registers;
+        [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9]
+    }
+}
+
+pub(crate) struct FutexWaiter {
+    pub(crate) thread: Tid,
+    pub(crate) futex: Futex,
+    pub(crate) bits: u32,
+}
+
+/// The identity of a futex, which includes its address.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Futex {
+    Private(Tid, u64),
+    /// Processes that share memory are assumed to map it at the same address.
+    Shared(Host, u64),
+}
+
+impl World {
+    pub(crate) fn new() -> Result<World> {
+        let epoll = Rc::new(Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?);
+        Ok(World {
+            now_ns: 0,
+            controller: Tid(0),
+            processes: BTreeMap::new(),
+            threads: BTreeMap::new(),
+            agenda: BTreeSet::new(),
+            futex_waiters: Vec::new(),
+            alarms: BTreeMap::new(),
+            network: Network::new(epoll.clone())?,
+            epoll,
+            faults: Faults::default(),
+            steps: Steps::new(),
+            phase: Phase::Recording,
+            turn: None,
+            turn_began: None,
+            warnings: BTreeSet::new(),
+        })
+    }
+
+    pub(crate) fn thread(&mut self, thread: Tid) -> &mut Thread {
+        self.threads.get_mut(&thread).expect("a traced thread")
+    }
+
+    pub(crate) fn process_of(&mut self, thread: Tid) -> &mut Process {
+        self.processes.get_mut(&self.threads[&thread].process).expect("a thread has a process")
+    }
+
+    pub(crate) fn add_thread(&mut self, thread: Tid, process: Tid) {
+        let owner = self.processes.get_mut(&process).expect("the process was added before");
+        owner.threads += 1;
+        let key = mix(!owner.key, owner.threads);
+        let added = Thread {
+            process,
+            number: owner.threads,
+            key,
+            random: Bytes::new(!key),
+            state: State::Runnable,
+            due: None,
+            watched: Vec::new(),
+            is_overdue: false,
+            may_be_signalled: false,
+            calls: 0,
+            owed_ns: 0,
+            is_direct: false,
+            answer: Vec::new(),
+        };
+        self.threads.insert(thread, added);
+    }
+
+    pub(crate) fn remove_thread(&mut self, thread: Tid) -> Option<Thread> {
+        self.threads.get(&thread)?;
+        self.stop_waiting(thread);
+        self.threads.remove(&thread)
+    }
+
+    /// A random number that depends only on the seed, the thread and the time.
+    pub(crate) fn chance(&self, thread: Tid) -> u64 {
+        mix(self.threads[&thread].key, self.now_ns)
+    }
+
+    /// Gives a thread a turn at this time, unless it has an earlier one.
+    pub(crate) fn run_at(&mut self, id: Tid, at_ns: u64) {
+        let thread = self.threads.get_mut(&id).expect("a traced thread");
+        let due = (at_ns.max(self.now_ns), mix(!thread.key, at_ns));
+        if thread.due.is_none_or(|earlier| due < earlier) {
+            thread.due.replace(due).map(|later| self.agenda.remove(&(later, id)));
+            self.agenda.insert((due, id));
+        }
+    }
+
+    /// Wakes a thread at this time. A thread of the target runs a little later, which varies the order of threads.
+    pub(crate) fn wake_at(&mut self, thread: Tid, at_ns: u64) {
+        let is_target = self.process_of(thread).role == Role::Target;
+        let delay_ns = if is_target { chance::delay_ns(self.chance(thread), WAKE_NS) } else { 0 };
+        self.run_at(thread, at_ns.saturating_add(delay_ns));
+    }
+
+    pub(crate) fn wake(&mut self, thread: Tid) {
+        self.unwatch(thread);
+        self.wake_at(thread, self.now_ns);
+    }
+
+    /// Wakes a thread when one of these descriptors has one of its events.
+    pub(crate) fn watch(&mut self, thread: Tid, descriptors: Vec<(OwnedFd, EpollFlags)>) -> nix::Result<()> {
+        for (descriptor, events) in descriptors {
+            self.epoll.add(&descriptor, EpollEvent::new(events, THREAD_TOKEN | thread.0 as u64))?;
+            self.thread(thread).watched.push(descriptor);
+        }
+        Ok(())
+    }
+
+    fn unwatch(&mut self, thread: Tid) {
+        for descriptor in std::mem::take(&mut self.thread(thread).watched) {
+            // Closing the copy would not remove it, because the file stays open.
+            let _ = self.epoll.delete(&descriptor);
+        }
+    }
+
+    /// Removes a thread from the agenda and from everything that could wake it.
+    pub(crate) fn stop_waiting(&mut self, thread: Tid) {
+        self.unwatch(thread);
+        self.futex_waiters.retain(|waiter| waiter.thread != thread);
+        if let Some(due) = self.thread(thread).due.take() {
+            self.agenda.remove(&(due, thread));
+        }
+    }
+
+    /// Takes a thread of a paused process off the agenda. It remains a futex waiter, so that it misses no wake-up.
+    pub(crate) fn postpone(&mut self, id: Tid) {
+        self.unwatch(id);
+        let thread = self.thread(id);
+        thread.is_overdue = true;
+        if let Some(due) = thread.due.take() {
+            self.agenda.remove(&(due, id));
+        }
+    }
+
+    /// Ends the wait of the first `most` futex waiters that are chosen, and returns their number.
+    pub(crate) fn wake_from_futex(&mut self, most: usize, is_chosen: impl Fn(&FutexWaiter) -> bool) -> usize {
+        let chosen = self.futex_waiters.extract_if(.., |waiter| is_chosen(waiter)).take(most);
+        let woken = Vec::from_iter(chosen.map(|waiter| waiter.thread));
+        for &thread in &woken {
+            if let State::InCall(call) = &mut self.thread(thread).state {
+                call.is_woken = true;
+            }
+            self.wake(thread);
+        }
+        woken.len()
+    }
+
+    /// Looks for new signals in the chosen processes: pauses and resumes them, and wakes their waiting threads.
+    pub(crate) fn notice_signals(&mut self, is_chosen: impl Fn(Tid, &Process) -> bool) {
+        let is_scheduled = |(_, thread): &(&Tid, &Thread)| {
+            let process = &self.processes[&thread.process];
+            process.role != Role::Device && is_chosen(thread.process, process)
+        };
+        let threads = self.threads.iter().filter(is_scheduled);
+        let threads = Vec::from_iter(threads.map(|(&id, thread)| (id, thread.process, id.signals())));
+        let stopped = threads.iter().filter(|(.., signals)| signals.pending & bit(nix::libc::SIGSTOP) != 0);
+        let paused = BTreeSet::from_iter(stopped.map(|(_, process, _)| *process));
+        for (id, process, signals) in threads {
+            self.process_of(id).is_paused = paused.contains(&process);
+            let thread = self.thread(id);
+            thread.may_be_signalled |= signals.pending != 0;
+            if !paused.contains(&process) && std::mem::take(&mut thread.is_overdue) {
+                self.wake(id);
+            } else if signals.pending != 0 && matches!(thread.state, State::InCall(_) | State::AwaitsChild) {
+                // The kernel, too, prefers the first thread for a signal to the process.
+                if id == process { self.run_at(id, self.now_ns) } else { self.wake(id) }
+            }
+        }
+    }
+
+    /// The name of a thread in steps and messages, such as `n2 etcd thread 5`.
+    pub(crate) fn name(&self, thread: Tid) -> Name<'_> {
+        let thread = &self.threads[&thread];
+        Name(&self.processes[&thread.process], thread.number)
+    }
+
+    /// Records that a thread of the target has ended its turn in this way.
+    pub(crate) fn record(&mut self, thread: Tid, how: &str) {
+        let thread = &self.threads[&thread];
+        let process = &self.processes[&thread.process];
+        if process.role == Role::Target {
+            self.steps.add(self.now_ns, format_args!("{}: {how}", Name(process, thread.number)));
+        }
+    }
+}
+
+pub(crate) struct Name<'a>(&'a Process, u64);
+
+impl fmt::Display for Name<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} thread {}", self.0.host, self.0.program, self.1)
+    }
+}

@@ -1,0 +1,396 @@
+//! The main loop: gives each thread its turn, and follows processes and threads from their start to their end.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use nix::errno::Errno;
+use nix::libc;
+use nix::poll::PollTimeout;
+use nix::sys::epoll::EpollEvent;
+use nix::sys::ptrace::{self, Options};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::signal::{Signal, kill};
+use squall_targets::Unavailable;
+
+use crate::calls::{self, Next};
+use crate::chance::mix;
+use crate::network::{CONTROLLER, Surroundings};
+use crate::processor::Processor;
+use crate::state::{Futex, Phase, Process, Role, State, THREAD_TOKEN, World};
+use crate::tracee::Tid;
+use crate::watchdog::{TICK, Watchdog};
+use crate::{program, sys};
+
+/// The signal number of a stop at the return of a system call.
+const CALL_RETURNS: i32 = libc::SIGTRAP | 0x80;
+
+struct Supervisor {
+    world: World,
+    /// The controller's exit code, once it has ended.
+    code: Option<i32>,
+    processor: Processor,
+    /// New threads whose first stop was reported before their creation was.
+    unannounced: BTreeSet<Tid>,
+    /// Whether a signal from the user has been passed on to the controller.
+    is_stopping: bool,
+}
+
+/// Runs `command` and all its descendants deterministically, and returns its exit code. Call it in a cell, from a
+/// process with one thread and no children. SIGINT, SIGTERM and SIGHUP are passed on to the command.
+///
+/// # Errors
+/// [`Unavailable`] if processes cannot be traced here, or if a program does not end its turn.
+pub fn supervise(command: Command, seed: u64) -> Result<i32> {
+    sys::forbid_time_stamps(true).context("intercepting the time stamp counter")?;
+    let code = start(command, seed).and_then(|mut supervisor| supervisor.run());
+    sys::tick_every(Duration::ZERO)?;
+    sys::forbid_time_stamps(false)?;
+    code
+}
+
+fn start(mut command: Command, seed: u64) -> Result<Supervisor> {
+    let processor = Processor::bind().context("choosing a processor")?;
+    let mut world = World::new()?;
+    sys::be_traced(&mut command, calls::filter());
+    let child = command.spawn().map_err(|error| {
+        let remedy = "allow ptrace and seccomp (kernel.yama.ptrace_scope below 3), and use no debugger on squall";
+        Unavailable::new(format!("processes cannot be traced here ({error})"), remedy)
+    })?;
+    let controller = Tid(child.id() as i32);
+    sys::wait(controller.0).context("waiting for the controller to start")?;
+    let options = Options::PTRACE_O_EXITKILL
+        | Options::PTRACE_O_TRACESYSGOOD
+        | Options::PTRACE_O_TRACESECCOMP
+        | Options::PTRACE_O_TRACECLONE
+        | Options::PTRACE_O_TRACEFORK
+        | Options::PTRACE_O_TRACEVFORK
+        | Options::PTRACE_O_TRACEEXEC;
+    ptrace::setoptions(controller.pid(), options).context("tracing the controller")?;
+    world.controller = controller;
+    world.processes.insert(controller, Process::new(controller, mix(seed, 0), 0)?);
+    world.add_thread(controller, controller);
+    program::prepare(&mut world, controller)?;
+    world.wake(controller);
+    // The network holds one descriptor for each socket of the whole cluster.
+    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
+    sys::catch(&[Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGALRM])?;
+    sys::tick_every(TICK)?;
+    Ok(Supervisor { world, code: None, processor, unannounced: BTreeSet::new(), is_stopping: false })
+}
+
+impl Supervisor {
+    fn run(&mut self) -> Result<i32> {
+        loop {
+            self.handle_own_signals()?;
+            if let Some(code) = self.code {
+                return Ok(code);
+            }
+            self.collect_events(PollTimeout::ZERO)?;
+            let world = &mut self.world;
+            let turn = world.agenda.first().map(|&((at_ns, _), thread)| (at_ns, thread));
+            let alarm = world.alarms.iter().map(|(&process, &[at_ns, _])| (at_ns, process)).min();
+            let segment_ns = world.network.next_event_ns();
+            let times = [segment_ns, alarm.map(|it| it.0), turn.map(|it| it.0)];
+            let next_ns = times.into_iter().flatten().min().context("every thread waits for ever")?;
+            if world.phase == Phase::Held && next_ns > world.now_ns {
+                self.follow_real_time(next_ns)?;
+                continue;
+            }
+            world.now_ns = next_ns.max(world.now_ns);
+            if segment_ns == Some(next_ns) {
+                let World { now_ns, network, faults, steps, .. } = world;
+                network.perform_next_event(&mut Surroundings { now_ns: *now_ns, faults, steps });
+            } else if let Some((_, process)) = alarm.filter(|it| it.0 == next_ns) {
+                calls::ring_alarm(world, process);
+            } else if let Some((_, thread)) = turn {
+                self.give_turn(thread)?;
+            }
+        }
+    }
+
+    /// Handles the effects of the last step: segments that programs have written, and descriptors that have become
+    /// ready.
+    fn collect_events(&mut self, timeout: PollTimeout) -> Result<()> {
+        let mut events = vec![EpollEvent::empty(); 64];
+        let count = loop {
+            match self.world.epoll.wait(&mut events, timeout) {
+                Ok(count) if count == events.len() => events.resize(4 * count, EpollEvent::empty()),
+                Ok(count) => break count,
+                Err(Errno::EINTR) => return Ok(()),
+                Err(errno) => return Err(errno).context("waiting for descriptors"),
+            }
+        };
+        events.truncate(count);
+        events.sort_unstable_by_key(EpollEvent::data);
+        for event in &events {
+            if event.data() & THREAD_TOKEN != 0 {
+                self.world.wake(Tid(event.data() as i32));
+            } else {
+                let World { now_ns, network, faults, steps, .. } = &mut self.world;
+                let around = &mut Surroundings { now_ns: *now_ns, faults, steps };
+                network.serve(event.data() as usize, event.events(), around);
+            }
+        }
+        // Serving a socket can make another ready, which must be noticed before the clock advances.
+        match events.first().is_some_and(|event| event.data() & THREAD_TOKEN == 0) {
+            true => self.collect_events(PollTimeout::ZERO),
+            false => Ok(()),
+        }
+    }
+
+    /// Lets real time pass, until `next_ns` at most.
+    fn follow_real_time(&mut self, next_ns: u64) -> Result<()> {
+        let (began, wait_ms) = (sys::real_time(), (next_ns - self.world.now_ns).div_ceil(1_000_000).min(100));
+        self.collect_events(PollTimeout::from(wait_ms as u8))?;
+        self.world.now_ns += (sys::real_time() - began).as_nanos() as u64;
+        Ok(())
+    }
+
+    /// Passes the user's signals on. Returns whether the timer has ticked.
+    fn handle_own_signals(&mut self) -> Result<bool> {
+        let mut has_ticked = false;
+        while let Some(signal) = sys::take_signal() {
+            if signal == Signal::SIGALRM {
+                self.processor.balance(self.world.threads.keys().copied());
+                has_ticked = true;
+            } else if std::mem::replace(&mut self.is_stopping, true) {
+                // The controller may be waiting for its turn. Everything in the cell ends with this process.
+                std::process::exit(128 + signal as i32);
+            } else {
+                kill(self.world.controller.pid(), signal)?;
+                self.world.notice_signals(|_, process| process.host == CONTROLLER);
+            }
+        }
+        Ok(has_ticked)
+    }
+
+    /// Runs a thread until it waits or ends.
+    fn give_turn(&mut self, thread: Tid) -> Result<()> {
+        if self.world.process_of(thread).is_paused {
+            self.world.postpone(thread);
+            return Ok(());
+        }
+        self.world.stop_waiting(thread);
+        self.world.turn = Some(thread);
+        self.world.turn_began = (self.world.phase != Phase::Recording).then(sys::real_time);
+        let mut next = match std::mem::replace(&mut self.world.thread(thread).state, State::Runnable) {
+            State::InCall(call) => calls::evaluate(&mut self.world, call),
+            _ => Next::Resume,
+        };
+        let (mut thread, mut signal) = (thread, 0);
+        loop {
+            let then = match next {
+                Next::Yield => break,
+                Next::Resume => None,
+                Next::Return(then) => Some(then),
+            };
+            // If the thread has been killed, the wait reports that.
+            let _ = sys::resume(thread.0, then.is_some(), std::mem::take(&mut signal));
+            if self.world.process_of(thread).role == Role::Device {
+                break;
+            }
+            let Some(status) = self.wait_for(&mut thread)? else { break };
+            next = match (libc::WSTOPSIG(status), status >> 16, then) {
+                (CALL_RETURNS, _, Some(then)) => self.after_call(thread, then)?,
+                (_, libc::PTRACE_EVENT_SECCOMP, _) => calls::enter(&mut self.world, thread),
+                (_, 0, _) => {
+                    signal = program::signal_to_deliver(&self.world, thread, libc::WSTOPSIG(status));
+                    Next::Resume
+                }
+                (_, event, _) => self.handle_event(thread, event)?,
+            };
+            if self.world.threads.get(&thread).is_some_and(|it| matches!(it.state, State::Zombie)) {
+                self.let_first_thread_exit(thread);
+            }
+        }
+        self.world.turn = None;
+        Ok(())
+    }
+
+    fn after_call(&mut self, thread: Tid, then: calls::Then) -> Result<Next> {
+        if then.may_kill() {
+            self.reap_killed()?;
+        }
+        Ok(match self.world.threads.contains_key(&thread) {
+            true => then.finish(&mut self.world, thread),
+            false => Next::Yield,
+        })
+    }
+
+    /// Waits until the running thread stops, and returns the status. `None` if it has ended.
+    fn wait_for(&mut self, running: &mut Tid) -> Result<Option<i32>> {
+        let (process, mut watchdog) = (self.world.threads[running].process, Watchdog::default());
+        loop {
+            match self.next_status()? {
+                Some((thread, status)) if !libc::WIFSTOPPED(status) => {
+                    if thread == *running {
+                        self.reap_killed()?;
+                        return Ok(None);
+                    }
+                }
+                Some((thread, status)) if thread == *running => return Ok(Some(status)),
+                // A thread that starts a program takes over the id of its process.
+                Some((thread, status)) if thread == process && status >> 16 == libc::PTRACE_EVENT_EXEC => {
+                    let moved = self.world.remove_thread(*running).expect("the running thread");
+                    self.world.remove_thread(thread);
+                    self.world.threads.insert(thread, moved);
+                    *running = thread;
+                    return Ok(Some(status));
+                }
+                Some((thread, status)) => self.serve_device(thread, status)?,
+                None if process == self.world.controller => {}
+                None => {
+                    if let Some(what) = watchdog.check(*running) {
+                        let what = format!("{} {what}", self.world.name(*running));
+                        bail!(Unavailable::new(what, "run this system without --deterministic"));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The next stop or end of any tracee, or `None` at a tick. An end is handled here.
+    fn next_status(&mut self) -> Result<Option<(Tid, i32)>> {
+        loop {
+            match sys::wait(-1) {
+                Ok((thread, status)) => {
+                    if !libc::WIFSTOPPED(status) {
+                        self.remove(Tid(thread), status);
+                    }
+                    return Ok(Some((Tid(thread), status)));
+                }
+                Err(Errno::EINTR) if self.handle_own_signals()? => return Ok(None),
+                Err(Errno::EINTR) => {}
+                Err(errno) => return Err(errno).context("waiting for a traced process"),
+            }
+        }
+    }
+
+    /// Handles a stop of a thread whose turn it is not: a thread of a FUSE server, or a new thread.
+    fn serve_device(&mut self, thread: Tid, status: i32) -> Result<()> {
+        if !self.world.threads.contains_key(&thread) {
+            self.unannounced.insert(thread);
+            return Ok(());
+        }
+        let signal = match status >> 16 {
+            0 => program::signal_to_deliver(&self.world, thread, libc::WSTOPSIG(status)),
+            libc::PTRACE_EVENT_SECCOMP => {
+                calls::enter(&mut self.world, thread);
+                0
+            }
+            event => self.handle_event(thread, event).map(|_| 0)?,
+        };
+        let _ = sys::resume(thread.0, false, signal);
+        Ok(())
+    }
+
+    /// Handles the start of a thread, a process or a program.
+    fn handle_event(&mut self, thread: Tid, event: i32) -> Result<Next> {
+        if event == libc::PTRACE_EVENT_EXEC {
+            program::prepare(&mut self.world, thread)?;
+            let process = self.world.threads[&thread].process;
+            self.release_parent(process);
+            return Ok(Next::Resume);
+        }
+        let Ok(child) = ptrace::getevent(thread.pid()).map(|id| Tid(id as i32)) else { return Ok(Next::Resume) };
+        if !self.unannounced.remove(&child) {
+            while sys::wait(child.0) == Err(Errno::EINTR) {}
+        }
+        let (mut process, now_ns) = (self.world.threads[&thread].process, self.world.now_ns);
+        if !std::fs::exists(format!("/proc/{}/task/{}", process.0, child.0)).unwrap_or(false) {
+            let parent = self.world.process_of(thread);
+            parent.children += 1;
+            let forked = Process {
+                host: parent.host,
+                role: parent.role,
+                program: parent.program.clone(),
+                suspended_parent: (event == libc::PTRACE_EVENT_VFORK).then_some(thread),
+                ..Process::new(child, mix(parent.key, parent.children), now_ns)?
+            };
+            self.world.processes.insert(child, forked);
+            process = child;
+        }
+        self.world.add_thread(child, process);
+        if self.world.process_of(child).role == Role::Device {
+            sys::resume(child.0, false, 0)?;
+            return Ok(Next::Resume);
+        }
+        self.world.wake(child);
+        if event != libc::PTRACE_EVENT_VFORK {
+            return Ok(Next::Resume);
+        }
+        self.world.thread(thread).state = State::Suspended;
+        self.world.record(thread, "vfork");
+        Ok(Next::Yield)
+    }
+
+    fn release_parent(&mut self, child: Tid) {
+        let parent = self.world.processes.get_mut(&child).and_then(|child| child.suspended_parent.take());
+        if let Some(parent) = parent.filter(|parent| self.world.threads.contains_key(parent)) {
+            self.world.wake(parent);
+        }
+    }
+
+    /// The kernel reports the exit of a process's first thread only after those of all others, so this polls for it.
+    fn let_first_thread_exit(&mut self, thread: Tid) {
+        let _ = sys::resume(thread.0, false, 0);
+        while thread.activity().is_some_and(|(state, _)| state != 'Z') {
+            std::thread::yield_now();
+        }
+        self.wake_joiners(thread);
+    }
+
+    /// When a thread exits, the kernel wakes a shared futex that the supervisor does not know. Futex waiters tolerate
+    /// a wake-up without a reason.
+    fn wake_joiners(&mut self, process: Tid) {
+        let threads = self.world.threads.iter().filter(|(_, thread)| thread.process == process);
+        let threads = BTreeSet::from_iter(threads.map(|(&id, _)| id));
+        self.world.wake_from_futex(usize::MAX, |waiter| {
+            matches!(waiter.futex, Futex::Shared(..)) && threads.contains(&waiter.thread)
+        });
+    }
+
+    /// Waits until every thread that has received SIGKILL is gone, so that none of them acts during a later turn.
+    fn reap_killed(&mut self) -> Result<()> {
+        loop {
+            let world = &self.world;
+            let has_siblings = |id: Tid| world.threads.iter().any(|(&other, it)| other != id && it.process == id);
+            let mut dying = world.threads.iter().filter(|&(&id, thread)| match thread.state {
+                State::Zombie => !has_siblings(id),
+                _ => world.processes[&thread.process].role != Role::Device && id.is_dying(),
+            });
+            if self.code.is_some() || dying.next().is_none() {
+                return Ok(());
+            }
+            if let Some((thread, status)) = self.next_status()?.filter(|it| libc::WIFSTOPPED(it.1)) {
+                self.serve_device(thread, status)?;
+            }
+        }
+    }
+
+    /// Forgets a thread that has ended, and wakes those that may have waited for that.
+    fn remove(&mut self, id: Tid, status: i32) {
+        self.unannounced.remove(&id);
+        let Some(thread) = self.world.remove_thread(id) else { return };
+        if id != thread.process {
+            return self.wake_joiners(thread.process);
+        }
+        if id == self.world.controller {
+            let by_signal = libc::WIFSIGNALED(status).then(|| 128 + libc::WTERMSIG(status));
+            self.code = Some(by_signal.unwrap_or(libc::WEXITSTATUS(status)));
+        }
+        self.release_parent(id);
+        self.world.alarms.remove(&id);
+        let Some(ended) = self.world.processes.remove(&id) else { return };
+        self.world.notice_signals(|_, process| [ended.host, CONTROLLER].contains(&process.host));
+        let waiting = self.world.threads.iter().filter(|(_, it)| matches!(it.state, State::AwaitsChild));
+        for thread in Vec::from_iter(waiting.map(|(&id, _)| id)) {
+            if [ended.host, CONTROLLER].contains(&self.world.process_of(thread).host) {
+                self.world.wake(thread);
+            }
+        }
+    }
+}

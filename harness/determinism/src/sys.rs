@@ -1,0 +1,112 @@
+//! The crate's only unsafe code: the system calls that nix does not offer, or not with real-time signals.
+
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::personality::{self, Persona};
+use nix::sys::ptrace;
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+
+/// Makes the child of `command` a tracee of this process, with this seccomp filter and with fixed addresses. Its
+/// descendants inherit all three.
+pub(crate) fn be_traced(command: &mut Command, filter: Vec<libc::sock_filter>) {
+    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
+    unsafe {
+        command.pre_exec(move || {
+            ptrace::traceme()?;
+            personality::set(personality::get()? | Persona::ADDR_NO_RANDOMIZE)?;
+            let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
+            let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW);
+            Errno::result(libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program))?;
+            Ok(())
+        });
+    }
+}
+
+/// Sets whether a read of the time stamp counter raises SIGSEGV, in this process and in its future children.
+///
+/// Only the tracees need the signal, but switching between processes with different settings doubles the cost of a stop
+/// in a virtual machine. While it is set, this process must read clocks only through [`real_time`].
+pub(crate) fn forbid_time_stamps(is_forbidden: bool) -> nix::Result<()> {
+    let mode = if is_forbidden { libc::PR_TSC_SIGSEGV } else { libc::PR_TSC_ENABLE };
+    // SAFETY: the call takes only numbers.
+    Errno::result(unsafe { libc::prctl(libc::PR_SET_TSC, mode) }).map(drop)
+}
+
+/// The monotonic time, read by a system call instead of through the vDSO.
+pub(crate) fn real_time() -> Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: the structure lives on this stack for the call.
+    unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+/// Resumes a stopped tracee, and delivers `signal` unless it is 0. With `to_return` it stops again when its current
+/// system call returns.
+pub(crate) fn resume(thread: i32, to_return: bool, signal: i32) -> nix::Result<()> {
+    let request = if to_return { libc::PTRACE_SYSCALL } else { libc::PTRACE_CONT };
+    let (address, signal) = (std::ptr::null_mut::<libc::c_void>(), libc::c_long::from(signal));
+    // SAFETY: the request takes two numbers.
+    Errno::result(unsafe { libc::ptrace(request, thread, address, signal) }).map(drop)
+}
+
+/// Waits until a tracee stops or ends, and returns its id and its wait status. `thread` is an id, or -1 for any.
+pub(crate) fn wait(thread: i32) -> nix::Result<(i32, i32)> {
+    let mut status = 0;
+    // SAFETY: the integer lives on this stack for the call.
+    let found = Errno::result(unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) })?;
+    Ok((found, status))
+}
+
+fn owned(result: libc::c_long) -> nix::Result<OwnedFd> {
+    // SAFETY: both callers pass the result of a call that returns a new descriptor, which has no other owner.
+    Errno::result(result).map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor as i32) })
+}
+
+/// A pidfd of a process.
+pub(crate) fn open_process(pid: i32) -> nix::Result<OwnedFd> {
+    // SAFETY: the call takes only numbers.
+    owned(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })
+}
+
+/// A copy of a descriptor of the process with this pidfd.
+pub(crate) fn copy_descriptor(process: &OwnedFd, descriptor: i32) -> nix::Result<OwnedFd> {
+    // SAFETY: the call takes only numbers.
+    owned(unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0) })
+}
+
+/// The signals that have arrived, as a mask.
+static ARRIVED: AtomicU64 = AtomicU64::new(0);
+
+extern "C" fn note(signal: libc::c_int) {
+    ARRIVED.fetch_or(1 << signal, Ordering::Relaxed);
+}
+
+/// Records these signals for [`take_signal`]. They interrupt the system call that this process is in.
+pub(crate) fn catch(signals: &[Signal]) -> nix::Result<()> {
+    let action = SigAction::new(SigHandler::Handler(note), SaFlags::empty(), SigSet::empty());
+    // SAFETY: the handler only changes an atomic integer.
+    signals.iter().try_for_each(|&signal| unsafe { sigaction(signal, &action) }.map(drop))
+}
+
+/// One of the caught signals that have arrived since it was last returned.
+pub(crate) fn take_signal() -> Option<Signal> {
+    let number = ARRIVED.load(Ordering::Relaxed).trailing_zeros();
+    let signal = Signal::try_from(number as i32).ok()?;
+    ARRIVED.fetch_and(!(1 << number), Ordering::Relaxed);
+    Some(signal)
+}
+
+/// Sends SIGALRM to this process at this interval, or no longer if it is zero.
+pub(crate) fn tick_every(interval: Duration) -> nix::Result<()> {
+    let time = libc::timeval { tv_sec: interval.as_secs() as _, tv_usec: interval.subsec_micros().into() };
+    let timer = libc::itimerval { it_interval: time, it_value: time };
+    // SAFETY: the structure lives on this stack for the call, and the old value may be null.
+    Errno::result(unsafe { libc::syscall(libc::SYS_setitimer, libc::ITIMER_REAL, &raw const timer, 0) })
+        .map(drop)
+}

@@ -1,0 +1,149 @@
+//! Access to a stopped thread: its registers, its memory, and its entries in `/proc`.
+
+use std::fs;
+use std::io::{IoSlice, IoSliceMut};
+
+use nix::errno::Errno;
+use nix::libc::{self, user_regs_struct};
+use nix::sys::ptrace;
+use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
+use nix::unistd::Pid;
+
+/// The id of a traced thread in the supervisor's pid namespace. A process has the id of its first thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Tid(pub(crate) i32);
+
+/// The kind of file behind a descriptor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Descriptor {
+    /// A socket with this inode number.
+    Socket(u64),
+    /// A pipe, an eventfd, an epoll instance or another file without a name.
+    Pollable,
+    /// `/dev/random` or `/dev/urandom`.
+    Random,
+    /// A file that is always ready.
+    File,
+}
+
+/// The signal masks of a thread. Bit 0 is signal 1.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Signals {
+    pub(crate) pending: u64,
+    pub(crate) blocked: u64,
+    caught: u64,
+    ignored: u64,
+}
+
+pub(crate) const fn bit(signal: i32) -> u64 {
+    1 << (signal - 1)
+}
+
+impl Signals {
+    /// Whether a pending signal would run a handler or end the process, if the signals in `blocked` are blocked.
+    pub(crate) fn interrupts(&self, blocked: u64) -> bool {
+        const NOT_FATAL: u64 = bit(libc::SIGCHLD)
+            | bit(libc::SIGCONT)
+            | bit(libc::SIGURG)
+            | bit(libc::SIGWINCH)
+            | bit(libc::SIGSTOP)
+            | bit(libc::SIGTSTP)
+            | bit(libc::SIGTTIN)
+            | bit(libc::SIGTTOU);
+        self.pending & !blocked & (self.caught | !(self.ignored | NOT_FATAL)) != 0
+    }
+}
+
+impl Tid {
+    pub(crate) fn pid(self) -> Pid {
+        Pid::from_raw(self.0)
+    }
+
+    pub(crate) fn registers(self) -> nix::Result<user_regs_struct> {
+        ptrace::getregs(self.pid())
+    }
+
+    /// Does nothing if the thread has been killed, which the next wait reports.
+    pub(crate) fn set_registers(self, registers: user_regs_struct) {
+        let _ = ptrace::setregs(self.pid(), registers);
+    }
+
+    /// Whether a thread that was stopped has left its stop, which only SIGKILL can cause.
+    pub(crate) fn is_dying(self) -> bool {
+        ptrace::getevent(self.pid()).is_err()
+    }
+
+    pub(crate) fn read(self, address: u64, length: usize) -> nix::Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        let from = [RemoteIoVec { base: address as usize, len: length }];
+        let read = process_vm_readv(self.pid(), &mut [IoSliceMut::new(&mut bytes)], &from)?;
+        if read == length { Ok(bytes) } else { Err(Errno::EFAULT) }
+    }
+
+    pub(crate) fn write(self, address: u64, bytes: &[u8]) -> nix::Result<()> {
+        let to = [RemoteIoVec { base: address as usize, len: bytes.len() }];
+        let written = process_vm_writev(self.pid(), &[IoSlice::new(bytes)], &to)?;
+        if written == bytes.len() { Ok(()) } else { Err(Errno::EFAULT) }
+    }
+
+    pub(crate) fn read_int(self, address: u64) -> nix::Result<i32> {
+        Ok(i32::from_ne_bytes(self.read(address, 4)?.try_into().expect("four bytes were read")))
+    }
+
+    pub(crate) fn read_words<const N: usize>(self, address: u64) -> nix::Result<[u64; N]> {
+        let bytes = self.read(address, 8 * N)?;
+        let words = bytes.as_chunks::<8>().0;
+        Ok(std::array::from_fn(|at| u64::from_ne_bytes(words[at])))
+    }
+
+    /// Does nothing if the address is null, which system calls take for "not wanted".
+    pub(crate) fn write_words(self, address: u64, words: &[u64]) -> nix::Result<()> {
+        if address == 0 {
+            return Ok(());
+        }
+        self.write(address, &Vec::from_iter(words.iter().flat_map(|word| word.to_ne_bytes())))
+    }
+
+    /// Classifies a descriptor by its name. Opening or closing a copy of it instead would send a request to a FUSE
+    /// server, which cannot answer while the supervisor waits.
+    pub(crate) fn descriptor(self, number: i32) -> nix::Result<Descriptor> {
+        let link = fs::read_link(format!("/proc/{}/fd/{number}", self.0)).map_err(|_| Errno::EBADF)?;
+        let name = link.to_string_lossy();
+        let inode = name.strip_prefix("socket:[").and_then(|rest| rest.trim_end_matches(']').parse().ok());
+        Ok(match inode {
+            Some(inode) => Descriptor::Socket(inode),
+            None if !name.starts_with('/') => Descriptor::Pollable,
+            None if name.ends_with("/dev/urandom") || name.ends_with("/dev/random") => Descriptor::Random,
+            None => Descriptor::File,
+        })
+    }
+
+    /// The text of one of the thread's files in `/proc`; empty if the thread is gone.
+    pub(crate) fn proc_file(self, name: &str) -> String {
+        let bytes = fs::read(format!("/proc/{0}/task/{0}/{name}", self.0)).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    pub(crate) fn signals(self) -> Signals {
+        let mut signals = Signals::default();
+        for (name, value) in self.proc_file("status").lines().filter_map(|line| line.split_once(":\t")) {
+            let mask = match name {
+                "SigPnd" | "ShdPnd" => &mut signals.pending,
+                "SigBlk" => &mut signals.blocked,
+                "SigCgt" => &mut signals.caught,
+                "SigIgn" => &mut signals.ignored,
+                _ => continue,
+            };
+            *mask |= u64::from_str_radix(value, 16).unwrap_or_default();
+        }
+        signals
+    }
+
+    /// The thread's state letter, and its CPU time in hundredths of a second (`proc_pid_stat(5)`).
+    pub(crate) fn activity(self) -> Option<(char, u64)> {
+        let stat = self.proc_file("stat");
+        let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
+        let state = fields.next()?.chars().next()?;
+        Some((state, fields.skip(10).take(2).flat_map(str::parse::<u64>).sum()))
+    }
+}

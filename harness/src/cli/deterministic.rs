@@ -1,0 +1,78 @@
+//! `squall test` and `squall rerun` for deterministic runs. Such a run is always a child process without a terminal, so
+//! that it does the same under every command.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use squall_checkers::Valid;
+use squall_results::{Run, Store};
+
+use super::{BadArgument, runtime};
+use crate::exit::Exit;
+use crate::output::summary;
+use crate::runner::{self, Caller, RunError, Runner};
+use crate::search::Trials;
+use crate::{Squall, TestSpec};
+
+/// Runs a test, repeats it if it is invalid, and prints its summary.
+pub(super) fn test(squall: &Squall, spec: TestSpec, store: &Store, json: bool) -> Result<Exit> {
+    let (child, signal) = runtime()?.block_on(async {
+        let runner = Runner::new(squall, store, Caller::Command)?;
+        anyhow::Ok((runner.run(spec).await?, runner.stop.signal()))
+    })?;
+    let judged = child.run.as_ref().filter(|run| run.verdict_path().exists());
+    match (judged, &child.outcome) {
+        (Some(run), outcome) => {
+            let report = run.report_path().exists().then(|| run.report_path().display().to_string());
+            let after_healing = outcome.iter().find_map(|outcome| outcome.after_healing.clone());
+            summary::tell(&run.load()?, report, after_healing, json)?;
+        }
+        // The child has printed the reason.
+        (None, Err(RunError::Failed(..) | RunError::Stopped) | Ok(_)) => {}
+        (None, Err(error)) => return Err(error.clone()).context("the run has no verdict"),
+    }
+    Ok(signal.or(child.exit).unwrap_or(Exit::Internal))
+}
+
+/// Repeats a deterministic run with its own seed. Returns the result if the steps were the same. Otherwise prints where
+/// they differ, and returns `None`.
+pub(super) fn rerun(squall: &Squall, run: &Run, spec: &TestSpec, store: &Store) -> Result<Option<Trials>> {
+    let (child, signalled) = runtime()?.block_on(async {
+        let runner = Runner::new(squall, store, Caller::Batch)?;
+        anyhow::Ok((runner.run_once(spec.clone()).await?, runner.stop.signal()))
+    })?;
+    if signalled.is_some() {
+        child.forget();
+        return Ok(Some(Trials { signalled, ..Trials::default() }));
+    }
+    if let Some(difference) = child.difference_from(run) {
+        eprintln!("differs  with the same seed, {difference}");
+        if let (Some(anomaly), Some(second)) = (child.anomaly(), &child.run) {
+            eprintln!("         That run is invalid too ({}): {}", anomaly.kind, second.report_path().display());
+        } else {
+            child.forget();
+        }
+        eprintln!("         The next runs have fresh seeds.");
+        return Ok(None);
+    }
+    let steps = run.config()?.determinism().map(|it| it.steps);
+    let mut trials = Trials { exact_steps: steps, ..Trials::default() };
+    if child.verdict(Valid::False).is_some() {
+        child.note_repetition(None)?;
+    }
+    trials.add(child, None);
+    Ok(Some(trials))
+}
+
+/// Replaces this process by a run that stops its target at this time.
+pub(super) fn hold(run: &Run, spec: &TestSpec, at: Duration, store: &Store) -> Result<Exit> {
+    if !spec.deterministic {
+        let what = format!("--hold-at needs a run that was made with --deterministic, and {} was not", run.id());
+        return Err(BadArgument(what).into());
+    }
+    let end = run.totals().map_or(spec.time_limit, |totals| Duration::from_nanos(totals.duration_ns));
+    if at >= end {
+        return Err(BadArgument(format!("--hold-at: the run ended at {:.3}s", end.as_secs_f64())).into());
+    }
+    Err(runner::become_held_child(spec, at, store)).context("cannot start the run")
+}

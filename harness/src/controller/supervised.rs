@@ -1,0 +1,116 @@
+//! The controller's part in a deterministic run. The run is a new process under the supervisor of
+//! [`squall_determinism`], where all of the controller's waits take virtual time.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use squall_checkers::History;
+use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
+use squall_targets::supervision::{self, Recorded, Request};
+use tokio::sync::oneshot;
+
+use super::environment::Environment;
+use crate::exit::BadArgument;
+use crate::spec::TestSpec;
+
+/// The nemeses that depend on the real use of processors and memory.
+pub(crate) const UNSUPPORTED_FAULTS: [&str; 2] = ["cpu", "memory"];
+
+/// The variable that gives the supervised controller the real time of its start, in milliseconds since 1970.
+const STARTED: &str = "SQUALL_STARTED_MS";
+
+/// Checks that a test can run deterministically, given the kinds of its faults.
+///
+/// # Errors
+/// [`BadArgument`], with the part of the test that cannot.
+pub(super) fn check(spec: &TestSpec, environment: &Environment, kinds: &[String], has_points: bool) -> Result<()> {
+    let fault = kinds.iter().find(|kind| UNSUPPORTED_FAULTS.contains(&kind.as_str()));
+    let problem = match fault {
+        _ if !matches!(environment, Environment::Local(_)) => "needs local nodes that squall starts".to_owned(),
+        _ if spec.environment.network.is_some() => "has its own network: leave out --network".to_owned(),
+        _ if spec.pcap => "sends no real packets: leave out --pcap".to_owned(),
+        _ if has_points => "does not support crash points".to_owned(),
+        Some(fault) => format!("does not support the nemesis {fault}, which acts on real resources"),
+        None => return Ok(()),
+    };
+    bail!(BadArgument(format!("--deterministic {problem}")))
+}
+
+/// Runs this program's command line again under the supervisor, and returns its exit code. Call it in the cell.
+pub(crate) fn supervise(config: &RunConfig) -> Result<i32> {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("squall").args(std::env::args_os().skip(1)).env(STARTED, config.started.unix_ms.to_string());
+    #[cfg(target_arch = "x86_64")]
+    return squall_determinism::supervise(command, config.seed);
+    #[cfg(not(target_arch = "x86_64"))]
+    bail!(squall_targets::Unavailable::new("--deterministic needs an x86-64 machine", "leave the flag out"))
+}
+
+/// The real time at which a run began, which names its folder.
+pub(super) fn started() -> Timestamp {
+    let passed = std::env::var(STARTED).ok().filter(|_| supervision::is_active());
+    passed.and_then(|ms| ms.parse().ok()).map_or_else(Timestamp::now, Timestamp::from_unix_ms)
+}
+
+/// The name from which clients derive their keys. The id of a run contains the real time.
+pub(super) fn name_for_keys(run: &Run, config: &RunConfig) -> String {
+    if supervision::is_active() { seed_hex(config.seed) } else { run.id().to_owned() }
+}
+
+/// Begins to record the steps of a deterministic run.
+pub(super) fn record(run: &Run) -> Result<()> {
+    supervision::tell(&Request::Record(run.steps_path()))
+}
+
+/// Ends the recording of a deterministic run, and stores its hash. Returns warnings.
+pub(super) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
+    if !supervision::is_active() {
+        return Ok(Vec::new());
+    }
+    let mut hasher = DefaultHasher::new();
+    for event in history.iter() {
+        format!("{:?}", event.to_op()).hash(&mut hasher);
+    }
+    let last_step = format!("history: {} events, hash {:016x}", history.len(), hasher.finish());
+    let Recorded { steps, hash, warnings } = supervision::ask(&Request::Finish { last_step })?;
+    let (mut config, mut determinism) = (run.config()?, Determinism::default());
+    (determinism.steps, determinism.hash) = (steps, format!("{hash:016x}"));
+    config.set_determinism(&determinism);
+    run.write_config(&config).map(|()| warnings)
+}
+
+/// Adds the unsupported features that programs asked for to the error of a target that did not start.
+pub(super) fn with_warnings(error: anyhow::Error) -> anyhow::Error {
+    let finish = || supervision::ask::<Recorded>(&Request::Finish { last_step: "no history".to_owned() }).ok();
+    match supervision::is_active().then(finish).flatten() {
+        Some(Recorded { warnings, .. }) if !warnings.is_empty() => {
+            error.context(warnings.join(" ").trim_end_matches('.').to_owned())
+        }
+        _ => error,
+    }
+}
+
+/// Stops the target after this time, and then completes. Without a time it never completes.
+///
+/// A timer of the runtime would move the controller's other timers, and so change the history. The thread that waits
+/// instead exists in every deterministic run, because the order of threads depends on their number.
+pub(super) fn hold_after(time: Option<Duration>) -> impl Future<Output = Result<()>> {
+    let (held, is_held) = oneshot::channel();
+    if supervision::is_active() {
+        std::thread::spawn(move || {
+            if let Some(time) = time {
+                std::thread::sleep(time);
+                let _ = held.send(supervision::tell(&Request::Hold));
+            }
+        });
+    }
+    async move {
+        match time {
+            Some(_) => is_held.await.context("the run is not deterministic")?,
+            None => std::future::pending().await,
+        }
+    }
+}

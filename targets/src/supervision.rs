@@ -1,0 +1,101 @@
+//! Requests from the controller and the agents of a deterministic run to its supervisor. Shared with the other crates
+//! of squall; not a stable interface.
+//!
+//! A request is JSON, passed in a `prctl` call with an option that the kernel does not know. The supervisor intercepts
+//! the call. Without a supervisor it fails with EINVAL.
+
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::sys;
+
+/// The `prctl` option. Its arguments are an operation, an address and a length, and it returns the answer's length.
+pub const MARK: i32 = 0x5371_616c;
+/// The operation that performs the request at the address.
+pub const ASK: u64 = 1;
+/// The operation that copies the answer to the address.
+pub const FETCH: u64 = 2;
+
+/// The wall-clock time at which every deterministic run begins: 2027-01-01 00:00:00 UTC.
+pub const EPOCH_UNIX_S: u64 = 1_798_761_600;
+
+/// A request to the supervisor.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// The calling process is the agent of the node with this number.
+    Join {
+        /// The last byte of the node's addresses.
+        node: u8,
+    },
+    /// The calling process serves a file system, and is no longer scheduled. It must have one thread.
+    BecomeDevice,
+    /// Whether the calling thread keeps its turn while it waits: see [`directly`].
+    Direct(bool),
+    /// From a file system: the call that it is answering takes this long.
+    DelayCaller(Duration),
+    /// Changes or reads a simulated fault of the caller's node.
+    Fault(Value),
+    /// Resets the connections that a partition covers, and returns their number.
+    ResetCutConnections,
+    /// Begins to write the steps to this file.
+    Record(PathBuf),
+    /// Ends the recording, and returns a [`Recorded`].
+    Finish {
+        /// The last line of the recording.
+        last_step: String,
+    },
+    /// Stops the target for good, and lets virtual time follow real time.
+    Hold,
+}
+
+/// The result of a recording.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Recorded {
+    /// The number of steps.
+    pub steps: u64,
+    /// The hash of all steps.
+    pub hash: u64,
+    /// Sentences about the features that programs asked for and that are not simulated.
+    pub warnings: Vec<String>,
+}
+
+/// Whether this process is part of a deterministic run.
+pub fn is_active() -> bool {
+    static IS_ACTIVE: LazyLock<bool> = LazyLock::new(|| sys::call_supervisor(MARK, 0, &mut []).is_ok());
+    *IS_ACTIVE
+}
+
+/// Sends a request and returns the answer.
+///
+/// # Errors
+/// There is no supervisor, or the request has failed.
+pub fn ask<T: DeserializeOwned>(request: &Request) -> Result<T> {
+    let length = sys::call_supervisor(MARK, ASK, &mut serde_json::to_vec(request)?).context("asking the supervisor")?;
+    let mut answer = vec![0; length];
+    sys::call_supervisor(MARK, FETCH, &mut answer).context("reading the supervisor's answer")?;
+    serde_json::from_slice::<Result<T, String>>(&answer)?.map_err(|error| anyhow!(error))
+}
+
+/// Sends a request that has no answer. Does nothing in an ordinary run.
+///
+/// # Errors
+/// The request has failed.
+pub fn tell(request: &Request) -> Result<()> {
+    if is_active() { ask(request) } else { Ok(()) }
+}
+
+/// Runs code that waits for a process that is not scheduled. No other thread runs and no virtual time passes meanwhile.
+///
+/// # Errors
+/// The supervisor has failed.
+pub fn directly<T>(act: impl FnOnce() -> T) -> Result<T> {
+    tell(&Request::Direct(true))?;
+    let result = act();
+    tell(&Request::Direct(false)).map(|()| result)
+}
