@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
-use squall_checkers::{Anomaly, History, Type, Verdict};
 use squall_checkers::history::FinalRecovery;
+use squall_checkers::{Anomaly, History, Type, Verdict};
 use squall_results::{Determinism, PointHit, Report, RunData, seed_hex};
 
 /// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.

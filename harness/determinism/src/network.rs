@@ -420,7 +420,11 @@ impl Network {
             Stage::Listening(waiting) => {
                 self.listeners.retain(|&listener| listener != id);
                 for unaccepted in waiting {
-                    self.sockets[unaccepted].peer.into_iter().chain([unaccepted]).for_each(|it| self.reset(it));
+                    self.sockets[unaccepted]
+                        .peer
+                        .into_iter()
+                        .chain([unaccepted])
+                        .for_each(|it| self.reset(it));
                 }
             }
             Stage::New | Stage::Connected | Stage::Closed => {}
@@ -469,7 +473,8 @@ impl Network {
                 }
             }
             let sending = &mut self.sockets[id].sending;
-            sending.timeout_ns = (2 * sending.timeout_ns).clamp(RTO_NS, u64::from(TCP_RTO_MAX_MS) * 1_000_000);
+            sending.timeout_ns =
+                (2 * sending.timeout_ns).clamp(RTO_NS, u64::from(TCP_RTO_MAX_MS) * 1_000_000);
             sending.is_waiting = true;
             let at_ns = around.now_ns + sending.timeout_ns;
             self.schedule(at_ns, Event::Retransmission(id));

@@ -1,46 +1,100 @@
 //! Closes the sources of time and randomness that a program can use without a system call.
 
-use anyhow::{Context as _, Result};
-use nix::libc;
+use std::fs::OpenOptions;
+use std::os::unix::fs::FileExt as _;
 
+use anyhow::{Context as _, Result, ensure};
+use nix::libc;
+use squall_nemeses::faults::simulated::Vdso;
+
+use crate::calls::{self, CLOCK_WORDS};
 use crate::network::CONTROLLER;
 use crate::state::{Role, World};
+use crate::sys::{CLOCK_CODE, CLOCK_SLOT_BYTES};
 use crate::tracee::Tid;
 
 /// The rate of the virtual time stamp counter, in cycles per nanosecond.
 const CYCLES_PER_NS: u64 = 2;
 
-/// Prepares a process that is stopped before the first instruction of a program. It hides the vDSO, so that clocks are
-/// read by system calls, and replaces the random bytes that the kernel has put on the stack.
-pub(crate) fn prepare(world: &mut World, thread: Tid) -> Result<()> {
-    let random = world.thread(thread).random.take(16);
-    let rewrite = || {
-        let word = |address| thread.read_words::<1>(address).map(|[word]| word);
-        // The stack holds argc, the arguments and the environment, each ended by null, and then the auxiliary vector.
-        let stack = thread.registers()?.rsp;
-        let mut at = stack + 8 * (word(stack)? + 2);
-        while word(at)? != 0 {
-            at += 8;
+/// A copy of the kernel's vDSO whose clock functions read the clock page.
+pub(crate) struct VirtualVdso {
+    image: Vec<u8>,
+    /// The position in the image of the clock page's address.
+    address_at: usize,
+}
+
+impl VirtualVdso {
+    pub(crate) fn new() -> Result<VirtualVdso> {
+        let Vdso { mut image, functions, spare } = Vdso::own()?;
+        let end = spare + CLOCK_CODE.len();
+        ensure!(end <= image.len(), "this kernel's vDSO has no room for other clock functions");
+        image[spare..end].copy_from_slice(&CLOCK_CODE);
+        for (slot, function) in functions.into_iter().enumerate() {
+            // A relative jump of five bytes.
+            let distance = (spare + slot * CLOCK_SLOT_BYTES - (function.start + 5)) as u32;
+            image[function.start..][..5].copy_from_slice(&[&[0xe9][..], &distance.to_le_bytes()].concat());
         }
-        at += 8;
-        loop {
-            match thread.read_words(at)? {
-                [libc::AT_NULL, _] => return nix::Result::Ok(()),
-                [libc::AT_SYSINFO_EHDR, _] => thread.write_words(at, &[libc::AT_IGNORE])?,
-                [libc::AT_RANDOM, address] => thread.write(address, &random)?,
-                _ => {}
+        // Without these symbols, programs make the system calls.
+        for name in [&b"getrandom\0"[..], b"getcpu\0"] {
+            while let Some(at) = image.windows(name.len()).position(|bytes| bytes == name) {
+                image[at] = b'_';
             }
-            at += 16;
         }
-    };
-    rewrite().context("preparing a new program")?;
+        Ok(VirtualVdso { image, address_at: end - 8 })
+    }
+
+    fn install(&mut self, process: Tid, address: u64, clock_page: u64) -> std::io::Result<()> {
+        self.image[self.address_at..][..8].copy_from_slice(&clock_page.to_ne_bytes());
+        // Unlike other writes, those to this file ignore that the pages are read-only.
+        OpenOptions::new()
+            .write(true)
+            .open(format!("/proc/{}/mem", process.0))?
+            .write_all_at(&self.image, address)
+    }
+}
+
+/// Prepares a process that is stopped before the first instruction of a program.
+pub(crate) fn prepare(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) -> Result<()> {
+    let clock_page = replace_sources(world, vdso, thread).context("preparing a new program")?;
     let (command, process) = (thread.proc_file("cmdline"), world.process_of(thread));
     let path = command.split('\0').next().unwrap_or_default();
     process.program = path.rsplit('/').next().unwrap_or_default().to_owned();
+    process.clock_page = clock_page;
     if process.host != CONTROLLER {
         process.role = Role::Target;
     }
+    calls::show_time(world, thread);
     Ok(())
+}
+
+/// Replaces the vDSO, and the random bytes that the kernel has put on the stack. Returns the address of the clock page,
+/// for which it makes room on the stack.
+fn replace_sources(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) -> Result<u64> {
+    let word = |address| thread.read_words::<1>(address).map(|[word]| word);
+    // The stack holds argc, the arguments and the environment, each ended by null, and then the auxiliary vector.
+    let mut registers = thread.registers()?;
+    let mut end = registers.rsp + 8 * (word(registers.rsp)? + 2);
+    while word(end)? != 0 {
+        end += 8;
+    }
+    end += 8;
+    let mut vdso_at = None;
+    loop {
+        end += 16;
+        match thread.read_words(end - 16)? {
+            [libc::AT_NULL, _] => break,
+            [libc::AT_SYSINFO_EHDR, address] => vdso_at = Some(address),
+            [libc::AT_RANDOM, address] => thread.write(address, &world.thread(thread).random.take(16))?,
+            _ => {}
+        }
+    }
+    let (vectors, room) =
+        (thread.read(registers.rsp, (end - registers.rsp) as usize)?, 8 * CLOCK_WORDS as u64);
+    registers.rsp -= room;
+    thread.write(registers.rsp, &vectors)?;
+    thread.set_registers(registers);
+    vdso_at.map(|address| vdso.install(thread, address, end - room)).transpose()?;
+    Ok(end - room)
 }
 
 /// The signal that a thread receives in place of the one that has stopped it. That is none if the thread has read the
@@ -55,7 +109,7 @@ pub(crate) fn signal_to_deliver(world: &World, thread: Tid, signal: i32) -> i32 
             [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
             _ => return None,
         }
-        let cycles = (crate::calls::BOOTED_NS + world.now_ns) * CYCLES_PER_NS;
+        let cycles = (calls::BOOTED_NS + world.now_ns) * CYCLES_PER_NS;
         (registers.rax, registers.rdx) = (cycles & 0xffff_ffff, cycles >> 32);
         thread.set_registers(registers);
         Some(())

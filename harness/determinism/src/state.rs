@@ -82,6 +82,8 @@ pub(crate) struct Process {
     pub(crate) program: String,
     pub(crate) pidfd: OwnedFd,
     pub(crate) started_ns: u64,
+    /// The address of the words from which it reads the time.
+    pub(crate) clock_page: u64,
     /// Whether SIGSTOP is pending. The process is not scheduled then, so the signal is never delivered, and SIGCONT
     /// removes it.
     pub(crate) is_paused: bool,
@@ -102,6 +104,7 @@ impl Process {
             program: String::new(),
             pidfd: sys::open_process(pid.0)?,
             started_ns: now_ns,
+            clock_page: 0,
             is_paused: false,
             suspended_parent: None,
             threads: 0,

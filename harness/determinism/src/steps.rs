@@ -32,7 +32,8 @@ impl Steps {
         let Some(file) = &mut self.file else { return };
         self.line.clear();
         let _ = writeln!(self.line, "{}.{:09} {step}", now_ns / 1_000_000_000, now_ns % 1_000_000_000);
-        self.hash = self.line.bytes().fold(self.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV[1]));
+        self.hash =
+            self.line.bytes().fold(self.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV[1]));
         self.count += 1;
         if self.written.is_ok() {
             self.written = file.write_all(self.line.as_bytes());

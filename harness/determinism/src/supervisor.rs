@@ -18,6 +18,7 @@ use crate::calls::{self, Next};
 use crate::chance::mix;
 use crate::network::{CONTROLLER, Surroundings};
 use crate::processor::Processor;
+use crate::program::VirtualVdso;
 use crate::state::{Futex, Phase, Process, Role, State, THREAD_TOKEN, World};
 use crate::tracee::Tid;
 use crate::watchdog::{TICK, Watchdog};
@@ -31,6 +32,7 @@ struct Supervisor {
     /// The controller's exit code, once it has ended.
     code: Option<i32>,
     processor: Processor,
+    vdso: VirtualVdso,
     /// New threads whose first stop was reported before their creation was.
     unannounced: BTreeSet<Tid>,
     /// Whether a signal from the user has been passed on to the controller.
@@ -52,10 +54,11 @@ pub fn supervise(command: Command, seed: u64) -> Result<i32> {
 
 fn start(mut command: Command, seed: u64) -> Result<Supervisor> {
     let processor = Processor::bind().context("choosing a processor")?;
-    let mut world = World::new()?;
+    let (mut world, mut vdso) = (World::new()?, VirtualVdso::new()?);
     sys::be_traced(&mut command, calls::filter());
     let child = command.spawn().map_err(|error| {
-        let remedy = "allow ptrace and seccomp (kernel.yama.ptrace_scope below 3), and use no debugger on squall";
+        let remedy =
+            "allow ptrace and seccomp (kernel.yama.ptrace_scope below 3), and use no debugger on squall";
         Unavailable::new(format!("processes cannot be traced here ({error})"), remedy)
     })?;
     let controller = Tid(child.id() as i32);
@@ -71,14 +74,14 @@ fn start(mut command: Command, seed: u64) -> Result<Supervisor> {
     world.controller = controller;
     world.processes.insert(controller, Process::new(controller, mix(seed, 0), 0)?);
     world.add_thread(controller, controller);
-    program::prepare(&mut world, controller)?;
+    program::prepare(&mut world, &mut vdso, controller)?;
     world.wake(controller);
     // The network holds one descriptor for each socket of the whole cluster.
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
     sys::catch(&[Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGALRM])?;
     sys::tick_every(TICK)?;
-    Ok(Supervisor { world, code: None, processor, unannounced: BTreeSet::new(), is_stopping: false })
+    Ok(Supervisor { world, code: None, processor, vdso, unannounced: BTreeSet::new(), is_stopping: false })
 }
 
 impl Supervisor {
@@ -180,6 +183,9 @@ impl Supervisor {
             State::InCall(call) => calls::evaluate(&mut self.world, call),
             _ => Next::Resume,
         };
+        if !matches!(next, Next::Yield) {
+            calls::show_time(&mut self.world, thread);
+        }
         let (mut thread, mut signal) = (thread, 0);
         loop {
             let then = match next {
@@ -290,12 +296,14 @@ impl Supervisor {
     /// Handles the start of a thread, a process or a program.
     fn handle_event(&mut self, thread: Tid, event: i32) -> Result<Next> {
         if event == libc::PTRACE_EVENT_EXEC {
-            program::prepare(&mut self.world, thread)?;
+            program::prepare(&mut self.world, &mut self.vdso, thread)?;
             let process = self.world.threads[&thread].process;
             self.release_parent(process);
             return Ok(Next::Resume);
         }
-        let Ok(child) = ptrace::getevent(thread.pid()).map(|id| Tid(id as i32)) else { return Ok(Next::Resume) };
+        let Ok(child) = ptrace::getevent(thread.pid()).map(|id| Tid(id as i32)) else {
+            return Ok(Next::Resume);
+        };
         if !self.unannounced.remove(&child) {
             while sys::wait(child.0) == Err(Errno::EINTR) {}
         }
@@ -306,6 +314,7 @@ impl Supervisor {
             let forked = Process {
                 host: parent.host,
                 role: parent.role,
+                clock_page: parent.clock_page,
                 program: parent.program.clone(),
                 suspended_parent: (event == libc::PTRACE_EVENT_VFORK).then_some(thread),
                 ..Process::new(child, mix(parent.key, parent.children), now_ns)?
@@ -357,7 +366,8 @@ impl Supervisor {
     fn reap_killed(&mut self) -> Result<()> {
         loop {
             let world = &self.world;
-            let has_siblings = |id: Tid| world.threads.iter().any(|(&other, it)| other != id && it.process == id);
+            let has_siblings =
+                |id: Tid| world.threads.iter().any(|(&other, it)| other != id && it.process == id);
             let mut dying = world.threads.iter().filter(|&(&id, thread)| match thread.state {
                 State::Zombie => !has_siblings(id),
                 _ => world.processes[&thread.process].role != Role::Device && id.is_dying(),

@@ -110,3 +110,81 @@ pub(crate) fn tick_every(interval: Duration) -> nix::Result<()> {
     Errno::result(unsafe { libc::syscall(libc::SYS_setitimer, libc::ITIMER_REAL, &raw const timer, 0) })
         .map(drop)
 }
+
+// Replacements for the vDSO's `clock_gettime`, `gettimeofday` and `time`, each in a slot of 128 bytes. The last word
+// holds the address of the process's clock page: see `calls::CLOCK_WORDS`.
+std::arch::global_asm!(
+    ".pushsection .rodata.squall_virtual_clock, \"a\"",
+    ".globl squall_virtual_clock",
+    ".hidden squall_virtual_clock",
+    ".balign 128",
+    "squall_virtual_clock:",
+    "mov r8, [rip + 9f]",
+    // The real-time clocks are 0 and 5, and the monotonic ones 1, 4, 6 and 7.
+    "cmp edi, 7",
+    "ja 3f",
+    "mov eax, 0xf3",
+    "bt eax, edi",
+    "jnc 3f",
+    "dec qword ptr [r8]",
+    "js 3f",
+    "mov eax, 0x21",
+    "bt eax, edi",
+    "jc 2f",
+    "add r8, 16",
+    "2: mov rax, [r8 + 8]",
+    "mov [rsi], rax",
+    "mov rax, [r8 + 16]",
+    "mov [rsi + 8], rax",
+    "xor eax, eax",
+    "ret",
+    "3: mov eax, {clock_gettime}",
+    "syscall",
+    "ret",
+    ".balign 128",
+    "mov r8, [rip + 9f]",
+    "test rdi, rdi",
+    "jz 4f",
+    "test rsi, rsi",
+    "jnz 4f",
+    "dec qword ptr [r8]",
+    "js 4f",
+    "mov rax, [r8 + 8]",
+    "mov [rdi], rax",
+    "mov rax, [r8 + 40]",
+    "mov [rdi + 8], rax",
+    "xor eax, eax",
+    "ret",
+    "4: mov eax, {gettimeofday}",
+    "syscall",
+    "ret",
+    ".balign 128",
+    "mov r8, [rip + 9f]",
+    "test rdi, rdi",
+    "jnz 5f",
+    "dec qword ptr [r8]",
+    "js 5f",
+    "mov rax, [r8 + 8]",
+    "ret",
+    "5: mov eax, {time}",
+    "syscall",
+    "ret",
+    ".org squall_virtual_clock + {bytes} - 8",
+    "9: .quad 0",
+    ".popsection",
+    clock_gettime = const libc::SYS_clock_gettime,
+    gettimeofday = const libc::SYS_gettimeofday,
+    time = const libc::SYS_time,
+    bytes = const CLOCK_CODE_BYTES,
+);
+
+const CLOCK_CODE_BYTES: usize = 304;
+
+/// The distance between the starts of two functions in [`CLOCK_CODE`].
+pub(crate) const CLOCK_SLOT_BYTES: usize = 128;
+
+unsafe extern "C" {
+    /// The machine code above. It is constant and has exactly this length.
+    #[link_name = "squall_virtual_clock"]
+    pub(crate) safe static CLOCK_CODE: [u8; CLOCK_CODE_BYTES];
+}

@@ -33,7 +33,9 @@ impl Watchdog {
         (TICK * self.sleeps >= Duration::from_secs(LIMIT_S)).then(|| {
             let call = thread.proc_file("syscall");
             let number = call.split(' ').next().unwrap_or_default().trim();
-            format!("has waited for {LIMIT_S} s in system call {number}, in a way that squall does not simulate")
+            format!(
+                "has waited for {LIMIT_S} s in system call {number}, in a way that squall does not simulate"
+            )
         })
     }
 }

@@ -48,7 +48,11 @@ pub(super) fn rerun(squall: &Squall, run: &Run, spec: &TestSpec, store: &Store) 
     if let Some(difference) = child.difference_from(run) {
         eprintln!("differs  with the same seed, {difference}");
         if let (Some(anomaly), Some(second)) = (child.anomaly(), &child.run) {
-            eprintln!("         That run is invalid too ({}): {}", anomaly.kind, second.report_path().display());
+            eprintln!(
+                "         That run is invalid too ({}): {}",
+                anomaly.kind,
+                second.report_path().display()
+            );
         } else {
             child.forget();
         }
@@ -67,7 +71,8 @@ pub(super) fn rerun(squall: &Squall, run: &Run, spec: &TestSpec, store: &Store) 
 /// Replaces this process by a run that stops its target at this time.
 pub(super) fn hold(run: &Run, spec: &TestSpec, at: Duration, store: &Store) -> Result<Exit> {
     if !spec.deterministic {
-        let what = format!("--hold-at needs a run that was made with --deterministic, and {} was not", run.id());
+        let what =
+            format!("--hold-at needs a run that was made with --deterministic, and {} was not", run.id());
         return Err(BadArgument(what).into());
     }
     let end = run.totals().map_or(spec.time_limit, |totals| Duration::from_nanos(totals.duration_ns));

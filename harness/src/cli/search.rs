@@ -170,7 +170,8 @@ pub(super) fn rerun(
         return deterministic::hold(&run, &test, at, store);
     }
     let is_repeatable = test.deterministic && args.seed.is_none();
-    let exact = is_repeatable.then(|| deterministic::rerun(squall, &run, &test, store)).transpose()?.flatten();
+    let exact =
+        is_repeatable.then(|| deterministic::rerun(squall, &run, &test, store)).transpose()?.flatten();
     test.deterministic |= args.deterministic;
     // Report a test that cannot be deterministic once, instead of in every run.
     if args.deterministic {

@@ -101,7 +101,8 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
         return Err(BadArgument(what.to_owned()).into());
     }
     if hold && spec.deterministic {
-        let what = "--deterministic takes no --hold: run without it, and then use squall rerun RUN --hold-at TIME";
+        let what =
+            "--deterministic takes no --hold: run without it, and then use squall rerun RUN --hold-at TIME";
         return Err(BadArgument(what.to_owned()).into());
     }
     create_results_dir(store)?;

@@ -93,7 +93,9 @@ fn schedule(
         }
         Faults::List(list) if list == SWARM => {
             let mut nemeses = squall.nemeses.clone();
-            nemeses.retain(|entry| !(spec.deterministic && supervised::UNSUPPORTED_FAULTS.contains(&entry.name)));
+            nemeses.retain(|entry| {
+                !(spec.deterministic && supervised::UNSUPPORTED_FAULTS.contains(&entry.name))
+            });
             of_file(SWARM, Schedule::drawn(seed, setting, &nemeses, target.log_events()))
         }
         Faults::List(list) if list == RECIPE => {

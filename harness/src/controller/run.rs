@@ -263,7 +263,11 @@ async fn begin(
             bail!("interrupted while the target was starting{}", why.map(|why| format!(": {why}")).unwrap_or_default())
         }
     }
-    let client = plan.target.client_of_run(&plan.workload.op_set, &supervised::name_for_keys(run, &plan.config), logs)?;
+    let client = plan.target.client_of_run(
+        &plan.workload.op_set,
+        &supervised::name_for_keys(run, &plan.config),
+        logs,
+    )?;
     let client = ValidatedClient::of(client, &plan.workload.op_set);
     let client = TimeoutClient::new(Box::new(client), plan.op_timeout);
     let nodes = client_nodes(&plan.config, cluster);

@@ -26,10 +26,17 @@ const STARTED: &str = "SQUALL_STARTED_MS";
 ///
 /// # Errors
 /// [`BadArgument`], with the part of the test that cannot.
-pub(super) fn check(spec: &TestSpec, environment: &Environment, kinds: &[String], has_points: bool) -> Result<()> {
+pub(super) fn check(
+    spec: &TestSpec,
+    environment: &Environment,
+    kinds: &[String],
+    has_points: bool,
+) -> Result<()> {
     let fault = kinds.iter().find(|kind| UNSUPPORTED_FAULTS.contains(&kind.as_str()));
     let problem = match fault {
-        _ if !matches!(environment, Environment::Local(_)) => "needs local nodes that squall starts".to_owned(),
+        _ if !matches!(environment, Environment::Local(_)) => {
+            "needs local nodes that squall starts".to_owned()
+        }
         _ if spec.environment.network.is_some() => "has its own network: leave out --network".to_owned(),
         _ if spec.pcap => "sends no real packets: leave out --pcap".to_owned(),
         _ if has_points => "does not support crash points".to_owned(),
@@ -84,7 +91,8 @@ pub(super) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
 
 /// Adds the unsupported features that programs asked for to the error of a target that did not start.
 pub(super) fn with_warnings(error: anyhow::Error) -> anyhow::Error {
-    let finish = || supervision::ask::<Recorded>(&Request::Finish { last_step: "no history".to_owned() }).ok();
+    let finish =
+        || supervision::ask::<Recorded>(&Request::Finish { last_step: "no history".to_owned() }).ok();
     match supervision::is_active().then(finish).flatten() {
         Some(Recorded { warnings, .. }) if !warnings.is_empty() => {
             error.context(warnings.join(" ").trim_end_matches('.').to_owned())

@@ -93,7 +93,9 @@ impl TestOutcome {
                 let _ = writeln!(text, "why?     squall logs {} --around anomaly-1", name(folder));
                 let repeats = self.determinism.as_ref().is_some_and(|it| it.repeats == Some(true));
                 let _ = match self.hold_at_s.filter(|_| repeats) {
-                    Some(at_s) => writeln!(text, "debug    squall rerun {} --hold-at {at_s:.3}s", name(folder)),
+                    Some(at_s) => {
+                        writeln!(text, "debug    squall rerun {} --hold-at {at_s:.3}s", name(folder))
+                    }
                     None => writeln!(text, "often?   squall rerun {}", name(folder)),
                 };
             }

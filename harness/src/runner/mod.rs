@@ -95,7 +95,9 @@ impl<'a> Runner<'a> {
             spec.seed.get_or_insert_with(crate::seed::fresh);
         }
         let mut first = self.run_once(spec).await?;
-        if let Some(run) = first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some()) {
+        if let Some(run) =
+            first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some())
+        {
             let second = self.start(first.spec.clone(), false).await?;
             if !self.stop.is_requested() {
                 let noted = first.note_repetition(second.difference_from(run))?;
@@ -148,7 +150,9 @@ pub(crate) fn become_held_child(spec: &TestSpec, at: Duration, store: &Store) ->
     let at = format!("--hold-at={}ns", at.as_nanos());
     own_program().map_or_else(
         |error| error,
-        |mut command| command.args(["child", &at, "--results"]).arg(store.dir()).arg("--").args(spec.flags()).exec(),
+        |mut command| {
+            command.args(["child", &at, "--results"]).arg(store.dir()).arg("--").args(spec.flags()).exec()
+        },
     )
 }
 

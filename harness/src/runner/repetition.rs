@@ -35,7 +35,8 @@ fn first_difference(
 ) -> io::Result<Option<String>> {
     let describe = |step: Option<String>| {
         let parts = step.as_deref().and_then(|step| step.split_once(' '));
-        let timed = parts.and_then(|(time, what)| Some((time.parse::<f64>().ok()? - zero_s, printable(what))));
+        let timed =
+            parts.and_then(|(time, what)| Some((time.parse::<f64>().ok()? - zero_s, printable(what))));
         timed.map_or_else(|| "missing".to_owned(), |(time_s, what)| format!("`{what}` at {time_s:.6} s"))
     };
     for number in 1.. {

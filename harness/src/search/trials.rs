@@ -126,7 +126,9 @@ impl Trials {
         let again = if was_invalid { "again " } else { "" };
         let mut text = String::new();
         let (hits, runs) = (self.hits.len(), count(self.runs, "run"));
-        let exactly = self.exact_steps.map(|steps| format!("exact    the same {} steps and the same history\n", thousands(steps)));
+        let exactly = self
+            .exact_steps
+            .map(|steps| format!("exact    the same {} steps and the same history\n", thousands(steps)));
         match self.hits.iter().min_by_key(|child| child.totals.duration_ns) {
             Some(shortest) => {
                 let anomaly = shortest.anomaly().expect("an invalid run");
@@ -138,7 +140,10 @@ impl Trials {
                 let clean = clean_runs_needed(hits, self.runs);
                 let _ = match exactly {
                     Some(_) => writeln!(text, "fixed?   after a change, this command also tries other seeds"),
-                    None => writeln!(text, "fixed?   after {clean} clean runs in a row: squall rerun {run} --runs {clean}"),
+                    None => writeln!(
+                        text,
+                        "fixed?   after {clean} clean runs in a row: squall rerun {run} --runs {clean}"
+                    ),
                 };
             }
             None => {

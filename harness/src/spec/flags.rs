@@ -22,7 +22,8 @@ const SHORT: [(&str, &str); 4] = [("-t", "target"), ("-w", "workload"), ("-n", "
 const SHORT_READ: [(&str, &str); 2] = [("-c", "concurrency"), ("-r", "rate")];
 
 /// Flags without a value.
-const SWITCHES: [&str; 8] = ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points", "pcap", "deterministic"];
+const SWITCHES: [&str; 8] =
+    ["sudo", "keep", "sticky", "keep-going", "allow-unrecovered", "points", "pcap", "deterministic"];
 
 /// An error in the flags or TOML that describe a test.
 #[derive(Clone, Debug, PartialEq, Eq)]

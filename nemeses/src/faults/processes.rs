@@ -74,7 +74,8 @@ pub(super) fn stat(pid: i32) -> Option<(char, i32)> {
 /// SIGSTOP is pending.
 fn supervised_state(pid: i32) -> Option<char> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let pending = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("ShdPnd:")?.trim(), 16).ok())?;
+    let pending =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("ShdPnd:")?.trim(), 16).ok())?;
     Some(if pending >> (Sig::SIGSTOP as i32 - 1) & 1 == 1 { 'T' } else { 'S' })
 }
 

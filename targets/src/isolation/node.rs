@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::rtnl::Rtnl;
 use super::{mounts, namespaces, neighbours};
-use crate::{supervision, sys};
 use crate::unavailable::Unavailable;
+use crate::{supervision, sys};
 
 /// The settings from which an agent creates the namespaces of a local node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

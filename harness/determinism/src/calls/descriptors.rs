@@ -53,7 +53,12 @@ fn ready(descriptor: &OwnedFd, events: PollFlags) -> PollFlags {
 ///
 /// # Errors
 /// EAGAIN once the socket's own time-out has passed.
-pub(super) fn wait_for(world: &World, call: &Call, descriptor: OwnedFd, events: PollFlags) -> nix::Result<Option<Wait>> {
+pub(super) fn wait_for(
+    world: &World,
+    call: &Call,
+    descriptor: OwnedFd,
+    events: PollFlags,
+) -> nix::Result<Option<Wait>> {
     if !ready(&descriptor, events).is_empty() {
         return Ok(None);
     }
@@ -179,11 +184,15 @@ fn poll(world: &mut World, call: &Call) -> Handled {
         (i32::from_ne_bytes([a, b, c, d]), PollFlags::from_bits_retain(i16::from_ne_bytes([e, f])))
     };
     let (found, wait) = poll_all(world, thread, &Vec::from_iter(entries.iter().map(parse)));
-    let (ready, (until_ns, is_over)) = (found.iter().filter(|it| !it.is_empty()).count(), deadline(world, call, timeout_ns));
+    let (ready, (until_ns, is_over)) =
+        (found.iter().filter(|it| !it.is_empty()).count(), deadline(world, call, timeout_ns));
     if ready == 0 && !is_over {
         return Ok(Outcome::Wait(Wait { until_ns, mask, ..wait }));
     }
-    entries.iter_mut().zip(found).for_each(|(entry, found)| entry[6..].copy_from_slice(&found.bits().to_ne_bytes()));
+    entries
+        .iter_mut()
+        .zip(found)
+        .for_each(|(entry, found)| entry[6..].copy_from_slice(&found.bits().to_ne_bytes()));
     thread.write(address, &bytes)?;
     Ok(Outcome::Return(ready as i64))
 }
@@ -193,7 +202,8 @@ fn select(world: &mut World, call: &Call) -> Handled {
     const ALSO: [PollFlags; 3] =
         [PollFlags::POLLHUP.union(PollFlags::POLLERR), PollFlags::POLLERR, PollFlags::empty()];
     let ([count, reads, writes, exceptions, timeout_at, masks_at], thread) = (call.args(), call.thread);
-    let (count, addresses) = (u64::from(count as u32).min(DESCRIPTORS_MAX) as usize, [reads, writes, exceptions]);
+    let (count, addresses) =
+        (u64::from(count as u32).min(DESCRIPTORS_MAX) as usize, [reads, writes, exceptions]);
     let (unit_ns, mask) = match call.number() {
         libc::SYS_select => (1_000, None),
         _ => (1, read_mask(thread, read_mask(thread, masks_at)?.unwrap_or_default())?),
@@ -202,14 +212,17 @@ fn select(world: &mut World, call: &Call) -> Handled {
     let mut asked = Vec::new();
     for (set, address) in addresses.into_iter().enumerate().filter(|it| it.1 != 0) {
         let bits = thread.read(address, length)?;
-        asked.extend((0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1).map(|number| (set, number)));
+        asked.extend(
+            (0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1).map(|number| (set, number)),
+        );
     }
     let polled = Vec::from_iter(asked.iter().map(|&(set, number)| (number as i32, ASKED[set])));
     let (found, wait) = poll_all(world, thread, &polled);
     if found.contains(&PollFlags::POLLNVAL) {
         return Err(Errno::EBADF);
     }
-    let ready = asked.iter().zip(found).filter(|((set, _), found)| found.intersects(ASKED[*set] | ALSO[*set]));
+    let ready =
+        asked.iter().zip(found).filter(|((set, _), found)| found.intersects(ASKED[*set] | ALSO[*set]));
     let ready = Vec::from_iter(ready.map(|(asked, _)| *asked));
     let (until_ns, is_over) = deadline(world, call, read_time(thread, timeout_at, unit_ns)?);
     if ready.is_empty() && !is_over {
@@ -220,7 +233,10 @@ fn select(world: &mut World, call: &Call) -> Handled {
         ready.iter().filter(|it| it.0 == set).for_each(|(_, number)| bits[number / 8] |= 1 << (number % 8));
         thread.write(address, &bits)?;
     }
-    thread.write_words(timeout_at, &split(until_ns.unwrap_or_default().saturating_sub(world.now_ns), unit_ns))?;
+    thread.write_words(
+        timeout_at,
+        &split(until_ns.unwrap_or_default().saturating_sub(world.now_ns), unit_ns),
+    )?;
     Ok(Outcome::Return(ready.len() as i64))
 }
 
@@ -238,8 +254,11 @@ fn epoll_wait(world: &mut World, call: &Call) -> Handled {
     Ok(match deadline(world, call, timeout_ns) {
         _ if !ready(&descriptor, PollFlags::POLLIN).is_empty() => Outcome::Pass,
         (_, true) => Outcome::Return(0),
-        (until_ns, false) => {
-            Outcome::Wait(Wait { until_ns, mask, descriptors: vec![(descriptor, EpollFlags::EPOLLIN)], ..Wait::default() })
-        }
+        (until_ns, false) => Outcome::Wait(Wait {
+            until_ns,
+            mask,
+            descriptors: vec![(descriptor, EpollFlags::EPOLLIN)],
+            ..Wait::default()
+        }),
     })
 }

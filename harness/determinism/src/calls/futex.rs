@@ -50,12 +50,14 @@ fn wait(world: &mut World, call: &Call, futex: Futex, bits: Option<u32>) -> Hand
     if until_ns.is_some_and(|until_ns| until_ns <= world.now_ns) {
         return Err(Errno::ETIMEDOUT);
     }
-    let (futex, interruption) = (Some((futex, bits.unwrap_or(u32::MAX))), Interruption::Fails { remaining_at: 0 });
+    let (futex, interruption) =
+        (Some((futex, bits.unwrap_or(u32::MAX))), Interruption::Fails { remaining_at: 0 });
     Ok(Outcome::Wait(Wait { until_ns, futex, interruption, ..Wait::default() }))
 }
 
 fn wake(world: &mut World, call: &Call, futex: Futex, most: u32, bits: u32) -> Handled {
-    let woken = world.wake_from_futex(most as usize, |waiter| waiter.futex == futex && waiter.bits & bits != 0);
+    let woken =
+        world.wake_from_futex(most as usize, |waiter| waiter.futex == futex && waiter.bits & bits != 0);
     // In one case of four the waker is preempted, so that either of the two threads can come first.
     let is_preempted = woken > 0
         && world.process_of(call.thread).role == Role::Target

@@ -19,7 +19,7 @@ use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::EpollFlags;
 use squall_targets::agent::calls::{Watched, tracing_filter};
 
-pub(crate) use self::time::{BOOTED_NS, ring_alarm};
+pub(crate) use self::time::{BOOTED_NS, CLOCK_WORDS, ring_alarm, show_time};
 use crate::state::{Call, Futex, FutexWaiter, Role, State, World};
 use crate::sys;
 use crate::tracee::Tid;
@@ -147,7 +147,8 @@ fn entry(call: &Call) -> Option<&'static Entry> {
 /// Handles a thread that has stopped at the entry of a call.
 pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     let Ok(registers) = id.registers() else { return Next::Resume };
-    let mut call = Box::new(Call { thread: id, registers, since_ns: world.now_ns, has_waited: false, is_woken: false });
+    let mut call =
+        Box::new(Call { thread: id, registers, since_ns: world.now_ns, has_waited: false, is_woken: false });
     if world.process_of(id).role == Role::Device || world.thread(id).is_direct {
         const NEVER_WAIT: [i64; 3] = [libc::SYS_clock_gettime, libc::SYS_getrandom, libc::SYS_prctl];
         return if NEVER_WAIT.contains(&call.number()) { evaluate(world, call) } else { Next::Resume };
@@ -246,7 +247,9 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
 /// Fails a call that needs a feature which is not simulated, and tells the user.
 fn unsupported(world: &mut World, call: &Call, feature: &str) -> Handled {
     let program = &world.process_of(call.thread).program;
-    let warning = format!("{program} asked for {feature}, which a deterministic run lacks: the call failed with ENOSYS.");
+    let warning = format!(
+        "{program} asked for {feature}, which a deterministic run lacks: the call failed with ENOSYS."
+    );
     world.warnings.insert(warning);
     Err(Errno::ENOSYS)
 }

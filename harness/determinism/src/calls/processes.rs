@@ -40,17 +40,23 @@ fn send_signal(world: &mut World, call: &Call) -> Handled {
     let (own, host) = (world.thread(call.thread).process, world.process_of(call.thread).host);
     // Go signals its own threads all the time. The last of a process's ids is the one that it knows.
     let status = if is_for_thread { own.proc_file("status") } else { String::new() };
-    let known_as = status.lines().find(|line| line.starts_with("NStgid:")).and_then(|ids| ids.rsplit('\t').next());
+    let known_as =
+        status.lines().find(|line| line.starts_with("NStgid:")).and_then(|ids| ids.rsplit('\t').next());
     let is_own = known_as.is_some_and(|id| id.parse() == Ok(first as i32));
     let finish = move |world: &mut World, thread, _| {
-        world.notice_signals(|id, process| if is_own { id == own } else { host == CONTROLLER || process.host == host });
+        world.notice_signals(
+            |id, process| if is_own { id == own } else { host == CONTROLLER || process.host == host },
+        );
         if !world.process_of(thread).is_paused {
             return Next::Resume;
         }
         world.wake(thread);
         Next::Yield
     };
-    Ok(Outcome::Execute(call.registers.into(), Then { may_kill: signal == libc::SIGKILL, ..Then::new(finish) }))
+    Ok(Outcome::Execute(
+        call.registers.into(),
+        Then { may_kill: signal == libc::SIGKILL, ..Then::new(finish) },
+    ))
 }
 
 fn sigsuspend(_: &mut World, call: &Call) -> Handled {

@@ -23,7 +23,8 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
     match operation {
         _ if option as i32 != MARK => return Ok(Outcome::Pass),
         ASK if length <= REQUEST_BYTES_MAX => {
-            let request = serde_json::from_slice(&thread.read(address, length as usize)?).map_err(|_| Errno::EINVAL)?;
+            let request =
+                serde_json::from_slice(&thread.read(address, length as usize)?).map_err(|_| Errno::EINVAL)?;
             let answer = perform(world, thread, request).map_err(|error| format!("{error:#}"));
             world.thread(thread).answer = serde_json::to_vec(&answer).map_err(|_| Errno::EINVAL)?;
         }
@@ -36,7 +37,10 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
 fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Value> {
     match request {
         Request::Join { node } => world.process_of(thread).host = Host(node),
-        Request::BecomeDevice => world.process_of(thread).role = Role::Device,
+        Request::BecomeDevice => {
+            world.process_of(thread).role = Role::Device;
+            super::show_time(world, thread);
+        }
         Request::Direct(is_direct) => world.thread(thread).is_direct = is_direct,
         Request::DelayCaller(delay) => {
             if let Some(caller) = world.turn.and_then(|caller| world.threads.get_mut(&caller)) {
@@ -48,12 +52,15 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Value> {
             return world.faults.perform(host.0, world.now_ns, change);
         }
         Request::ResetCutConnections => return Ok(world.network.reset_cut_connections(&world.faults).into()),
-        Request::Record(path) => world.steps.begin(&path).with_context(|| format!("cannot create {}", path.display()))?,
+        Request::Record(path) => {
+            world.steps.begin(&path).with_context(|| format!("cannot create {}", path.display()))?
+        }
         Request::Finish { last_step } => {
             world.steps.add(world.now_ns, format_args!("{last_step}"));
             world.phase = Phase::Judging;
             let mut warnings = Vec::from_iter(world.warnings.iter().cloned());
-            warnings.extend(world.steps.end().err().map(|error| format!("The steps were not stored: {error}.")));
+            warnings
+                .extend(world.steps.end().err().map(|error| format!("The steps were not stored: {error}.")));
             return Ok(json!(Recorded { steps: world.steps.count, hash: world.steps.hash, warnings }));
         }
         Request::Hold => hold(world),

@@ -46,7 +46,8 @@ fn on_socket(world: &mut World, call: &Call, handler: fn(&mut World, &Call, Sock
 fn create_stand_in(call: &Call, flags: u64, id: SocketId) -> Outcome {
     let entry = call.registers;
     let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
-        let attach = |number| copy(world, thread, number).and_then(|theirs| world.network.attach(id, &theirs));
+        let attach =
+            |number| copy(world, thread, number).and_then(|theirs| world.network.attach(id, &theirs));
         let result = match Some(returned.rax as i32).filter(|&number| number >= 0).map(attach) {
             Some(Err(errno)) => -(errno as i64) as u64,
             _ => returned.rax,
@@ -54,13 +55,16 @@ fn create_stand_in(call: &Call, flags: u64, id: SocketId) -> Outcome {
         thread.set_registers(user_regs_struct { rax: result, ..entry });
         Next::Resume
     };
-    let (orig_rax, rdi, rsi) = (libc::SYS_socket as u64, libc::AF_UNIX as u64, libc::SOCK_STREAM as u64 | flags);
+    let (orig_rax, rdi, rsi) =
+        (libc::SYS_socket as u64, libc::AF_UNIX as u64, libc::SOCK_STREAM as u64 | flags);
     Outcome::Execute(user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }.into(), Then::new(finish))
 }
 
 fn socket(world: &mut World, call: &Call) -> Handled {
     let [family, kind, protocol, ..] = call.args();
-    if ![libc::AF_INET, libc::AF_INET6].contains(&(family as i32)) || (kind & !SOCKET_FLAGS) as i32 != libc::SOCK_STREAM {
+    if ![libc::AF_INET, libc::AF_INET6].contains(&(family as i32))
+        || (kind & !SOCKET_FLAGS) as i32 != libc::SOCK_STREAM
+    {
         return Ok(Outcome::Pass);
     }
     if ![0, libc::IPPROTO_TCP].contains(&(protocol as i32)) {
@@ -110,7 +114,9 @@ fn bind(world: &mut World, call: &Call) -> Handled {
     }
     if let Some(address) = read_address(call).ok().filter(|address| address.port() != 0) {
         let (program, port) = (&world.process_of(call.thread).program, address.port());
-        let warning = format!("{program} uses UDP port {port}. A deterministic run applies network faults only to TCP.");
+        let warning = format!(
+            "{program} uses UDP port {port}. A deterministic run applies network faults only to TCP."
+        );
         world.warnings.insert(warning);
     }
     Ok(Outcome::Pass)
@@ -156,7 +162,12 @@ fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
     let World { now_ns, network, faults, steps, .. } = world;
     let pending = match network.sockets[id].stage {
         Stage::New => {
-            network.connect(id, &theirs, read_address(call)?, &mut Surroundings { now_ns: *now_ns, faults, steps })?;
+            network.connect(
+                id,
+                &theirs,
+                read_address(call)?,
+                &mut Surroundings { now_ns: *now_ns, faults, steps },
+            )?;
             Errno::EINPROGRESS
         }
         Stage::Connecting(_) => Errno::EALREADY,
@@ -177,7 +188,9 @@ fn name(world: &mut World, call: &Call, id: SocketId) -> Handled {
     let socket = &world.network.sockets[id];
     let address = match call.number() {
         libc::SYS_getsockname => socket.local.unwrap_or(wildcard(socket.is_ipv6)),
-        _ if socket.error.is_some() || matches!(socket.stage, Stage::Connecting(_)) => return Err(Errno::ENOTCONN),
+        _ if socket.error.is_some() || matches!(socket.stage, Stage::Connecting(_)) => {
+            return Err(Errno::ENOTCONN);
+        }
         _ => socket.remote.ok_or(Errno::ENOTCONN)?,
     };
     write_address(call, address, socket.is_ipv6).map(|()| Outcome::Return(0))

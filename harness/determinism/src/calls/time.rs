@@ -5,15 +5,20 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use squall_targets::supervision::EPOCH_UNIX_S;
 
-use super::{Entry, Handled, Interruption, Outcome, Wait, entries, unsupported};
+use super::{Entry, FREE_CALLS, Handled, Interruption, Outcome, Wait, entries, unsupported};
 use crate::chance;
-use crate::state::{Call, Role, World};
+use crate::state::{Call, Phase, Role, World};
 use crate::tracee::Tid;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// The monotonic time at the start of a run. Programs subtract time-outs from it, so it is not zero.
 pub(crate) const BOOTED_NS: u64 = 100_000 * SECOND_NS;
+
+/// The length of a process's clock page, from which it reads the time without a system call. The words are the number
+/// of reads that remain, the real time and the monotonic time as seconds and nanoseconds, and the real time's
+/// microseconds.
+pub(crate) const CLOCK_WORDS: usize = 6;
 
 /// The shortest time that an fsync takes.
 const FSYNC_NS: u64 = 100_000;
@@ -66,6 +71,22 @@ fn read_clock(world: &mut World, thread: Tid, clock: i32) -> u64 {
     let (host, is_target) = (process.host, process.role == Role::Target);
     let error_ns = if is_target { world.faults.read_clock(host.0, is_monotonic, now_ns) } else { 0 };
     true_ns.saturating_add_signed(error_ns)
+}
+
+/// Updates the clock page of a thread's process. Its reads become system calls where they must be counted: for the
+/// receipt of a clock fault, or because the thread polls the clock.
+pub(crate) fn show_time(world: &mut World, thread: Tid) {
+    let (polls, process) = (world.thread(thread).calls > FREE_CALLS, world.process_of(thread));
+    let (address, host, role) = (process.clock_page, process.host, process.role);
+    let mut page = [0; CLOCK_WORDS];
+    if !(polls || role == Role::Device || world.phase != Phase::Recording || world.faults.skews_clock(host.0))
+    {
+        let [real, monotonic] = [libc::CLOCK_REALTIME, libc::CLOCK_MONOTONIC]
+            .map(|clock| split(read_clock(world, thread, clock), 1));
+        page = [FREE_CALLS, real[0], real[1], monotonic[0], monotonic[1], real[1] / 1_000];
+    }
+    // It fails only if the thread has been killed.
+    let _ = thread.write_words(address, &page);
 }
 
 /// The virtual time at which a clock shows `deadline_ns`, if it runs at the true rate from now on.

@@ -94,12 +94,20 @@ impl std::fmt::Display for Released {
 impl std::error::Error for Released {}
 
 /// Serves `squall shell` and `exec` for a deterministic run whose target is stopped, until `stop` turns true.
-pub(super) async fn hold_stopped(cluster: &Cluster, run: &Run, mut stop: watch::Receiver<bool>) -> Result<()> {
+pub(super) async fn hold_stopped(
+    cluster: &Cluster,
+    run: &Run,
+    mut stop: watch::Receiver<bool>,
+) -> Result<()> {
     let listener = Listener::bind(run.dir())?;
-    eprintln!("holding  the cluster until Ctrl-C. Its processes are stopped, and its logs are in {}", run.dir().display());
+    eprintln!(
+        "holding  the cluster until Ctrl-C. Its processes are stopped, and its logs are in {}",
+        run.dir().display()
+    );
     for node in &cluster.nodes {
         let commands = node.commands().await?;
-        let process = |(pid, argv): &(i32, Vec<String>)| format!("pid {pid} ({})", argv.first().map_or("", |it| it));
+        let process =
+            |(pid, argv): &(i32, Vec<String>)| format!("pid {pid} ({})", argv.first().map_or("", |it| it));
         let processes = Vec::from_iter(commands.iter().map(process)).join(", ");
         eprintln!("{:<8} {}", node.name(), if commands.is_empty() { "no process" } else { &processes });
     }

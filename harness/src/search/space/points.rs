@@ -14,13 +14,15 @@ use super::script::{Script, Step};
 /// of the calls.
 const ARMED_MAX: usize = 6;
 
+const PARTITION: &str = "partition@event";
+
 /// The faults at a point, with their weights. An empty string only delays the call.
 const ACTS: [(&str, f64); 6] = [
     ("kill@event", 5.0),
     ("power@event", 3.0),
     ("kill:all", 1.5),
     ("power:all", 1.5),
-    ("partition@event", 1.0),
+    (PARTITION, 1.0),
     ("", 1.0),
 ];
 
@@ -88,8 +90,12 @@ impl Points {
             left.retain(|(_, other)| {
                 (&other.call, &other.file) != (&seen.call, &seen.file) && other.options == *options
             });
-            let can = |(act, _): &&(&str, f64)| {
-                act.is_empty() || (allowed(&act.replace("@event", "@n1")) && (nodes > 1 || act.contains('@')))
+            // A second partition would end the first before the cluster has failed over.
+            let has_partition = steps.iter().any(|step: &Step| step.faults == [PARTITION]);
+            let can = |(act, _): &&(&str, f64)| match *act {
+                "" => true,
+                PARTITION if has_partition => false,
+                act => allowed(&act.replace("@event", "@n1")) && (nodes > 1 || act.contains('@')),
             };
             let acts: Vec<_> = ACTS.iter().filter(can).collect();
             let (act, _) = **acts.choose_weighted(rng, |(_, weight)| *weight).ok()?;
@@ -98,9 +104,7 @@ impl Points {
             let step = Step { at: rng.random_range(0.3..3.0), when, ..Step::default() };
             steps.push(match act {
                 "" => Step { hold: Some(interval * rng.random_range(0.05..1.2)), ..step },
-                "partition@event" => {
-                    Step { lasts: Some(interval * 1.2), faults: vec![act.to_owned()], ..step }
-                }
+                PARTITION => Step { lasts: Some(interval * 1.2), faults: vec![act.to_owned()], ..step },
                 _ => Step { lasts: Some(0.05), faults: vec![act.to_owned()], ..step },
             });
         }

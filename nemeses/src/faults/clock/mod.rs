@@ -27,6 +27,8 @@ pub use elsewhere::Clock;
 pub use fault::Clock;
 pub use machine::{MACHINE_CLOCK, MachineClock, MachineClockArgs};
 pub use skew::{Clocks, Skew};
+#[cfg(target_arch = "x86_64")]
+pub use vdso::Vdso;
 pub(super) use words::ahead;
 
 /// The kind of the fault, as packages ask for it.

@@ -8,12 +8,13 @@ use anyhow::{Context as _, Result, ensure};
 
 /// The vDSO of this kernel, and the locations of its clock functions.
 #[derive(Clone, Debug)]
-pub(super) struct Vdso {
-    pub(super) image: Vec<u8>,
+pub struct Vdso {
+    /// Its bytes, which are an ELF image.
+    pub image: Vec<u8>,
     /// `clock_gettime`, `gettimeofday` and `time`: offsets into the image.
-    pub(super) functions: [Range<usize>; 3],
+    pub functions: [Range<usize>; 3],
     /// From here to its end the image holds section headers and padding, which no running program reads.
-    pub(super) spare: usize,
+    pub spare: usize,
 }
 
 const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
@@ -23,7 +24,7 @@ const SECTIONS: usize = 0x28;
 
 impl Vdso {
     /// The unmodified vDSO of the calling process.
-    pub(super) fn own() -> Result<Vdso> {
+    pub fn own() -> Result<Vdso> {
         let range = find("self")?;
         let mut image = vec![0; (range.end - range.start) as usize];
         File::open("/proc/self/mem")?.read_exact_at(&mut image, range.start).context("reading the vDSO")?;

@@ -31,10 +31,10 @@ pub use profile::{Gilbert, Profile, Spread};
 use rules::Rules;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+pub(super) use shaper::{Fate, Shaper};
 use squall_history::Receipt;
 use squall_history::text::{count, thousands};
 use squall_targets::agent::NodeFault;
-pub(super) use shaper::{Fate, Shaper};
 use wire::Wire;
 
 /// The probe argument that requires support for bit flips. Without it, any mechanism is accepted.

@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(super) use self::requests::faults;
+#[cfg(target_arch = "x86_64")]
+pub use super::clock::Vdso;
 use super::cut::Pair;
 use super::packets::{BySender, Counts, Fate as PacketFate, Shaper};
 use super::{CutOptions, Flow, Skew};
@@ -45,12 +47,18 @@ pub enum Fate {
 /// A request of an agent about the faults of its node.
 #[derive(Serialize, Deserialize)]
 enum Change {
-    SetCut { pairs: Vec<Pair>, how: CutOptions },
+    SetCut {
+        pairs: Vec<Pair>,
+        how: CutOptions,
+    },
     EngageCut(bool),
     /// Returns each pair with the number of segments that it has dropped.
     ReadCut,
     /// Returns the counts from before the change.
-    SetFlows { flows: Vec<Flow>, seed: u64 },
+    SetFlows {
+        flows: Vec<Flow>,
+        seed: u64,
+    },
     ReadFlows,
     /// Returns the [`ClockReading`] from before the change.
     SetSkew(Skew),
@@ -83,7 +91,8 @@ struct Cut {
 
 impl Cut {
     fn covers(&self, Route { from, to }: Route) -> bool {
-        let has_port = self.how.ports.is_empty() || [from, to].iter().any(|end| self.how.ports.contains(&end.port()));
+        let has_port =
+            self.how.ports.is_empty() || [from, to].iter().any(|end| self.how.ports.contains(&end.port()));
         !self.is_suspended && has_port && self.dropped.contains_key(&(from.ip(), to.ip()))
     }
 }
@@ -118,7 +127,8 @@ impl Faults {
         let counts = |flows: &BTreeMap<IpAddr, (Shaper, Counts)>| {
             json!(BySender::from_iter(flows.iter().map(|(&from, (_, counts))| (from, counts.clone()))))
         };
-        let reading = |it: &SkewedClock| ClockReading { errors_ns: it.errors_ns(now_ns), wrong_reads: it.wrong_reads };
+        let reading =
+            |it: &SkewedClock| ClockReading { errors_ns: it.errors_ns(now_ns), wrong_reads: it.wrong_reads };
         Ok(match serde_json::from_value(request)? {
             Change::SetCut { pairs, how } => {
                 let dropped = pairs.into_iter().map(|pair| (pair, 0)).collect();
@@ -144,7 +154,10 @@ impl Faults {
             Change::ReadFlows => counts(self.flows.entry(node).or_default()),
             Change::SetSkew(skew) => {
                 let before = reading(self.clocks.entry(node).or_default());
-                self.clocks.insert(node, SkewedClock { skew, since_ns: now_ns, lead_ns: before.errors_ns[1], wrong_reads: 0 });
+                self.clocks.insert(
+                    node,
+                    SkewedClock { skew, since_ns: now_ns, lead_ns: before.errors_ns[1], wrong_reads: 0 },
+                );
                 json!(before)
             }
             Change::ReadSkew => json!(reading(self.clocks.entry(node).or_default())),
@@ -177,11 +190,14 @@ impl Faults {
             IpAddr::V4(ip) => ip.octets()[3],
             IpAddr::V6(ip) => ip.octets()[15],
         };
-        let Some((shaper, counts)) = self.flows.get_mut(&receiver).and_then(|it| it.get_mut(&route.from.ip())) else {
+        let Some((shaper, counts)) =
+            self.flows.get_mut(&receiver).and_then(|it| it.get_mut(&route.from.ip()))
+        else {
             return Fate::Arrives { delay_ns: 0 };
         };
         counts.seen += 1;
-        let PacketFate::Arrives { at_ns, flipped, twice } = shaper.fate(now_ns, bytes + HEADER_BYTES, bytes) else {
+        let PacketFate::Arrives { at_ns, flipped, twice } = shaper.fate(now_ns, bytes + HEADER_BYTES, bytes)
+        else {
             counts.lost += 1;
             return Fate::Lost;
         };
@@ -193,6 +209,11 @@ impl Faults {
             counts.delayed += 1;
         }
         if flipped.is_some() { Fate::Lost } else { Fate::Arrives { delay_ns: at_ns - now_ns } }
+    }
+
+    /// Whether a clock fault is active on this node.
+    pub fn skews_clock(&self, node: u8) -> bool {
+        self.clocks.get(&node).is_some_and(|clock| clock.skew != Skew::default())
     }
 
     /// The error of a clock that a process of the target reads on this node.

@@ -102,7 +102,9 @@ impl NodeFault for Clock {
     fn heal(&mut self, _pids: &[i32]) -> Result<Receipt> {
         let Some(clock) = self.skewed.take() else { return Ok(Receipt::unconfirmed("no clock was skewed")) };
         let ClockReading { errors_ns, wrong_reads } = ask(Change::SetSkew(Skew::default()))?;
-        let evidence = format!("{} at last, and read {}", ahead(errors_ns[clock]), count(wrong_reads, "time"));
-        Ok(Receipt { confirmed: wrong_reads > 0, ..Receipt::confirmed(evidence) }.with("offset_ns", errors_ns[clock]))
+        let evidence =
+            format!("{} at last, and read {}", ahead(errors_ns[clock]), count(wrong_reads, "time"));
+        Ok(Receipt { confirmed: wrong_reads > 0, ..Receipt::confirmed(evidence) }
+            .with("offset_ns", errors_ns[clock]))
     }
 }

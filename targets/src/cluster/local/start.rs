@@ -16,6 +16,7 @@ use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink};
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
 use crate::isolation::{cell, neighbours};
+use crate::supervision;
 
 /// The bridge that connects the nodes, in the cell.
 pub const BRIDGE: &str = "squall";
@@ -110,6 +111,9 @@ async fn start_agent(ip: IpAddr, setup: Setup) -> Result<NodeHandle> {
     let other_ips = setup.enter.iter().map(|node| node.ip6.into()).collect();
     let node = Node { name: setup.node.clone(), ip, other_ips };
     let mut command = Command::new("/proc/self/exe");
+    if supervision::is_active() {
+        command.env_clear().envs(supervision::inherited_variables());
+    }
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
     command.env(NODE_VARIABLE, &node.name);
     let link = PipeLink::start(&node.name, &mut command)?;
