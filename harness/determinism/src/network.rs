@@ -212,12 +212,18 @@ impl Network {
         self.sockets.len() - 1
     }
 
-    /// Makes a new Unix socket of a program stand for a socket of the network.
-    pub(crate) fn attach(&mut self, id: SocketId, theirs: &OwnedFd) -> nix::Result<()> {
+    /// Connects a new Unix socket of a program to the supervisor. Returns its inode number and the other end.
+    pub(crate) fn meet(&self, theirs: &OwnedFd) -> nix::Result<(u64, UnixStream)> {
         connect(theirs.as_raw_fd(), &UnixAddr::new(MEETING_POINT)?)?;
         let (end, _) = self.meeting_point.accept().map_err(|_| Errno::ENFILE)?;
         end.set_nonblocking(true).map_err(|_| Errno::ENFILE)?;
-        self.by_inode.insert(fstat(theirs)?.st_ino, id);
+        Ok((fstat(theirs)?.st_ino, end))
+    }
+
+    /// Makes a new Unix socket of a program stand for a socket of the network.
+    pub(crate) fn attach(&mut self, id: SocketId, theirs: &OwnedFd) -> nix::Result<()> {
+        let (inode, end) = self.meet(theirs)?;
+        self.by_inode.insert(inode, id);
         self.sockets[id].end = Some(end);
         self.flush(id);
         Ok(())

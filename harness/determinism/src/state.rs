@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::io::{ErrorKind, Write as _};
 use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
 use nix::libc::user_regs_struct;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
+use nix::sys::signal::{Signal, kill};
 use squall_nemeses::faults::simulated::Faults;
 
 use crate::chance::{self, Bytes, mix};
@@ -34,8 +37,10 @@ pub(crate) struct World {
     pub(crate) agenda: BTreeSet<(Due, Tid)>,
     /// The threads that wait for a futex, the earliest first.
     pub(crate) futex_waiters: Vec<FutexWaiter>,
-    /// The time and the interval of each process's `ITIMER_REAL`.
-    pub(crate) alarms: BTreeMap<Tid, [u64; 2]>,
+    /// The next expiry and the interval of each armed timer.
+    pub(crate) timers: BTreeMap<Timer, [u64; 2]>,
+    /// The timerfds and signalfds, by the inode numbers of the sockets that stand for them.
+    pub(crate) notifiers: BTreeMap<u64, Notifier>,
     /// Reports the descriptors for which threads wait, and the sockets of the network.
     pub(crate) epoll: Rc<Epoll>,
     pub(crate) network: Network,
@@ -188,6 +193,27 @@ pub(crate) enum Futex {
     Shared(Host, u64),
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    /// The `ITIMER_REAL` of a process.
+    Alarm(Tid),
+    /// A timerfd, by its key in [`World::notifiers`].
+    Descriptor(u64),
+}
+
+pub(crate) struct Notifier {
+    pub(crate) process: Tid,
+    /// The supervisor's end of the program's descriptor.
+    pub(crate) end: UnixStream,
+    pub(crate) reports: Reports,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Reports {
+    Timer { clock: i32 },
+    Signals { mask: u64 },
+}
+
 impl World {
     pub(crate) fn new() -> Result<World> {
         let epoll = Rc::new(Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?);
@@ -198,7 +224,8 @@ impl World {
             threads: BTreeMap::new(),
             agenda: BTreeSet::new(),
             futex_waiters: Vec::new(),
-            alarms: BTreeMap::new(),
+            timers: BTreeMap::new(),
+            notifiers: BTreeMap::new(),
             network: Network::new(epoll.clone())?,
             epoll,
             faults: Faults::default(),
@@ -244,6 +271,38 @@ impl World {
         self.threads.get(&thread)?;
         self.stop_waiting(thread);
         self.threads.remove(&thread)
+    }
+
+    pub(crate) fn remove_process(&mut self, process: Tid) -> Option<Process> {
+        self.timers.remove(&Timer::Alarm(process));
+        // A child may have inherited a notifier, so only those that nothing has open are removed.
+        self.notifiers.retain(|_, notifier| notifier.process != process || (&notifier.end).write(&[]).is_ok());
+        self.processes.remove(&process)
+    }
+
+    /// Arms or disarms a timer, and returns the remaining time and the interval that it had.
+    pub(crate) fn set_timer(&mut self, timer: Timer, setting: Option<[u64; 2]>) -> [u64; 2] {
+        let old = self.timers.remove(&timer);
+        self.timers.extend(setting.map(|setting| (timer, setting)));
+        old.map_or([0, 0], |[at_ns, interval_ns]| [at_ns.saturating_sub(self.now_ns), interval_ns])
+    }
+
+    pub(crate) fn expire(&mut self, timer: Timer) {
+        let [_, interval_ns] = self.set_timer(timer, None);
+        let has_owner = match timer {
+            Timer::Alarm(process) => {
+                let sent = kill(process.pid(), Signal::SIGALRM);
+                self.notice_signals(|id, _| id == process);
+                sent.is_ok()
+            }
+            Timer::Descriptor(inode) => self.notifiers.get(&inode).is_some_and(|notifier| {
+                let written = (&notifier.end).write(&1_u64.to_ne_bytes());
+                !written.is_err_and(|error| error.kind() == ErrorKind::BrokenPipe)
+            }),
+        };
+        if has_owner && interval_ns > 0 {
+            self.timers.insert(timer, [self.now_ns.saturating_add(interval_ns), interval_ns]);
+        }
     }
 
     /// A random number that depends only on the seed, the thread and the time.
@@ -333,6 +392,12 @@ impl World {
         let paused = BTreeSet::from_iter(stopped.map(|(_, process, _)| *process));
         for (id, process, signals) in threads {
             self.process_of(id).is_paused = paused.contains(&process);
+            for notifier in self.notifiers.values().filter(|notifier| notifier.process == process) {
+                if matches!(notifier.reports, Reports::Signals { mask } if signals.pending & mask != 0) {
+                    // If its buffer is full, it is readable already.
+                    let _ = (&notifier.end).write(&[0]);
+                }
+            }
             let thread = self.thread(id);
             thread.may_be_signalled |= signals.pending != 0;
             if !paused.contains(&process) && std::mem::take(&mut thread.is_overdue) {

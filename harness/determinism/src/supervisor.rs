@@ -94,9 +94,9 @@ impl Supervisor {
             self.collect_events(PollTimeout::ZERO)?;
             let world = &mut self.world;
             let turn = world.agenda.first().map(|&((at_ns, _), thread)| (at_ns, thread));
-            let alarm = world.alarms.iter().map(|(&process, &[at_ns, _])| (at_ns, process)).min();
+            let timer = world.timers.iter().map(|(&timer, &[at_ns, _])| (at_ns, timer)).min();
             let segment_ns = world.network.next_event_ns();
-            let times = [segment_ns, alarm.map(|it| it.0), turn.map(|it| it.0)];
+            let times = [segment_ns, timer.map(|it| it.0), turn.map(|it| it.0)];
             let next_ns = times.into_iter().flatten().min().context("every thread waits for ever")?;
             if world.phase == Phase::Held && next_ns > world.now_ns {
                 self.follow_real_time(next_ns)?;
@@ -106,8 +106,8 @@ impl Supervisor {
             if segment_ns == Some(next_ns) {
                 let World { now_ns, network, faults, steps, .. } = world;
                 network.perform_next_event(&mut Surroundings { now_ns: *now_ns, faults, steps });
-            } else if let Some((_, process)) = alarm.filter(|it| it.0 == next_ns) {
-                calls::ring_alarm(world, process);
+            } else if let Some((_, timer)) = timer.filter(|it| it.0 == next_ns) {
+                world.expire(timer);
             } else if let Some((_, thread)) = turn {
                 self.give_turn(thread)?;
             }
@@ -393,8 +393,7 @@ impl Supervisor {
             self.code = Some(by_signal.unwrap_or(libc::WEXITSTATUS(status)));
         }
         self.release_parent(id);
-        self.world.alarms.remove(&id);
-        let Some(ended) = self.world.processes.remove(&id) else { return };
+        let Some(ended) = self.world.remove_process(id) else { return };
         self.world.notice_signals(|_, process| [ended.host, CONTROLLER].contains(&process.host));
         let waiting = self.world.threads.iter().filter(|(_, it)| matches!(it.state, State::AwaitsChild));
         for thread in Vec::from_iter(waiting.map(|(&id, _)| id)) {

@@ -4,7 +4,7 @@ use std::os::fd::{AsFd as _, OwnedFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
-use nix::libc;
+use nix::libc::{self, user_regs_struct};
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 use nix::sys::epoll::EpollFlags;
 use nix::sys::socket::{getsockopt, sockopt};
@@ -22,8 +22,10 @@ const RANDOM_MAX: u64 = 1 << 20;
 /// The most descriptors that one call can wait for.
 const DESCRIPTORS_MAX: u64 = 1 << 20;
 
+/// The flags that sockets, timerfds and signalfds all take at their creation, with the same values.
+pub(super) const CREATION_FLAGS: u64 = (libc::O_NONBLOCK | libc::O_CLOEXEC) as u64;
+
 pub(super) const CALLS: &[Entry] = entries! {
-    SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg => read,
     SYS_write | SYS_writev | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_sendfile => write,
     SYS_poll | SYS_ppoll => poll,
     SYS_select | SYS_pselect6 => select,
@@ -31,11 +33,31 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_getrandom => |world, call| fill_randomly(world, call, call.args()[0], call.args()[1]),
     SYS_io_uring_setup => |world, call| unsupported(world, call, "io_uring"),
     SYS_io_setup => |world, call| unsupported(world, call, "asynchronous I/O (io_setup)"),
-    SYS_signalfd | SYS_signalfd4 => |world, call| unsupported(world, call, "a signalfd"),
 };
 
 pub(super) fn copy(world: &mut World, thread: Tid, number: i32) -> nix::Result<OwnedFd> {
     sys::copy_descriptor(&world.process_of(thread).pidfd, number)
+}
+
+/// Replaces a call that creates a descriptor by one that creates a Unix socket, and passes a copy of that to `adopt`.
+pub(super) fn create_stand_in(
+    call: &Call,
+    flags: u64,
+    adopt: impl FnOnce(&mut World, Tid, &OwnedFd) -> nix::Result<()> + 'static,
+) -> Outcome {
+    let entry = call.registers;
+    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+        let adopted = |number| copy(world, thread, number).and_then(|theirs| adopt(world, thread, &theirs));
+        let rax = match Some(returned.rax as i32).filter(|&number| number >= 0).map(adopted) {
+            Some(Err(errno)) => -(errno as i64) as u64,
+            _ => returned.rax,
+        };
+        thread.set_registers(user_regs_struct { rax, ..entry });
+        Next::Resume
+    };
+    let (orig_rax, rdi) = (libc::SYS_socket as u64, libc::AF_UNIX as u64);
+    let rsi = libc::SOCK_STREAM as u64 | flags & CREATION_FLAGS;
+    Outcome::Execute(user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }.into(), Then::new(finish))
 }
 
 pub(super) fn blocks(descriptor: &OwnedFd) -> nix::Result<bool> {
@@ -100,9 +122,8 @@ fn fill_randomly(world: &mut World, call: &Call, address: u64, length: u64) -> H
     Ok(Outcome::Return(bytes.len() as i64))
 }
 
-fn read(world: &mut World, call: &Call) -> Handled {
-    let [number, address, length, ..] = call.args();
-    let kind = call.thread.descriptor(number as i32)?;
+pub(super) fn read(world: &mut World, call: &Call, kind: Descriptor) -> Handled {
+    let [_, address, length, ..] = call.args();
     if kind == Descriptor::Random && call.number() == libc::SYS_read {
         return fill_randomly(world, call, address, length);
     }

@@ -5,6 +5,7 @@
 
 mod descriptors;
 mod futex;
+mod notifiers;
 mod processes;
 mod requests;
 mod sockets;
@@ -19,7 +20,7 @@ use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::EpollFlags;
 use squall_targets::agent::calls::{Watched, tracing_filter};
 
-pub(crate) use self::time::{BOOTED_NS, CLOCK_WORDS, ring_alarm, show_time};
+pub(crate) use self::time::{BOOTED_NS, CLOCK_WORDS, show_time};
 use crate::state::{Call, Futex, FutexWaiter, Role, State, World};
 use crate::sys;
 use crate::tracee::Tid;
@@ -129,7 +130,7 @@ use entries;
 /// Every intercepted call, indexed by its number.
 static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
     let modules =
-        [descriptors::CALLS, futex::CALLS, processes::CALLS, requests::CALLS, sockets::CALLS, time::CALLS];
+        [descriptors::CALLS, futex::CALLS, notifiers::CALLS, processes::CALLS, requests::CALLS, sockets::CALLS, time::CALLS];
     let mut by_number = vec![None; 512];
     modules.into_iter().flatten().for_each(|entry| by_number[entry.number as usize] = Some(entry));
     by_number

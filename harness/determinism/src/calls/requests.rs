@@ -79,8 +79,7 @@ fn hold(world: &mut World) {
             let _ = ptrace::detach(thread.pid(), None);
             world.remove_thread(thread);
         }
-        world.processes.remove(&process);
-        world.alarms.remove(&process);
+        world.remove_process(process);
     }
     world.phase = Phase::Held;
 }

@@ -5,18 +5,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd as _;
 
 use nix::errno::Errno;
-use nix::libc::{self, user_regs_struct};
+use nix::libc;
 use nix::poll::PollFlags;
 use nix::sys::socket::{MsgFlags, recv};
 
-use super::descriptors::{blocks, copy, wait_for};
-use super::{Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries};
+use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, wait_for};
+use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::chance::mix;
 use crate::network::{SocketId, Stage, Surroundings, wildcard};
 use crate::state::{Call, World};
 use crate::tracee::{Descriptor, Tid};
-
-const SOCKET_FLAGS: u64 = (libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) as u64;
 
 pub(super) const CALLS: &[Entry] = entries! {
     SYS_socket => socket,
@@ -42,28 +40,15 @@ fn on_socket(world: &mut World, call: &Call, handler: fn(&mut World, &Call, Sock
     find(world, call)?.map_or(Ok(Outcome::Pass), |id| handler(world, call, id))
 }
 
-/// Replaces a call by one that creates a Unix socket, which then stands for this socket of the network.
-fn create_stand_in(call: &Call, flags: u64, id: SocketId) -> Outcome {
-    let entry = call.registers;
-    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
-        let attach =
-            |number| copy(world, thread, number).and_then(|theirs| world.network.attach(id, &theirs));
-        let result = match Some(returned.rax as i32).filter(|&number| number >= 0).map(attach) {
-            Some(Err(errno)) => -(errno as i64) as u64,
-            _ => returned.rax,
-        };
-        thread.set_registers(user_regs_struct { rax: result, ..entry });
-        Next::Resume
-    };
-    let (orig_rax, rdi, rsi) =
-        (libc::SYS_socket as u64, libc::AF_UNIX as u64, libc::SOCK_STREAM as u64 | flags);
-    Outcome::Execute(user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }.into(), Then::new(finish))
+/// Replaces a call by one that creates the descriptor of this socket.
+fn create_descriptor(call: &Call, flags: u64, id: SocketId) -> Outcome {
+    create_stand_in(call, flags, move |world, _, theirs| world.network.attach(id, theirs))
 }
 
 fn socket(world: &mut World, call: &Call) -> Handled {
     let [family, kind, protocol, ..] = call.args();
     if ![libc::AF_INET, libc::AF_INET6].contains(&(family as i32))
-        || (kind & !SOCKET_FLAGS) as i32 != libc::SOCK_STREAM
+        || (kind & !CREATION_FLAGS) as i32 != libc::SOCK_STREAM
     {
         return Ok(Outcome::Pass);
     }
@@ -74,7 +59,7 @@ fn socket(world: &mut World, call: &Call) -> Handled {
     process.sockets += 1;
     let (host, key) = (process.host, mix(process.key.rotate_left(32), process.sockets));
     let id = world.network.create(host, key, family as i32 == libc::AF_INET6);
-    Ok(create_stand_in(call, kind & SOCKET_FLAGS, id))
+    Ok(create_descriptor(call, kind, id))
 }
 
 /// Reads the `sockaddr_in` or `sockaddr_in6` that is a call's second argument.
@@ -149,7 +134,7 @@ fn accept(world: &mut World, call: &Call) -> Handled {
     if let Some(remote) = socket.remote.filter(|_| address != 0) {
         write_address(call, remote, socket.is_ipv6)?;
     }
-    Ok(create_stand_in(call, if call.number() == libc::SYS_accept4 { flags & SOCKET_FLAGS } else { 0 }, id))
+    Ok(create_descriptor(call, if call.number() == libc::SYS_accept4 { flags } else { 0 }, id))
 }
 
 /// The kernel cannot interrupt a call that makes no sense for the Unix socket.

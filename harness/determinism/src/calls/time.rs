@@ -2,12 +2,11 @@
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::signal::{Signal, kill};
 use squall_targets::supervision::EPOCH_UNIX_S;
 
 use super::{Entry, FREE_CALLS, Handled, Interruption, Outcome, Wait, entries, unsupported};
 use crate::chance;
-use crate::state::{Call, Phase, Role, World};
+use crate::state::{Call, Phase, Role, Timer, World};
 use crate::tracee::Tid;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -34,7 +33,6 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_fsync | SYS_fdatasync => fsync,
     SYS_alarm => alarm,
     SYS_setitimer => setitimer,
-    SYS_timerfd_create => |world, call| unsupported(world, call, "a timerfd"),
     SYS_timer_create => |world, call| unsupported(world, call, "a POSIX timer"),
 };
 
@@ -146,12 +144,8 @@ fn fsync(world: &mut World, call: &Call) -> Handled {
 
 /// Replaces a process's alarm, and returns the remaining time and the interval of the old one.
 fn set_alarm(world: &mut World, thread: Tid, [after_ns, interval_ns]: [u64; 2]) -> [u64; 2] {
-    let process = world.thread(thread).process;
-    let old = match after_ns {
-        0 => world.alarms.remove(&process),
-        _ => world.alarms.insert(process, [world.now_ns.saturating_add(after_ns), interval_ns]),
-    };
-    old.map_or([0, 0], |[at_ns, interval_ns]| [at_ns.saturating_sub(world.now_ns), interval_ns])
+    let timer = Timer::Alarm(world.thread(thread).process);
+    world.set_timer(timer, (after_ns > 0).then_some([world.now_ns.saturating_add(after_ns), interval_ns]))
 }
 
 fn alarm(world: &mut World, call: &Call) -> Handled {
@@ -169,13 +163,4 @@ fn setitimer(world: &mut World, call: &Call) -> Handled {
     }
     call.thread.write_words(old_at, [split(old[1], 1_000), split(old[0], 1_000)].as_flattened())?;
     Ok(Outcome::Return(0))
-}
-
-pub(crate) fn ring_alarm(world: &mut World, process: Tid) {
-    if let Some([at_ns, interval_ns @ (1..)]) = world.alarms.remove(&process) {
-        world.alarms.insert(process, [at_ns.saturating_add(interval_ns), interval_ns]);
-    }
-    // It fails only if the process has just been killed.
-    let _ = kill(process.pid(), Signal::SIGALRM);
-    world.notice_signals(|id, _| id == process);
 }
