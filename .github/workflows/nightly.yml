@@ -112,7 +112,7 @@ jobs:
       - run: |
           number=$(date +%Y%m%d)
           echo "SQUALL_LONG=$number SQUALL_FUZZ_SEED=${number}0000000" | tee -a "$GITHUB_STEP_SUMMARY"
-          SQUALL_LONG=$number SQUALL_FUZZ=2000000 SQUALL_FUZZ_SEED=${number}0000000 SQUALL_KILLS=100 SQUALL_GUEST=1 \
+          SQUALL_LONG=$number SQUALL_FUZZ=2000000 SQUALL_FUZZ_SEED=${number}0000000 SQUALL_KILLS=100 SQUALL_PAIRS=5 SQUALL_GUEST=1 \
             CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true .ci/test
   # Each way to install squall gives a program that runs the demo in an empty folder.
   installed:

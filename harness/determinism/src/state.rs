@@ -276,7 +276,8 @@ impl World {
     pub(crate) fn remove_process(&mut self, process: Tid) -> Option<Process> {
         self.timers.remove(&Timer::Alarm(process));
         // A child may have inherited a notifier, so only those that nothing has open are removed.
-        self.notifiers.retain(|_, notifier| notifier.process != process || (&notifier.end).write(&[]).is_ok());
+        self.notifiers
+            .retain(|_, notifier| notifier.process != process || (&notifier.end).write(&[]).is_ok());
         self.processes.remove(&process)
     }
 

@@ -10,13 +10,12 @@ use squall_targets::supervision;
 
 use super::args::DemoArgs;
 use super::{BadArgument, Ended, create_results_dir, enter_cell};
-use crate::controller::environment::Environment;
+use crate::controller::environment::{Environment, supervised};
 use crate::controller::hold::{Held, Released};
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::open_cluster::{OpenCluster, store_baseline, store_evidence};
 use crate::controller::plan::{JUDGE_MAX, find_bug, plan};
 use crate::controller::run::{Plan, Ran, run};
-use crate::controller::supervised;
 use crate::exit::Exit;
 use crate::outcome::Document;
 use crate::output::summary::tell;

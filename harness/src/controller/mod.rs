@@ -19,7 +19,6 @@ mod recorder;
 pub(crate) mod run;
 pub(crate) mod run_log;
 pub(crate) mod secrets;
-pub(crate) mod supervised;
 pub(crate) mod up;
 mod watcher;
 mod write_probe;

@@ -14,10 +14,9 @@ use squall_targets::target::TargetOptions;
 use squall_targets::{Target, systems};
 use squall_workloads::workload::Options;
 
-use super::environment::Environment;
+use super::environment::{Environment, supervised};
 use super::key_cleanup::OwnKeys;
 use super::run::Plan;
-use super::supervised;
 use crate::Squall;
 use crate::exit::BadArgument;
 use crate::spec::values::parse_concurrency;

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 use super::crashes::{self, CrashWatch};
 use super::ending::Ending;
-use super::environment::Environment;
+use super::environment::{Environment, supervised};
 use super::key_cleanup::{KeysFile, OwnKeys};
 use super::live_check::LiveCheck;
 use super::open_cluster::{OpenCluster, not_healed};
@@ -33,7 +33,7 @@ use super::recorder::Recorder;
 use super::run_log::RunLog;
 use super::watcher::Watcher;
 use super::write_probe::Operations;
-use super::{clocks, hold, overtime, port_owner, secrets, supervised};
+use super::{clocks, hold, overtime, port_owner, secrets};
 use crate::event::{All, Event, Sink};
 use crate::exit::NothingRan;
 use crate::interpreter::{Crew, Interpreter};

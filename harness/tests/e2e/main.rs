@@ -7,6 +7,8 @@ mod clients;
 mod commands;
 mod debugging;
 mod declared;
+#[cfg(target_arch = "x86_64")]
+mod deterministic;
 mod disks;
 mod documented;
 mod environments;

@@ -129,8 +129,15 @@ use entries;
 
 /// Every intercepted call, indexed by its number.
 static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
-    let modules =
-        [descriptors::CALLS, futex::CALLS, notifiers::CALLS, processes::CALLS, requests::CALLS, sockets::CALLS, time::CALLS];
+    let modules = [
+        descriptors::CALLS,
+        futex::CALLS,
+        notifiers::CALLS,
+        processes::CALLS,
+        requests::CALLS,
+        sockets::CALLS,
+        time::CALLS,
+    ];
     let mut by_number = vec![None; 512];
     modules.into_iter().flatten().for_each(|entry| by_number[entry.number as usize] = Some(entry));
     by_number

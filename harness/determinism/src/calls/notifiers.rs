@@ -48,7 +48,9 @@ fn create(call: &Call, flags: u64, reports: Reports) -> Outcome {
 
 /// The inode and the kind of the notifier that is a call's first argument.
 fn find(world: &World, call: &Call) -> nix::Result<(u64, Reports)> {
-    let Descriptor::Socket(inode) = call.thread.descriptor(call.args()[0] as i32)? else { return Err(Errno::EINVAL) };
+    let Descriptor::Socket(inode) = call.thread.descriptor(call.args()[0] as i32)? else {
+        return Err(Errno::EINVAL);
+    };
     Ok((inode, world.notifiers.get(&inode).ok_or(Errno::EINVAL)?.reports))
 }
 

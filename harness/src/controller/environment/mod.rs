@@ -14,6 +14,7 @@ use crate::exit::BadArgument;
 use crate::spec::{EnvironmentSpec, LOCAL_NODES, Network, TestSpec};
 
 mod running;
+pub(crate) mod supervised;
 
 pub(crate) use running::{Running, is_here, resolved};
 

@@ -45,8 +45,8 @@ use self::pairs::{Card, Cards};
 use self::points::Points;
 use crate::Squall;
 use crate::controller::environment::Environment;
+use crate::controller::environment::supervised::UNSUPPORTED_FAULTS;
 use crate::controller::plan::plan;
-use crate::controller::supervised::UNSUPPORTED_FAULTS;
 use crate::exit::BadArgument;
 use crate::spec::{SWARM, TestSpec};
 

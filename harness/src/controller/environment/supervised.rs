@@ -12,7 +12,7 @@ use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
 use squall_targets::supervision::{self, Recorded, Request};
 use tokio::sync::oneshot;
 
-use super::environment::Environment;
+use super::Environment;
 use crate::exit::BadArgument;
 use crate::spec::TestSpec;
 
@@ -26,7 +26,7 @@ const STARTED: &str = "SQUALL_STARTED_MS";
 ///
 /// # Errors
 /// [`BadArgument`], with the part of the test that cannot.
-pub(super) fn check(
+pub(crate) fn check(
     spec: &TestSpec,
     environment: &Environment,
     kinds: &[String],
@@ -57,23 +57,23 @@ pub(crate) fn supervise(config: &RunConfig) -> Result<i32> {
 }
 
 /// The real time at which a run began, which names its folder.
-pub(super) fn started() -> Timestamp {
+pub(crate) fn started() -> Timestamp {
     let passed = std::env::var(STARTED).ok().filter(|_| supervision::is_active());
     passed.and_then(|ms| ms.parse().ok()).map_or_else(Timestamp::now, Timestamp::from_unix_ms)
 }
 
 /// The name from which clients derive their keys. The id of a run contains the real time.
-pub(super) fn name_for_keys(run: &Run, config: &RunConfig) -> String {
+pub(crate) fn name_for_keys(run: &Run, config: &RunConfig) -> String {
     if supervision::is_active() { seed_hex(config.seed) } else { run.id().to_owned() }
 }
 
 /// Begins to record the steps of a deterministic run.
-pub(super) fn record(run: &Run) -> Result<()> {
+pub(crate) fn record(run: &Run) -> Result<()> {
     supervision::tell(&Request::Record(run.steps_path()))
 }
 
 /// Ends the recording of a deterministic run, and stores its hash. Returns warnings.
-pub(super) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
+pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
     if !supervision::is_active() {
         return Ok(Vec::new());
     }
@@ -90,7 +90,7 @@ pub(super) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
 }
 
 /// Adds the unsupported features that programs asked for to the error of a target that did not start.
-pub(super) fn with_warnings(error: anyhow::Error) -> anyhow::Error {
+pub(crate) fn with_warnings(error: anyhow::Error) -> anyhow::Error {
     let finish =
         || supervision::ask::<Recorded>(&Request::Finish { last_step: "no history".to_owned() }).ok();
     match supervision::is_active().then(finish).flatten() {
@@ -105,7 +105,7 @@ pub(super) fn with_warnings(error: anyhow::Error) -> anyhow::Error {
 ///
 /// A timer of the runtime would move the controller's other timers, and so change the history. The thread that waits
 /// instead exists in every deterministic run, because the order of threads depends on their number.
-pub(super) fn hold_after(time: Option<Duration>) -> impl Future<Output = Result<()>> {
+pub(crate) fn hold_after(time: Option<Duration>) -> impl Future<Output = Result<()>> {
     let (held, is_held) = oneshot::channel();
     if supervision::is_active() {
         std::thread::spawn(move || {

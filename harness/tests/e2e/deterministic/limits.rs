@@ -1,0 +1,84 @@
+//! The system calls that are simulated, and the messages for everything that is not.
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use squall_testkit::has;
+
+use super::{same_twice, with_program};
+use crate::squall::{Folder, SQUALL, said, until};
+
+const ECHO: &str = "--bin ./calls.py -w echo --nodes 1 --rate 20 --time-limit 1s -o arg=";
+
+fn python() -> Option<Folder> {
+    has(&["python3"]).then(|| with_program("calls.py", include_str!("calls.py")))
+}
+
+/// The node exits if a check fails.
+#[test]
+fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
+    let Some(folder) = python() else { return };
+    same_twice(&folder, &format!("{ECHO}checks")).code(0);
+    assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
+}
+
+#[test]
+fn a_finding_that_does_not_repeat_is_not_called_deterministic() {
+    let Some(folder) = python() else { return };
+    let said = folder.squall_once(&format!("test --deterministic {ECHO}true-randomness")).code(1);
+    assert!(
+        said.line("warning  This run is not deterministic.").starts_with("In a second run, step "),
+        "{said:#?}"
+    );
+    assert!(said.stdout.contains("`n1 python3 thread 1: ") && !said.stdout.contains("\nexact"), "{said:#?}");
+    assert!(said.line("often?").starts_with("squall rerun "));
+}
+
+#[test]
+fn io_uring_and_udp_get_warnings() {
+    let Some(folder) = python() else { return };
+    let said = folder.squall_once(&format!("test --deterministic {ECHO}unsupported")).code(0);
+    for warning in ["python3 asked for io_uring, ", "python3 uses UDP port 5353"] {
+        assert!(said.stdout.contains(warning), "{said:#?}");
+    }
+}
+
+#[test]
+fn a_thread_that_never_ends_its_turn_is_an_error() {
+    let Some(folder) = python() else { return };
+    for (mode, what) in [("spin", "has computed for 5 s without waiting"), ("block", "s in system call 257")]
+    {
+        let said = folder.squall_once(&format!("test --deterministic {ECHO}{mode}")).code(3);
+        assert!(said.stderr.contains("n1 python3 thread 1 ") && said.stderr.contains(what), "{said:#?}");
+    }
+}
+
+#[test]
+fn flags_that_cannot_work_are_refused() {
+    let folder = Folder::new();
+    for (flags, why) in [
+        ("-n memory", "does not support the nemesis memory"),
+        ("--points", "does not support crash points"),
+        ("--pcap", "leave out --pcap"),
+        ("--network kernel", "leave out --network"),
+        ("--env ssh --nodes db1", "needs local nodes"),
+        ("--hold", "--hold-at"),
+    ] {
+        let said = folder.squall_once(&format!("test --deterministic {flags}")).code(254);
+        assert!(said.stderr.contains(why), "{said:#?}");
+    }
+    assert!(folder.runs().is_empty());
+}
+
+#[test]
+fn an_interrupted_run_is_stored_and_summarized() {
+    let folder = Folder::new();
+    let args = "test --deterministic --nodes 3 --rate 50 --time-limit 1h -n partition --interval 1s";
+    let child = folder.command(SQUALL).args(args.split_whitespace()).spawn().unwrap();
+    until("a fault", || folder.runs().iter().any(|run| run.holds("faults.jsonl", "healed")).then_some(()));
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
+    let said = said(child).code(130);
+    assert!(
+        said.stdout.contains("The run was interrupted") && folder.run().open_faults().is_empty(),
+        "{said:#?}"
+    );
+}

@@ -1,0 +1,54 @@
+//! Real servers, unmodified.
+
+use squall_testkit::{has, has_fuse, runs_long_tests};
+
+use super::same_twice;
+use crate::squall::Folder;
+
+#[test]
+fn etcd_repeats_under_partitions_and_kills() {
+    if has(&["etcd"]) {
+        let folder = Folder::new();
+        same_twice(
+            &folder,
+            "-t etcd --nodes 3 -n partition,kill --interval 1500ms --rate 10 --time-limit 5s",
+        )
+        .code(0);
+        assert!(folder.run().confirms(&["partition", "kill"]));
+    }
+}
+
+#[test]
+fn redis_loses_the_same_write_in_a_power_failure() {
+    if has(&["redis-server"]) && has_fuse() {
+        let said =
+            same_twice(&Folder::new(), "-t redis -w set --nodes 1 -n power --interval 1s --rate 50").code(1);
+        assert!(
+            said.stdout.contains(" is lost") && said.line("exact").starts_with("a second run was the same")
+        );
+    }
+}
+
+#[test]
+fn redis_with_sentinel_repeats_under_partitions_and_kills() {
+    if runs_long_tests() && has(&["redis-server"]) {
+        let test =
+            "-t redis-sentinel -w set -n partition:primaries,kill --interval 6s --rate 20 --time-limit 20s";
+        same_twice(&Folder::new(), test);
+    }
+}
+
+#[test]
+fn zookeeper_and_nats_repeat() {
+    if runs_long_tests()
+        && has(&["java", "nats-server"])
+        && std::fs::exists("/usr/share/java/zookeeper.jar").unwrap()
+    {
+        for target in ["zookeeper", "nats"] {
+            same_twice(
+                &Folder::new(),
+                &format!("-t {target} --nodes 3 -n partition,kill --rate 10 --time-limit 15s"),
+            );
+        }
+    }
+}
