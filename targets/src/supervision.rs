@@ -24,6 +24,8 @@ pub const MARK: i32 = 0x5371_616c;
 pub const ASK: u64 = 1;
 /// The operation that copies the answer to the address.
 pub const FETCH: u64 = 2;
+/// The operation after which the crash points of the calling process and its descendants are forwarded to its agent.
+pub const OBSERVE: u64 = 3;
 
 /// The wall-clock time at which every deterministic run begins: 2027-01-01 00:00:00 UTC.
 pub const EPOCH_UNIX_S: u64 = 1_798_761_600;
@@ -65,6 +67,10 @@ pub enum Request {
     Fault(Value),
     /// Resets the connections that a partition covers, and returns their number.
     ResetCutConnections,
+    /// Waits until a process of the caller's node is at a crash point, and returns an [`ObservedCall`].
+    NextCall,
+    /// Lets the call with this id continue.
+    ReleaseCall(u64),
     /// Begins to write the steps to this file.
     Record(PathBuf),
     /// Ends the recording, and returns a [`Recorded`].
@@ -74,6 +80,19 @@ pub enum Request {
     },
     /// Stops the target for good, and lets virtual time follow real time.
     Hold,
+}
+
+/// A system call that waits until its agent releases it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ObservedCall {
+    /// The id for [`Request::ReleaseCall`].
+    pub id: u64,
+    /// The thread that made it, as the node knows it.
+    pub thread: i32,
+    /// Its number on this architecture.
+    pub number: i64,
+    /// Its arguments.
+    pub args: [u64; 6],
 }
 
 /// The result of a recording.

@@ -218,6 +218,14 @@ pub(crate) fn call_supervisor(option: i32, operation: u64, buffer: &mut [u8]) ->
     Ok(Errno::result(result)? as usize)
 }
 
+/// Makes the child of `command` call the supervisor of a deterministic run, with an operation that has no data.
+pub(crate) fn be_observed(command: &mut Command, option: i32, operation: u64) {
+    // SAFETY: the closure makes one system call and touches no memory.
+    unsafe {
+        command.pre_exec(move || call_supervisor(option, operation, &mut []).map(drop));
+    }
+}
+
 /// Opens a `NETLINK_ROUTE` socket, which stays bound to the current network namespace.
 pub(crate) fn netlink_route_socket() -> io::Result<File> {
     // SAFETY: a plain system call. The descriptor is checked before it is wrapped, and has no other owner.

@@ -1,6 +1,6 @@
 //! The state of a supervised run: its clock, its processes and threads, and the time at which each thread runs next.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::io::{ErrorKind, Write as _};
 use std::os::fd::OwnedFd;
@@ -13,6 +13,7 @@ use nix::libc::user_regs_struct;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::signal::{Signal, kill};
 use squall_nemeses::faults::simulated::Faults;
+use squall_targets::agent::calls::Watched;
 
 use crate::chance::{self, Bytes, mix};
 use crate::network::{CONTROLLER, Host, Network};
@@ -41,6 +42,9 @@ pub(crate) struct World {
     pub(crate) timers: BTreeMap<Timer, [u64; 2]>,
     /// The timerfds and signalfds, by the inode numbers of the sockets that stand for them.
     pub(crate) notifiers: BTreeMap<u64, Notifier>,
+    /// The calls that are crash points. Empty unless the run records those.
+    pub(crate) points: Vec<Watched>,
+    pub(crate) observers: BTreeMap<Host, Observer>,
     /// Reports the descriptors for which threads wait, and the sockets of the network.
     pub(crate) epoll: Rc<Epoll>,
     pub(crate) network: Network,
@@ -92,6 +96,8 @@ pub(crate) struct Process {
     /// Whether SIGSTOP is pending. The process is not scheduled then, so the signal is never delivered, and SIGCONT
     /// removes it.
     pub(crate) is_paused: bool,
+    /// Whether its agent sees its crash points.
+    pub(crate) is_observed: bool,
     /// The thread that called `vfork`, and waits until this process starts a program or ends.
     pub(crate) suspended_parent: Option<Tid>,
     /// The numbers of threads, child processes and sockets that it has created.
@@ -111,6 +117,7 @@ impl Process {
             started_ns: now_ns,
             clock_page: 0,
             is_paused: false,
+            is_observed: false,
             suspended_parent: None,
             threads: 0,
             children: 0,
@@ -148,6 +155,8 @@ pub(crate) enum State {
     Runnable,
     /// It is stopped at the entry of a call, which is evaluated at its next turn.
     InCall(Box<Call>),
+    /// It is stopped at a crash point, until its agent releases it.
+    Observed(Box<Call>),
     /// It waits for a child process, and makes the call again at its next turn.
     AwaitsChild,
     /// It waits for its child after `vfork`.
@@ -166,6 +175,8 @@ pub(crate) struct Call {
     pub(crate) has_waited: bool,
     /// Whether another thread has woken it from a futex.
     pub(crate) is_woken: bool,
+    /// Whether it is a crash point that the agent has yet to see.
+    pub(crate) awaits_agent: bool,
 }
 
 impl Call {
@@ -177,6 +188,14 @@ impl Call {
         let registers = &self.registers;
         [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9]
     }
+}
+
+/// The crash points of a node that its agent has yet to see.
+#[derive(Default)]
+pub(crate) struct Observer {
+    pub(crate) callers: VecDeque<Tid>,
+    /// The agent's thread, while it waits for a caller.
+    pub(crate) waiting: Option<Tid>,
 }
 
 pub(crate) struct FutexWaiter {
@@ -215,7 +234,7 @@ pub(crate) enum Reports {
 }
 
 impl World {
-    pub(crate) fn new() -> Result<World> {
+    pub(crate) fn new(points: Vec<Watched>) -> Result<World> {
         let epoll = Rc::new(Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?);
         Ok(World {
             now_ns: 0,
@@ -226,6 +245,8 @@ impl World {
             futex_waiters: Vec::new(),
             timers: BTreeMap::new(),
             notifiers: BTreeMap::new(),
+            points,
+            observers: BTreeMap::new(),
             network: Network::new(epoll.clone())?,
             epoll,
             faults: Faults::default(),

@@ -13,6 +13,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
 use squall_targets::Unavailable;
+use squall_targets::agent::points;
 
 use crate::calls::{self, Next};
 use crate::chance::mix;
@@ -40,22 +41,24 @@ struct Supervisor {
 }
 
 /// Runs `command` and all its descendants deterministically, and returns its exit code. Call it in a cell, from a
-/// process with one thread and no children. SIGINT, SIGTERM and SIGHUP are passed on to the command.
+/// process with one thread and no children. SIGINT, SIGTERM and SIGHUP are passed on to the command. `has_points` says
+/// whether the agents will ask for crash points.
 ///
 /// # Errors
 /// [`Unavailable`] if processes cannot be traced here, or if a program does not end its turn.
-pub fn supervise(command: Command, seed: u64) -> Result<i32> {
+pub fn supervise(command: Command, seed: u64, has_points: bool) -> Result<i32> {
     sys::forbid_time_stamps(true).context("intercepting the time stamp counter")?;
-    let code = start(command, seed).and_then(|mut supervisor| supervisor.run());
+    let code = start(command, seed, has_points).and_then(|mut supervisor| supervisor.run());
     sys::tick_every(Duration::ZERO)?;
     sys::forbid_time_stamps(false)?;
     code
 }
 
-fn start(mut command: Command, seed: u64) -> Result<Supervisor> {
+fn start(mut command: Command, seed: u64, has_points: bool) -> Result<Supervisor> {
     let processor = Processor::bind().context("choosing a processor")?;
-    let (mut world, mut vdso) = (World::new()?, VirtualVdso::new()?);
-    sys::be_traced(&mut command, calls::filter());
+    let points = if has_points { points::watched() } else { Vec::new() };
+    let (mut world, mut vdso) = (World::new(points)?, VirtualVdso::new()?);
+    sys::be_traced(&mut command, calls::filter(&world.points));
     let child = command.spawn().map_err(|error| {
         let remedy =
             "allow ptrace and seccomp (kernel.yama.ptrace_scope below 3), and use no debugger on squall";
@@ -314,6 +317,7 @@ impl Supervisor {
             let forked = Process {
                 host: parent.host,
                 role: parent.role,
+                is_observed: parent.is_observed,
                 clock_page: parent.clock_page,
                 program: parent.program.clone(),
                 suspended_parent: (event == libc::PTRACE_EVENT_VFORK).then_some(thread),

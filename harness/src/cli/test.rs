@@ -67,7 +67,8 @@ pub(super) fn demo(
 
 /// A test that the runner has started. An error is reported to the runner as a document, too.
 pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts: Shortcuts) -> Result<Ended> {
-    let mode = Mode { json: true, quiet: true, hold: false, is_child: true, shortcuts };
+    let mode =
+        Mode { json: shortcuts.hold_at.is_none(), quiet: true, hold: false, is_child: true, shortcuts };
     let spec = TestSpec::from_flags(flags).map_err(|error| BadArgument(error.to_string()).into());
     spec.and_then(|spec| test(squall, &spec, store, mode)).or_else(|error| {
         Document::Failed { error: format!("{error:#}") }.print()?;
@@ -114,7 +115,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }
     if spec.deterministic && !supervision::is_active() {
-        let code = supervised::supervise(&plan.config)?;
+        let code = supervised::supervise(&plan.config, plan.schedule.records_points())?;
         return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
     }
     eprintln!("seed     {}", seed_hex(seed));
@@ -155,7 +156,9 @@ pub(super) const BROKEN: &str = "run";
 async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -> Result<Exit> {
     let json = mode.json;
     // Before there is a folder, so that none is left without a word.
-    let stop = Stop::on_signal("healing faults and saving the run", SecondSignal::Exit)?;
+    let next =
+        if plan.hold_at.is_some() { "ending the cluster" } else { "healing faults and saving the run" };
+    let stop = Stop::on_signal(next, SecondSignal::Exit)?;
     let dir = store.create(&plan.config)?;
     // For lists, which show that it is running. A file system without locks does without.
     let _running = dir.hold().ok();

@@ -265,7 +265,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         schedule.record_points();
     }
     if spec.deterministic {
-        supervised::check(spec, &environment, &schedule.kinds(seed), schedule.records_points())?;
+        supervised::check(spec, &environment, &schedule.kinds(seed))?;
     }
     let environment = match environment {
         Environment::Running(_) if schedule.records_points() => {

@@ -8,7 +8,7 @@ use anyhow::Result;
 use squall_checkers::Valid;
 use squall_checkers::history::sentence::{Sentence, Sentences};
 use squall_checkers::history::text::{count, printable, thousands};
-use squall_results::RunData;
+use squall_results::{Determinism, RunData};
 
 use crate::explain;
 use crate::outcome::{Document, TestOutcome};
@@ -53,6 +53,18 @@ pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
     Ok(TestOutcome::of(data, report)?.text(&sentences(data)))
 }
 
+/// The line about the steps of a deterministic run, and whether a second run had the same.
+pub(crate) fn steps_line(determinism: &Determinism) -> String {
+    let steps = format!("{} steps, hash {}", thousands(determinism.steps), determinism.hash);
+    match (determinism.repeats, &determinism.difference) {
+        (_, Some(difference)) => {
+            format!("warning  This run is not deterministic. In a second run, {difference}.\n")
+        }
+        (Some(true), None) => format!("exact    a second run was the same: {steps}\n"),
+        _ => format!("recorded {steps}\n"),
+    }
+}
+
 fn sentences(data: &RunData) -> Sentences {
     data.verdict_and_sentences().map(|(_, sentences)| sentences).unwrap_or_default()
 }
@@ -82,7 +94,7 @@ impl TestOutcome {
         if let Some(version) = &self.server_version {
             let _ = writeln!(text, "server   version {}", printable(version));
         }
-        self.steps(&mut text);
+        text.extend(self.determinism.as_ref().map(steps_line));
         if let Some(report) = &self.report {
             let anchor = if anomalies.is_empty() { "" } else { "#anomaly-1" };
             let _ = writeln!(text, "report   {report}{anchor}");
@@ -104,19 +116,6 @@ impl TestOutcome {
             let _ = writeln!(text, "next     squall explain {}", topic.name);
         }
         text
-    }
-
-    /// Appends the steps of a deterministic run, and whether a second run had the same.
-    fn steps(&self, text: &mut String) {
-        let Some(determinism) = &self.determinism else { return };
-        let steps = format!("{} steps, hash {}", thousands(determinism.steps), determinism.hash);
-        let _ = match (determinism.repeats, &determinism.difference) {
-            (_, Some(difference)) => {
-                writeln!(text, "warning  This run is not deterministic. In a second run, {difference}.")
-            }
-            (Some(true), None) => writeln!(text, "exact    a second run was the same: {steps}"),
-            _ => writeln!(text, "schedule {steps}"),
-        };
     }
 
     /// Appends the messages per operation and the stable latencies, if the run's target counts messages.

@@ -89,6 +89,9 @@ impl Outputs<'_> {
                 example.duration_s
             );
             if let Some(run) = hunt.kept(example) {
+                text.extend(
+                    run.config().ok().and_then(|config| Some(summary::steps_line(&config.determinism()?))),
+                );
                 let _ = writeln!(text, "report   {}#anomaly-{}", run.report_path().display(), cause.nth);
                 let _ = writeln!(text, "again    {}", example.again);
                 let name = summary::name(run.dir());
@@ -110,6 +113,9 @@ impl Outputs<'_> {
         let word = match findings.first().map(|finding| finding.status) {
             Some(Status::New) => "",
             Some(Status::Known) => "nothing new found in ",
+            _ if !hunt.runs.is_empty() && hunt.runs_with(Outcome::Error).count() == hunt.runs.len() => {
+                "no verdict in "
+            }
             Some(Status::Gone) | None => "nothing found in ",
         };
         text + word + &totals(hunt) + "\n"

@@ -85,7 +85,7 @@ impl Node {
         let calls = Calls::new(faults.iter().filter_map(|fault| fault.calls()))?;
         let points =
             setup.prepare.iter().any(|kind| kind == POINTS).then(|| Arc::new(Points::new(&setup.data)));
-        if points.is_some() {
+        if points.is_some() && !crate::supervision::is_active() {
             Calls::probe().context("crash points cannot be recorded")?;
         }
         let observer = points.clone().map(|points| points as Arc<dyn Observer>);

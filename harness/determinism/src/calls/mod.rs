@@ -143,11 +143,12 @@ static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
     by_number
 });
 
-pub(crate) fn filter() -> Vec<libc::sock_filter> {
-    tracing_filter(&Vec::from_iter(ENTRIES.iter().flatten().map(|entry| Watched::every(entry.number))))
+pub(crate) fn filter(points: &[Watched]) -> Vec<libc::sock_filter> {
+    let simulated = ENTRIES.iter().flatten().map(|entry| Watched::every(entry.number));
+    tracing_filter(&Vec::from_iter(simulated.chain(points.iter().cloned())))
 }
 
-/// `None` for a call that only a program's own seccomp filter has stopped.
+/// `None` for a call that is not simulated, such as one that is only a crash point.
 fn entry(call: &Call) -> Option<&'static Entry> {
     *ENTRIES.get(call.number() as usize)?
 }
@@ -155,8 +156,11 @@ fn entry(call: &Call) -> Option<&'static Entry> {
 /// Handles a thread that has stopped at the entry of a call.
 pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     let Ok(registers) = id.registers() else { return Next::Resume };
+    let (since_ns, has_waited, is_woken) = (world.now_ns, false, false);
     let mut call =
-        Box::new(Call { thread: id, registers, since_ns: world.now_ns, has_waited: false, is_woken: false });
+        Box::new(Call { thread: id, registers, since_ns, has_waited, is_woken, awaits_agent: false });
+    call.awaits_agent = world.process_of(id).is_observed
+        && world.points.iter().any(|point| point.matches(call.number(), &call.args()));
     if world.process_of(id).role == Role::Device || world.thread(id).is_direct {
         const NEVER_WAIT: [i64; 3] = [libc::SYS_clock_gettime, libc::SYS_getrandom, libc::SYS_prctl];
         return if NEVER_WAIT.contains(&call.number()) { evaluate(world, call) } else { Next::Resume };
@@ -181,13 +185,18 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
 
 /// Decides whether a call returns or waits.
 pub(crate) fn evaluate(world: &mut World, call: Box<Call>) -> Next {
-    let (thread, Some(entry)) = (call.thread, entry(&call)) else { return Next::Resume };
+    let thread = call.thread;
     if call.since_ns > world.now_ns {
         // A signal has woken it before its delay was over.
         world.run_at(thread, call.since_ns);
         world.thread(thread).state = State::InCall(call);
         return Next::Yield;
     }
+    if call.awaits_agent {
+        requests::forward(world, call);
+        return Next::Yield;
+    }
+    let Some(entry) = entry(&call) else { return Next::Resume };
     if call.has_waited {
         world.thread(thread).calls = 0;
     }

@@ -5,11 +5,11 @@ use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
-use squall_targets::supervision::{ASK, FETCH, MARK, Recorded, Request};
+use squall_targets::supervision::{ASK, FETCH, MARK, OBSERVE, ObservedCall, Recorded, Request};
 
-use super::{Entry, Handled, Outcome, entries};
+use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::network::Host;
-use crate::state::{Call, Phase, Role, World};
+use crate::state::{Call, Phase, Role, State, World};
 use crate::tracee::Tid;
 
 const REQUEST_BYTES_MAX: u64 = 1 << 26;
@@ -23,18 +23,23 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
     match operation {
         _ if option as i32 != MARK => return Ok(Outcome::Pass),
         ASK if length <= REQUEST_BYTES_MAX => {
-            let request =
-                serde_json::from_slice(&thread.read(address, length as usize)?).map_err(|_| Errno::EINVAL)?;
+            let text = thread.read(address, length as usize)?;
+            let request = serde_json::from_slice(&text).map_err(|_| Errno::EINVAL)?;
             let answer = perform(world, thread, request).map_err(|error| format!("{error:#}"));
+            let Some(answer) = answer.transpose() else {
+                return Ok(Outcome::Wait(Wait { interruption: Interruption::None, ..Wait::default() }));
+            };
             world.thread(thread).answer = serde_json::to_vec(&answer).map_err(|_| Errno::EINVAL)?;
         }
+        OBSERVE => world.process_of(thread).is_observed = true,
         FETCH => thread.write(address, &std::mem::take(&mut world.thread(thread).answer))?,
         _ => {}
     }
     Ok(Outcome::Return(world.thread(thread).answer.len() as i64))
 }
 
-fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Value> {
+/// Returns `None` if the thread must wait for the answer.
+fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Value>> {
     match request {
         Request::Join { node } => world.process_of(thread).host = Host(node),
         Request::BecomeDevice => {
@@ -49,9 +54,11 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Value> {
         }
         Request::Fault(change) => {
             let host = world.process_of(thread).host;
-            return world.faults.perform(host.0, world.now_ns, change);
+            return world.faults.perform(host.0, world.now_ns, change).map(Some);
         }
-        Request::ResetCutConnections => return Ok(world.network.reset_cut_connections(&world.faults).into()),
+        Request::ResetCutConnections => {
+            return Ok(Some(world.network.reset_cut_connections(&world.faults).into()));
+        }
         Request::Record(path) => {
             world.steps.begin(&path).with_context(|| format!("cannot create {}", path.display()))?
         }
@@ -61,11 +68,51 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Value> {
             let mut warnings = Vec::from_iter(world.warnings.iter().cloned());
             warnings
                 .extend(world.steps.end().err().map(|error| format!("The steps were not stored: {error}.")));
-            return Ok(json!(Recorded { steps: world.steps.count, hash: world.steps.hash, warnings }));
+            return Ok(Some(json!(Recorded { steps: world.steps.count, hash: world.steps.hash, warnings })));
         }
+        Request::NextCall => return Ok(next_call(world, thread).map(|call| json!(call))),
+        Request::ReleaseCall(id) => release_call(world, Tid(id as i32)),
         Request::Hold => hold(world),
     }
-    Ok(Value::Null)
+    Ok(Some(Value::Null))
+}
+
+/// Makes a call at a crash point wait for its agent.
+pub(super) fn forward(world: &mut World, call: Box<Call>) {
+    let (thread, host) = (call.thread, world.process_of(call.thread).host);
+    world.thread(thread).state = State::Observed(call);
+    let observer = world.observers.entry(host).or_default();
+    observer.callers.push_back(thread);
+    if let Some(agent) = observer.waiting.take().filter(|agent| world.threads.contains_key(agent)) {
+        world.wake(agent);
+    }
+}
+
+fn next_call(world: &mut World, agent: Tid) -> Option<ObservedCall> {
+    let host = world.process_of(agent).host;
+    let observer = world.observers.entry(host).or_default();
+    while let Some(id) = observer.callers.pop_front() {
+        if let Some(State::Observed(call)) = world.threads.get(&id).map(|thread| &thread.state) {
+            // The first id is the supervisor's, and the second is the node's.
+            let status = id.proc_file("status");
+            let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
+            let thread = ids.and_then(|ids| ids.split_whitespace().nth(1)?.parse().ok()).unwrap_or_default();
+            return Some(ObservedCall { id: id.0 as u64, thread, number: call.number(), args: call.args() });
+        }
+    }
+    observer.waiting = Some(agent);
+    None
+}
+
+fn release_call(world: &mut World, id: Tid) {
+    let Some(thread) = world.threads.get_mut(&id) else { return };
+    thread.state = match std::mem::replace(&mut thread.state, State::Runnable) {
+        State::Observed(call) => {
+            State::InCall(Box::new(Call { awaits_agent: false, since_ns: world.now_ns, ..*call }))
+        }
+        other => return thread.state = other,
+    };
+    world.run_at(id, world.now_ns);
 }
 
 /// Stops the target's processes for good, and ends their tracing so that a debugger can attach to them.

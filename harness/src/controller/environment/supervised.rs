@@ -26,12 +26,7 @@ const STARTED: &str = "SQUALL_STARTED_MS";
 ///
 /// # Errors
 /// [`BadArgument`], with the part of the test that cannot.
-pub(crate) fn check(
-    spec: &TestSpec,
-    environment: &Environment,
-    kinds: &[String],
-    has_points: bool,
-) -> Result<()> {
+pub(crate) fn check(spec: &TestSpec, environment: &Environment, kinds: &[String]) -> Result<()> {
     let fault = kinds.iter().find(|kind| UNSUPPORTED_FAULTS.contains(&kind.as_str()));
     let problem = match fault {
         _ if !matches!(environment, Environment::Local(_)) => {
@@ -39,7 +34,6 @@ pub(crate) fn check(
         }
         _ if spec.environment.network.is_some() => "has its own network: leave out --network".to_owned(),
         _ if spec.pcap => "sends no real packets: leave out --pcap".to_owned(),
-        _ if has_points => "does not support crash points".to_owned(),
         Some(fault) => format!("does not support the nemesis {fault}, which acts on real resources"),
         None => return Ok(()),
     };
@@ -47,11 +41,11 @@ pub(crate) fn check(
 }
 
 /// Runs this program's command line again under the supervisor, and returns its exit code. Call it in the cell.
-pub(crate) fn supervise(config: &RunConfig) -> Result<i32> {
+pub(crate) fn supervise(config: &RunConfig, has_points: bool) -> Result<i32> {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("squall").args(std::env::args_os().skip(1)).env(STARTED, config.started.unix_ms.to_string());
     #[cfg(target_arch = "x86_64")]
-    return squall_determinism::supervise(command, config.seed);
+    return squall_determinism::supervise(command, config.seed, has_points);
     #[cfg(not(target_arch = "x86_64"))]
     bail!(squall_targets::Unavailable::new("--deterministic needs an x86-64 machine", "leave the flag out"))
 }

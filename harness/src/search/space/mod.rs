@@ -234,7 +234,7 @@ impl<'a> Space<'a> {
             variations,
             calibration: Calibration::new(&hints),
             awaits_speed: false,
-            has_points: !is_running && !base.deterministic,
+            has_points: !is_running,
             has_maintenance: false,
             cards: BTreeMap::new(),
             points: Points::default(),

@@ -329,3 +329,23 @@ impl Cards {
         steps
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_isolated_leader_stays_so_for_an_interval_after_other_nodes_are_back() {
+        let cut_lasts = |other: &'static str| {
+            let cards = [("partition", "leader"), (other, "follower")].map(|(kind, target)| Card {
+                kind,
+                setting: "",
+                target,
+            });
+            let mut steps = [Step::new(1.0, 4.0, "partition@n1"), Step::new(2.0, 2.5, format!("{other}@n2"))];
+            Cards::leave_time_for_failover(&cards, &mut steps, 4.0);
+            steps[0].lasts
+        };
+        assert_eq!((cut_lasts("kill"), cut_lasts("clock")), (Some(7.5), Some(4.0)));
+    }
+}

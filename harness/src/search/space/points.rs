@@ -120,3 +120,28 @@ pub(super) fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -
     }
     Script { name: "crash points".to_owned(), steps, lists_points: true, ..Script::default() }
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng as _;
+
+    use super::*;
+
+    #[test]
+    fn a_run_has_at_most_one_partition_at_its_points() {
+        let seen = |file: usize| Seen {
+            call: "fsync".into(),
+            file: file.to_string(),
+            calls: 1,
+            options: Vec::new(),
+        };
+        let points = Points((0..ARMED_MAX).map(|file| ((3, format!("fsync:{file}")), seen(file))).collect());
+        let (mut dealer, mut rng) = (Dealer::default(), ChaCha8Rng::seed_from_u64(1));
+        let partitions = |_| {
+            let (_, steps) =
+                points.deal(3, 4.0, &|fault| fault.starts_with("partition"), &mut dealer, &mut rng)?;
+            Some(steps.iter().filter(|step| step.faults == [PARTITION]).count())
+        };
+        assert_eq!((0..20).filter_map(partitions).max(), Some(1));
+    }
+}

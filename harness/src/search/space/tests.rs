@@ -166,3 +166,18 @@ fn time_outs_are_shortened_only_where_the_hunt_times_the_faults_on_few_nodes() {
         !is_quick("--nodes 25", &["nodes"]) && !is_quick("-o flag=--election-timeout-ms=900", &["option"])
     );
 }
+
+#[test]
+fn a_deterministic_hunt_draws_only_faults_that_it_can_simulate() {
+    let runs = runs("--deterministic", &["deterministic"], &[], 0, 120);
+    assert!(runs.iter().all(|run| run.spec.deterministic));
+    assert!(
+        kinds(&runs).contains("power") && UNSUPPORTED_FAULTS.iter().all(|kind| !kinds(&runs).contains(kind))
+    );
+}
+
+#[test]
+fn a_target_with_maintenance_operations_gets_runs_with_nothing_else() {
+    let runs = runs("-t etcd", &["target"], &[], 0, 120);
+    assert!(runs.iter().any(|run| kinds(std::slice::from_ref(run)) == ["maintenance"].into()));
+}

@@ -24,7 +24,7 @@ def takes(seconds):
     """Asserts that the block takes this much virtual time, and at most 20 ms more."""
     began = time.monotonic()
     yield
-    assert seconds <= time.monotonic() - began < seconds + 0.02, time.monotonic() - began
+    assert seconds - 1e-9 <= time.monotonic() - began < seconds + 0.02, time.monotonic() - began
 
 
 @contextmanager

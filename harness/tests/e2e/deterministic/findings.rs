@@ -47,14 +47,7 @@ fn hold_at_stops_the_same_history_before_the_bad_read() {
         until("a held run", || folder.runs().into_iter().find(|run| run.path("control.sock").exists()));
 
     let mut states = folder.command(SQUALL);
-    states.args([
-        "exec",
-        "n1",
-        "--",
-        "sh",
-        "-c",
-        "grep -h -e ^State -e ^TracerPid /proc/2/task/*/status /proc/3/status",
-    ]);
+    states.args(["exec", "n1", "--", "sh", "-c", "grep -h -A8 '^State:.T' /proc/[0-9]*/task/*/status"]);
     let states = until("stopped processes", || {
         Some(crate::squall::ended(&mut states).stdout).filter(|states| states.contains("T (stopped)"))
     });

@@ -57,7 +57,6 @@ fn flags_that_cannot_work_are_refused() {
     let folder = Folder::new();
     for (flags, why) in [
         ("-n memory", "does not support the nemesis memory"),
-        ("--points", "does not support crash points"),
         ("--pcap", "leave out --pcap"),
         ("--network kernel", "leave out --network"),
         ("--env ssh --nodes db1", "needs local nodes"),

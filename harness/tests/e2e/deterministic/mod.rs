@@ -128,3 +128,15 @@ fn network_faults_act_on_the_simulated_connections() {
         .filter_map(|event| event.receipt?.measured.remove("connections_reset"));
     assert!(resets.filter_map(|count| count.as_u64()).sum::<u64>() > 0);
 }
+
+#[test]
+fn a_kill_at_a_crash_point_repeats() {
+    let folder = Folder::new();
+    let step = "[[step]]\nwhen = \"point:fsync:wal#5\"\nfor = \"300ms\"\nfault = \"kill@event\"\n";
+    folder.write("point.toml", step);
+    same_twice(&folder, "--nodes 3 --rate 30 --time-limit 1s --schedule point.toml").code(0);
+    let hits = Vec::from_iter(folder.run().faults().iter().filter_map(squall_results::PointHit::of));
+    assert!(hits.len() == 1 && hits[0].key.starts_with("fsync:wal") && !hits[0].stack.is_empty(), "{hits:?}");
+    let points = squall_results::Run::at(folder.run().path("")).points().unwrap();
+    assert!(points.iter().any(|point| point.key.starts_with("send:port-7080")), "{points:#?}");
+}

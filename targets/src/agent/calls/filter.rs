@@ -18,6 +18,17 @@ impl Watched {
     pub fn every(number: i64) -> Watched {
         Watched { number, tests: Vec::new() }
     }
+
+    /// Whether a filter would select this call. Shared with `squall-determinism`; not stable.
+    #[doc(hidden)]
+    pub fn matches(&self, number: i64, args: &[u64; 6]) -> bool {
+        let passes = |test: &Test| match test {
+            Test::OneOf { argument, mask, values } => values.contains(&(args[*argument] as u32 & mask)),
+            Test::Not { argument, value } => args[*argument] as u32 != *value,
+            Test::Something { argument } => args[*argument] != 0,
+        };
+        number == self.number && self.tests.iter().all(passes)
+    }
 }
 
 /// A test of an argument (0 to 5).

@@ -7,6 +7,7 @@
 //! because the target dies with its agent.
 
 mod filter;
+mod forwarded;
 mod supervisor;
 
 use std::collections::BTreeMap;
@@ -25,8 +26,8 @@ use nix::unistd::Pid;
 #[doc(hidden)]
 pub use self::filter::tracing_filter;
 pub use self::filter::{Test, Watched};
-use crate::sys;
 use crate::unavailable::Unavailable;
+use crate::{supervision, sys};
 
 /// A system call that waits for an answer.
 pub struct Call<'a> {
@@ -37,7 +38,8 @@ pub struct Call<'a> {
     /// The thread that made it.
     pub thread: i32,
     id: u64,
-    listener: BorrowedFd<'a>,
+    /// `None` in a deterministic run, in which nothing else runs while a call is observed.
+    listener: Option<BorrowedFd<'a>>,
 }
 
 impl Call<'_> {
@@ -72,7 +74,11 @@ impl Call<'_> {
     /// Checks that the call is still pending. If not, its thread may have exited and the thread id may have been
     /// reused.
     pub(super) fn still_waits(&self) -> Result<(), Errno> {
-        if sys::call_waits(self.listener, self.id) { Ok(()) } else { Err(Errno::ESRCH) }
+        if self.listener.is_none_or(|listener| sys::call_waits(listener, self.id)) {
+            Ok(())
+        } else {
+            Err(Errno::ESRCH)
+        }
     }
 }
 
@@ -139,6 +145,7 @@ impl Calls {
         observer: Option<Arc<dyn Observer>>,
     ) -> Result<Calls> {
         let mut watched = observer.as_ref().map(|observer| observer.watched()).unwrap_or_default();
+        observer.clone().filter(|_| supervision::is_active()).map(forwarded::start).transpose()?;
         let mut answers = BTreeMap::new();
         for one in all {
             let calls = one.watched();
@@ -157,6 +164,10 @@ impl Calls {
 
     /// Intercepts the calls in the process that `command` starts and in its descendants, until the last of them exits.
     pub fn watch(&self, command: &mut Command) -> Result<()> {
+        if supervision::is_active() {
+            sys::be_observed(command, supervision::MARK, supervision::OBSERVE);
+            return Ok(());
+        }
         let (own, its) = socketpair(AddressFamily::Unix, SockType::Datagram, None, SockFlag::SOCK_CLOEXEC)?;
         supervisor::start(own, self.answers.clone())?;
         sys::be_filtered(command, self.filter.clone(), its);
@@ -166,6 +177,7 @@ impl Calls {
     /// Checks that calls can be intercepted on this machine, by answering a call from a test child.
     pub fn probe() -> Result<()> {
         let tried = || -> Result<()> {
+            ensure!(!supervision::is_active(), "faults cannot answer them in a deterministic run");
             let calls = Calls::new([Arc::new(Rehearsal) as Arc<dyn Answers>])?;
             let mut command = Command::new("true");
             calls.watch(&mut command)?;

@@ -65,7 +65,7 @@ fn call<'a>(listener: &'a OwnedFd, waiting: &seccomp_notif) -> Call<'a> {
         args: waiting.data.args,
         thread: waiting.pid as i32,
         id: waiting.id,
-        listener: listener.as_fd(),
+        listener: Some(listener.as_fd()),
     }
 }
 

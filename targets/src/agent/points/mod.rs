@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use self::holds::Holds;
 pub use self::key::Pattern;
 pub use self::request::{Arm, Point, PointCount, PointsRequest, Status};
+pub use self::site::watched;
 use self::site::{Site, Sites};
 use self::stack::{Stack, Stacks};
 use super::calls::{Call, Observer, Wait, Watched};

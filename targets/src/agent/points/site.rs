@@ -92,7 +92,8 @@ fn open_flags(number: i64) -> Option<usize> {
     }
 }
 
-pub(super) fn watched() -> Vec<Watched> {
+/// The system calls that can be crash points.
+pub fn watched() -> Vec<Watched> {
     let [create, truncate] = [libc::O_CREAT as u32, libc::O_TRUNC as u32];
     let watched = |&(number, ..): &(i64, &str, Operand)| {
         let changes = open_flags(number).map(|argument| Test::OneOf {

@@ -1,0 +1,34 @@
+//! The thread that observes calls in a deterministic run, where the supervisor intercepts them and forwards them here.
+
+use std::sync::Arc;
+use std::thread;
+
+use anyhow::{Context as _, Result};
+
+use super::{Call, Observer};
+use crate::supervision::{self, ObservedCall, Request};
+
+/// Starts the thread, which lasts as long as the agent.
+pub(super) fn start(observer: Arc<dyn Observer>) -> Result<()> {
+    let thread = thread::Builder::new().name("calls".into()).spawn(move || {
+        loop {
+            if let Err(error) = observe_next(observer.as_ref()) {
+                return eprintln!("observing system calls: {error:#}");
+            }
+        }
+    });
+    thread.map(drop).context("starting a thread for system calls")
+}
+
+fn observe_next(observer: &dyn Observer) -> Result<()> {
+    let ObservedCall { id, thread, number, args } = supervision::ask(&Request::NextCall)?;
+    let release = move || supervision::tell(&Request::ReleaseCall(id));
+    let Some(wait) = observer.observe(&Call { number, args, thread, id, listener: None }) else {
+        return release();
+    };
+    let held = move || {
+        wait();
+        release().unwrap_or_else(|error| eprintln!("releasing a held system call: {error:#}"));
+    };
+    thread::Builder::new().name("held".into()).spawn(held).map_or_else(|_| release(), |_| Ok(()))
+}
