@@ -249,7 +249,11 @@ impl Supervisor {
                     *running = thread;
                     return Ok(Some(status));
                 }
-                Some((thread, status)) => self.serve_device(thread, status)?,
+                Some((thread, status)) => {
+                    // The running thread may sleep because its file system is at work.
+                    watchdog = Watchdog::default();
+                    self.serve_device(thread, status)?;
+                }
                 None if process == self.world.controller => {}
                 None => {
                     if let Some(what) = watchdog.check(*running) {

@@ -7,6 +7,7 @@ use nix::unistd::Pid;
 use squall_testkit::has;
 
 use super::with_program;
+use crate::leftovers::{MARKER, end_marked};
 use crate::squall::{Folder, SQUALL, said, until};
 
 /// A stale read on one of three nodes, within about a second.
@@ -36,13 +37,24 @@ fn a_finding_is_run_twice_and_repeats_from_its_again_line_and_by_rerun() {
     );
 }
 
+/// Ends the processes with this marker, also if the test fails.
+struct Marked(String);
+
+impl Drop for Marked {
+    fn drop(&mut self) {
+        end_marked(&self.0);
+    }
+}
+
 #[test]
 fn hold_at_stops_the_same_history_before_the_bad_read() {
     let (folder, found) = finding();
     let (original, args) = (folder.run(), found.line("debug").strip_prefix("squall ").unwrap());
     let at_s: f64 = args.rsplit(' ').next().unwrap().trim_end_matches('s').parse().unwrap();
     let mut command = folder.command(SQUALL);
-    let child = command.args(args.split_whitespace()).stderr(Stdio::null()).spawn().unwrap();
+    let cleanup = Marked(folder.path().display().to_string());
+    command.args(args.split_whitespace()).env(MARKER, &cleanup.0);
+    let child = command.stderr(Stdio::null()).spawn().unwrap();
     let held =
         until("a held run", || folder.runs().into_iter().find(|run| run.path("control.sock").exists()));
 
