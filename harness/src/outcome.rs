@@ -106,7 +106,7 @@ fn last_invocation_s(anomaly: &Anomaly, history: &History) -> Option<f64> {
     let last = anomaly.witness.iter().copied().filter(|&at| at < history.len()).max()?;
     let earlier = (0..=last).rev().map(|at| history.get(at));
     let mut own = earlier.filter(|event| event.is_client() && event.process() == history.get(last).process());
-    Some((own.find(|event| event.kind() == Type::Invoke)?.time_ns() / 1_000_000) as f64 / 1e3)
+    Some((own.find(|event| event.kind() == Type::Invoke)?.time_ns() / 1_000_000).max(1) as f64 / 1e3)
 }
 
 /// Every document that a run can print to standard output.

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
-use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::rc::Rc;
 
 use anyhow::{Context as _, Result};
 use nix::errno::Errno;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::libc;
 use nix::sys::epoll::{Epoll, EpollEvent, EpollFlags};
 use nix::sys::socket::{MsgFlags, UnixAddr, connect, send};
 use nix::sys::stat::fstat;
@@ -23,6 +23,7 @@ use squall_targets::cluster::local::{CONTROLLER_IP, TCP_RTO_MAX_MS, ip, ip6};
 
 use crate::chance::{self, mix};
 use crate::steps::Steps;
+use crate::sys;
 
 /// The socket at which the network accepts its end of each socket. `/run` is private to the cell.
 const MEETING_POINT: &str = "/run/squall-network";
@@ -109,6 +110,10 @@ pub(crate) struct Socket {
     key: u64,
     pub(crate) is_ipv6: bool,
     pub(crate) is_ipv6_only: bool,
+    /// The value of `SO_REUSEPORT`.
+    pub(crate) shares_port: bool,
+    /// Whether no call of `connect` has yet reported the success of its handshake.
+    pub(crate) owes_connect_result: bool,
     pub(crate) stage: Stage,
     /// IPv4 addresses are stored as such, also for an IPv6 socket.
     pub(crate) local: Option<SocketAddr>,
@@ -146,6 +151,8 @@ impl Socket {
             key,
             is_ipv6,
             is_ipv6_only: false,
+            shares_port: false,
+            owes_connect_result: false,
             stage: Stage::New,
             local: None,
             remote: None,
@@ -242,14 +249,16 @@ impl Network {
         }
         // A listener may have been closed earlier in this turn.
         for listener in self.listeners.clone() {
-            if self.sockets[listener].end.as_ref().is_some_and(has_hung_up) {
+            if self.sockets[listener].end.as_ref().is_some_and(|end| sys::poll(end, 0) != 0) {
                 self.close(listener);
             }
         }
         self.sockets[id].local = Some(address);
         let own = &self.sockets[id];
         let overlaps = |other: &Socket| other.covers(address) || other.local.is_some_and(|at| own.covers(at));
-        if self.listeners.iter().map(|&it| &self.sockets[it]).any(|it| it.host == host && overlaps(it)) {
+        let conflicts =
+            |other: &Socket| other.host == host && overlaps(other) && !(own.shares_port && other.shares_port);
+        if self.listeners.iter().any(|&listener| conflicts(&self.sockets[listener])) {
             self.sockets[id].local = None;
             return Err(Errno::EADDRINUSE);
         }
@@ -293,12 +302,12 @@ impl Network {
         let source = bound.map(|at| at.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or(source);
         let port = bound.map_or_else(|| self.ephemeral_port(host), |at| at.port());
         let mut filled = 0;
-        while is_ready(theirs, PollFlags::POLLOUT) {
+        while sys::poll(theirs, libc::POLLOUT) & libc::POLLOUT != 0 {
             filled += send(theirs.as_raw_fd(), &self.buffer, MsgFlags::MSG_DONTWAIT)?;
         }
         let socket = &mut self.sockets[id];
         (socket.local, socket.remote) = (Some(SocketAddr::new(source, port)), Some(to));
-        socket.stage = Stage::Connecting(filled);
+        (socket.stage, socket.owes_connect_result) = (Stage::Connecting(filled), true);
         self.update_interest(id);
         self.send(id, Segment::Syn, around);
         Ok(())
@@ -439,8 +448,12 @@ impl Network {
 
     fn reset(&mut self, id: SocketId) {
         let socket = &mut self.sockets[id];
-        let is_connecting = matches!(socket.stage, Stage::Connecting(_));
-        socket.error = Some(if is_connecting { Errno::ECONNREFUSED } else { Errno::ECONNRESET });
+        socket.error = Some(match socket.stage {
+            Stage::Connecting(_) => Errno::ECONNREFUSED,
+            _ if socket.has_received_fin => Errno::EPIPE,
+            Stage::Closed => return socket.sending.queue.clear(),
+            _ => Errno::ECONNRESET,
+        });
         socket.sending.queue.clear();
         self.close(id);
     }
@@ -523,7 +536,8 @@ impl Network {
     fn answer_syn(&mut self, client: SocketId, route: Route, around: &mut Surroundings<'_>) {
         let Some(host) = self.sockets[client].host.find(route.to.ip()) else { return };
         let serves = |id: &SocketId| self.sockets[*id].host == host && self.sockets[*id].covers(route.to);
-        let listener = self.listeners.iter().copied().find(serves);
+        let listeners = Vec::from_iter(self.listeners.iter().copied().filter(serves));
+        let listener = listeners.get(self.sockets[client].key as usize % listeners.len().max(1)).copied();
         let is_ipv6 = listener.is_some_and(|listener| self.sockets[listener].is_ipv6);
         let id = self.create(host, !self.sockets[client].key, is_ipv6);
         self.sockets[client].peer = Some(id);
@@ -551,14 +565,4 @@ impl Network {
 
 pub(crate) fn wildcard(is_ipv6: bool) -> SocketAddr {
     SocketAddr::new(if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }, 0)
-}
-
-fn is_ready(descriptor: &OwnedFd, events: PollFlags) -> bool {
-    let mut asked = [PollFd::new(descriptor.as_fd(), events)];
-    while poll(&mut asked, PollTimeout::ZERO) == Err(Errno::EINTR) {}
-    asked[0].revents().is_some_and(|happened| happened.intersects(events))
-}
-
-fn has_hung_up(end: &UnixStream) -> bool {
-    end.try_clone().is_ok_and(|end| is_ready(&end.into(), PollFlags::POLLHUP))
 }

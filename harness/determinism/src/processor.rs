@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use nix::mount::{MsFlags, mount};
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
 
@@ -23,6 +24,16 @@ impl Processor {
         let allowed = sched_getaffinity(Pid::from_raw(0))?;
         move_to(sched_getcpu()?, []);
         Ok(Processor { allowed, idle: idle_times() })
+    }
+
+    /// Makes the files from which C libraries count the processors show one, in the cell and in its nodes. A machine
+    /// without those files needs nothing.
+    pub(crate) fn hide_others() {
+        const ONE: &str = "/run/squall-processors";
+        let _ = std::fs::write(ONE, "0\n");
+        for list in ["/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible"] {
+            let _ = mount(Some(ONE), list, None::<&str>, MsFlags::MS_BIND, None::<&str>);
+        }
     }
 
     /// Moves everything to a free processor, if there is one, since runs side by side may have begun on the same. It

@@ -13,14 +13,13 @@ use crate::state::{Role, World};
 use crate::sys::{CLOCK_CODE, CLOCK_SLOT_BYTES};
 use crate::tracee::Tid;
 
-/// The rate of the virtual time stamp counter, in cycles per nanosecond.
-const CYCLES_PER_NS: u64 = 2;
-
 /// A copy of the kernel's vDSO whose clock functions read the clock page.
 pub(crate) struct VirtualVdso {
     image: Vec<u8>,
     /// The position in the image of the clock page's address.
     address_at: usize,
+    /// The position of a `syscall` instruction.
+    syscall_at: usize,
 }
 
 impl VirtualVdso {
@@ -40,7 +39,9 @@ impl VirtualVdso {
                 image[at] = b'_';
             }
         }
-        Ok(VirtualVdso { image, address_at: end - 8 })
+        let syscall_at = spare
+            + CLOCK_CODE.windows(2).position(|code| code == [0x0f, 0x05]).expect("each function has one");
+        Ok(VirtualVdso { image, address_at: end - 8, syscall_at })
     }
 
     fn install(&mut self, process: Tid, address: u64, clock_page: u64) -> std::io::Result<()> {
@@ -59,7 +60,7 @@ pub(crate) fn prepare(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) ->
     let (command, process) = (thread.proc_file("cmdline"), world.process_of(thread));
     let path = command.split('\0').next().unwrap_or_default();
     process.program = path.rsplit('/').next().unwrap_or_default().to_owned();
-    process.clock_page = clock_page;
+    (process.clock_page, process.segv_action) = (clock_page, None);
     if process.host != CONTROLLER {
         process.role = Role::Target;
     }
@@ -93,31 +94,8 @@ fn replace_sources(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) -> Re
     registers.rsp -= room;
     thread.write(registers.rsp, &vectors)?;
     thread.set_registers(registers);
-    vdso_at.map(|address| vdso.install(thread, address, end - room)).transpose()?;
+    let vdso_at = vdso_at.context("the kernel gave it no vDSO")?;
+    vdso.install(thread, vdso_at, end - room)?;
+    world.process_of(thread).syscall_instruction = vdso_at + vdso.syscall_at as u64;
     Ok(end - room)
-}
-
-/// The signal that a thread receives in place of the one that has stopped it. That is none if the thread has read the
-/// time stamp counter, which is emulated here.
-pub(crate) fn signal_to_deliver(world: &World, thread: Tid, signal: i32) -> i32 {
-    let emulate = || {
-        let mut registers = thread.registers().ok()?;
-        match thread.read(registers.rip, 3).ok()?[..] {
-            // rdtsc
-            [0x0f, 0x31, _] => registers.rip += 2,
-            // rdtscp, which also returns the processor's number
-            [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
-            _ => return None,
-        }
-        let cycles = (calls::BOOTED_NS + world.now_ns) * CYCLES_PER_NS;
-        (registers.rax, registers.rdx) = (cycles & 0xffff_ffff, cycles >> 32);
-        thread.set_registers(registers);
-        Some(())
-    };
-    match signal {
-        libc::SIGSEGV if emulate().is_some() => 0,
-        // A real stop would keep the thread from ending its turn. Pauses work without the delivery of the signal.
-        libc::SIGSTOP | libc::SIGTSTP | libc::SIGTTIN | libc::SIGTTOU => 0,
-        _ => signal,
-    }
 }

@@ -42,6 +42,7 @@ pub(crate) struct World {
     pub(crate) timers: BTreeMap<Timer, [u64; 2]>,
     /// The timerfds and signalfds, by the inode numbers of the sockets that stand for them.
     pub(crate) notifiers: BTreeMap<u64, Notifier>,
+    pub(crate) notifiers_created: u64,
     /// The calls that are crash points. Empty unless the run records those.
     pub(crate) points: Vec<Watched>,
     pub(crate) observers: BTreeMap<Host, Observer>,
@@ -93,6 +94,10 @@ pub(crate) struct Process {
     pub(crate) started_ns: u64,
     /// The address of the words from which it reads the time.
     pub(crate) clock_page: u64,
+    /// The address of a `syscall` instruction, with which the supervisor makes it execute a call.
+    pub(crate) syscall_instruction: u64,
+    /// The `sigaction` of SIGSEGV, unless it is the default.
+    pub(crate) segv_action: Option<[u64; 4]>,
     /// Whether SIGSTOP is pending. The process is not scheduled then, so the signal is never delivered, and SIGCONT
     /// removes it.
     pub(crate) is_paused: bool,
@@ -116,6 +121,8 @@ impl Process {
             pidfd: sys::open_process(pid.0)?,
             started_ns: now_ns,
             clock_page: 0,
+            syscall_instruction: 0,
+            segv_action: None,
             is_paused: false,
             is_observed: false,
             suspended_parent: None,
@@ -146,8 +153,21 @@ pub(crate) struct Thread {
     pub(crate) owed_ns: u64,
     /// Whether the kernel executes its calls unchanged, while it talks to a [`Role::Device`].
     pub(crate) is_direct: bool,
+    /// Whether it is about to repeat a call that it has tried without blocking.
+    pub(crate) has_tried: bool,
+    pub(crate) partial_write: Option<PartialWrite>,
+    /// The registers with which it continues after the action of SIGSEGV has been installed again.
+    pub(crate) after_repair: Option<Box<user_regs_struct>>,
     /// The answer to its last request to the supervisor, until it has been fetched.
     pub(crate) answer: Vec<u8>,
+}
+
+/// A blocking write that the thread repeats until all of its bytes are written.
+#[derive(Clone, Copy)]
+pub(crate) struct PartialWrite {
+    pub(crate) address: u64,
+    pub(crate) length: u64,
+    pub(crate) written: u64,
 }
 
 pub(crate) enum State {
@@ -157,8 +177,6 @@ pub(crate) enum State {
     InCall(Box<Call>),
     /// It is stopped at a crash point, until its agent releases it.
     Observed(Box<Call>),
-    /// It waits for a child process, and makes the call again at its next turn.
-    AwaitsChild,
     /// It waits for its child after `vfork`.
     Suspended,
     /// It has exited, but it is the first thread of a process that has others.
@@ -208,7 +226,7 @@ pub(crate) struct FutexWaiter {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Futex {
     Private(Tid, u64),
-    /// Processes that share memory are assumed to map it at the same address.
+    /// With only the offset in its page, because processes can map shared memory at different addresses.
     Shared(Host, u64),
 }
 
@@ -216,8 +234,8 @@ pub(crate) enum Futex {
 pub(crate) enum Timer {
     /// The `ITIMER_REAL` of a process.
     Alarm(Tid),
-    /// A timerfd, by its key in [`World::notifiers`].
-    Descriptor(u64),
+    /// A timerfd. Timers that expire together do so in the order of `serial`, since inode numbers vary.
+    Descriptor { serial: u64, inode: u64 },
 }
 
 pub(crate) struct Notifier {
@@ -225,6 +243,15 @@ pub(crate) struct Notifier {
     /// The supervisor's end of the program's descriptor.
     pub(crate) end: UnixStream,
     pub(crate) reports: Reports,
+    pub(crate) serial: u64,
+    /// How often its timer has expired since the last read.
+    pub(crate) expirations: u64,
+}
+
+impl Notifier {
+    pub(crate) fn timer(&self, inode: u64) -> Timer {
+        Timer::Descriptor { serial: self.serial, inode }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -245,6 +272,7 @@ impl World {
             futex_waiters: Vec::new(),
             timers: BTreeMap::new(),
             notifiers: BTreeMap::new(),
+            notifiers_created: 0,
             points,
             observers: BTreeMap::new(),
             network: Network::new(epoll.clone())?,
@@ -283,6 +311,9 @@ impl World {
             calls: 0,
             owed_ns: 0,
             is_direct: false,
+            has_tried: false,
+            partial_write: None,
+            after_repair: None,
             answer: Vec::new(),
         };
         self.threads.insert(thread, added);
@@ -317,8 +348,9 @@ impl World {
                 self.notice_signals(|id, _| id == process);
                 sent.is_ok()
             }
-            Timer::Descriptor(inode) => self.notifiers.get(&inode).is_some_and(|notifier| {
-                let written = (&notifier.end).write(&1_u64.to_ne_bytes());
+            Timer::Descriptor { inode, .. } => self.notifiers.get_mut(&inode).is_some_and(|notifier| {
+                notifier.expirations += 1;
+                let written = (&notifier.end).write(&[0]);
                 !written.is_err_and(|error| error.kind() == ErrorKind::BrokenPipe)
             }),
         };
@@ -424,7 +456,7 @@ impl World {
             thread.may_be_signalled |= signals.pending != 0;
             if !paused.contains(&process) && std::mem::take(&mut thread.is_overdue) {
                 self.wake(id);
-            } else if signals.pending != 0 && matches!(thread.state, State::InCall(_) | State::AwaitsChild) {
+            } else if signals.pending != 0 && matches!(thread.state, State::InCall(_)) {
                 // The kernel, too, prefers the first thread for a signal to the process.
                 if id == process { self.run_at(id, self.now_ns) } else { self.wake(id) }
             }

@@ -56,6 +56,7 @@ pub fn supervise(command: Command, seed: u64, has_points: bool) -> Result<i32> {
 
 fn start(mut command: Command, seed: u64, has_points: bool) -> Result<Supervisor> {
     let processor = Processor::bind().context("choosing a processor")?;
+    Processor::hide_others();
     let points = if has_points { points::watched() } else { Vec::new() };
     let (mut world, mut vdso) = (World::new(points)?, VirtualVdso::new()?);
     sys::be_traced(&mut command, calls::filter(&world.points));
@@ -206,8 +207,9 @@ impl Supervisor {
                 (CALL_RETURNS, _, Some(then)) => self.after_call(thread, then)?,
                 (_, libc::PTRACE_EVENT_SECCOMP, _) => calls::enter(&mut self.world, thread),
                 (_, 0, _) => {
-                    signal = program::signal_to_deliver(&self.world, thread, libc::WSTOPSIG(status));
-                    Next::Resume
+                    let next;
+                    (signal, next) = self.handle_signal(thread, libc::WSTOPSIG(status));
+                    next
                 }
                 (_, event, _) => self.handle_event(thread, event)?,
             };
@@ -217,6 +219,18 @@ impl Supervisor {
         }
         self.world.turn = None;
         Ok(())
+    }
+
+    /// Handles a thread that is about to receive a signal. Returns the signal to deliver instead, or 0 for none.
+    fn handle_signal(&mut self, thread: Tid, signal: i32) -> (i32, Next) {
+        match signal {
+            libc::SIGSEGV => {
+                calls::read_counter(&mut self.world, thread).map_or((signal, Next::Resume), |next| (0, next))
+            }
+            // A real stop would keep the thread from ending its turn. Pauses work without the delivery of the signal.
+            libc::SIGSTOP | libc::SIGTSTP | libc::SIGTTIN | libc::SIGTTOU => (0, Next::Resume),
+            _ => (signal, Next::Resume),
+        }
     }
 
     fn after_call(&mut self, thread: Tid, then: calls::Then) -> Result<Next> {
@@ -289,7 +303,7 @@ impl Supervisor {
             return Ok(());
         }
         let signal = match status >> 16 {
-            0 => program::signal_to_deliver(&self.world, thread, libc::WSTOPSIG(status)),
+            0 => self.handle_signal(thread, libc::WSTOPSIG(status)).0,
             libc::PTRACE_EVENT_SECCOMP => {
                 calls::enter(&mut self.world, thread);
                 0
@@ -323,6 +337,8 @@ impl Supervisor {
                 role: parent.role,
                 is_observed: parent.is_observed,
                 clock_page: parent.clock_page,
+                syscall_instruction: parent.syscall_instruction,
+                segv_action: parent.segv_action,
                 program: parent.program.clone(),
                 suspended_parent: (event == libc::PTRACE_EVENT_VFORK).then_some(thread),
                 ..Process::new(child, mix(parent.key, parent.children), now_ns)?
@@ -403,7 +419,7 @@ impl Supervisor {
         self.release_parent(id);
         let Some(ended) = self.world.remove_process(id) else { return };
         self.world.notice_signals(|_, process| [ended.host, CONTROLLER].contains(&process.host));
-        let waiting = self.world.threads.iter().filter(|(_, it)| matches!(it.state, State::AwaitsChild));
+        let waiting = self.world.threads.iter().filter(|(_, it)| matches!(&it.state, State::InCall(call) if [libc::SYS_wait4, libc::SYS_waitid].contains(&call.number())));
         for thread in Vec::from_iter(waiting.map(|(&id, _)| id)) {
             if [ended.host, CONTROLLER].contains(&self.world.process_of(thread).host) {
                 self.world.wake(thread);

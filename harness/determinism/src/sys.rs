@@ -1,6 +1,6 @@
 //! The crate's only unsafe code: the system calls that nix does not offer, or not with real-time signals.
 
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -61,6 +61,14 @@ pub(crate) fn wait(thread: i32) -> nix::Result<(i32, i32)> {
     // SAFETY: the integer lives on this stack for the call.
     let found = Errno::result(unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) })?;
     Ok((found, status))
+}
+
+/// The events that a descriptor has now, of `events` and of those that are always reported. nix lacks `POLLRDHUP`.
+pub(crate) fn poll(descriptor: &impl AsRawFd, events: i16) -> i16 {
+    let mut asked = libc::pollfd { fd: descriptor.as_raw_fd(), events, revents: 0 };
+    // SAFETY: the structure lives on this stack for the call.
+    while Errno::result(unsafe { libc::poll(&raw mut asked, 1, 0) }) == Err(Errno::EINTR) {}
+    asked.revents
 }
 
 fn owned(result: libc::c_long) -> nix::Result<OwnedFd> {

@@ -40,6 +40,10 @@ pub(crate) const fn bit(signal: i32) -> u64 {
 }
 
 impl Signals {
+    pub(crate) fn has_default_action(&self, signal: i32) -> bool {
+        (self.caught | self.ignored) & bit(signal) == 0
+    }
+
     /// Whether a pending signal would run a handler or end the process, if the signals in `blocked` are blocked.
     pub(crate) fn interrupts(&self, blocked: u64) -> bool {
         const NOT_FATAL: u64 = bit(libc::SIGCHLD)

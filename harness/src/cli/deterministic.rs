@@ -26,6 +26,9 @@ pub(super) fn test(squall: &Squall, spec: TestSpec, store: &Store, json: bool) -
             let report = run.report_path().exists().then(|| run.report_path().display().to_string());
             let after_healing = outcome.iter().find_map(|outcome| outcome.after_healing.clone());
             summary::tell(&run.load()?, report, after_healing, json)?;
+            if let Err(error @ RunError::TimedOut(_)) = outcome {
+                return Err(error.clone()).context("the run was ended");
+            }
         }
         // The child has printed the reason.
         (None, Err(RunError::Failed(..) | RunError::Stopped) | Ok(_)) => {}

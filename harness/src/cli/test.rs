@@ -156,8 +156,8 @@ pub(super) const BROKEN: &str = "run";
 async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -> Result<Exit> {
     let json = mode.json;
     // Before there is a folder, so that none is left without a word.
-    let next =
-        if plan.hold_at.is_some() { "ending the cluster" } else { "healing faults and saving the run" };
+    let is_held_at = plan.hold_at.is_some();
+    let next = if is_held_at { "ending the cluster" } else { "healing faults and saving the run" };
     let stop = Stop::on_signal(next, SecondSignal::Exit)?;
     let dir = store.create(&plan.config)?;
     // For lists, which show that it is running. A file system without locks does without.
@@ -166,7 +166,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         (plan.judge.clone(), plan.hold, plan.schedule.preparations(plan.config.seed));
     let planned = plan.config.clone();
     let (mut ran, open) = match (run(plan, &dir, stop.subscribe()).await, stop.signal()) {
-        (Err(error), _) if error.is::<Released>() => {
+        (Err(error), _) if error.is::<Released>() || (is_held_at && stop.signal().is_some()) => {
             std::fs::remove_dir_all(dir.dir()).unwrap_or_else(|error| warn(error.into()));
             return Ok(Exit::Valid);
         }

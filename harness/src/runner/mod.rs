@@ -99,7 +99,8 @@ impl<'a> Runner<'a> {
             first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some())
         {
             let second = self.start(first.spec.clone(), false).await?;
-            if !self.stop.is_requested() {
+            // A second run without a verdict shows nothing.
+            if !self.stop.is_requested() && second.outcome.is_ok() {
                 let noted = first.note_repetition(second.difference_from(run))?;
                 first.outcome.iter_mut().for_each(|outcome| outcome.determinism.clone_from(&noted));
             }
@@ -137,6 +138,8 @@ impl<'a> Runner<'a> {
     fn time_limit(&self, spec: &TestSpec) -> Result<Duration, BadArgument> {
         match std::env::var(TIMEOUT) {
             Ok(text) => parse_duration(&text).map_err(|why| BadArgument(format!("{TIMEOUT}={text}: {why}"))),
+            // The user can see and stop this run, and virtual time can be much slower than real time.
+            Err(_) if self.caller == Caller::Command => Ok(Duration::MAX),
             Err(_) => {
                 Ok(plan(self.squall, spec, self.store, 0, true)
                     .map_or(REFUSAL_MAX, |plan| plan.duration_max()))

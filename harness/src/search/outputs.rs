@@ -89,13 +89,15 @@ impl Outputs<'_> {
                 example.duration_s
             );
             if let Some(run) = hunt.kept(example) {
-                text.extend(
-                    run.config().ok().and_then(|config| Some(summary::steps_line(&config.determinism()?))),
-                );
+                let determinism = run.config().ok().and_then(|config| config.determinism());
+                text.extend(determinism.as_ref().map(summary::steps_line));
                 let _ = writeln!(text, "report   {}#anomaly-{}", run.report_path().display(), cause.nth);
                 let _ = writeln!(text, "again    {}", example.again);
                 let name = summary::name(run.dir());
-                let _ = writeln!(text, "often?   squall rerun {name}\nsmaller? squall shrink {name}");
+                if determinism.is_none_or(|determinism| determinism.repeats != Some(true)) {
+                    let _ = writeln!(text, "often?   squall rerun {name}");
+                }
+                let _ = writeln!(text, "smaller? squall shrink {name}");
             }
             let _ = writeln!(text, "accept?  {}", self.accept(finding));
         }

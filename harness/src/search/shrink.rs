@@ -97,7 +97,7 @@ impl Shrink<'_> {
             }
             bail!("the violation did not reproduce in {runs}: there is nothing to shrink");
         }
-        self.deadline = if is_exact { end } else { end - counting };
+        self.deadline = end - counting;
         let allowed = runs_allowed(first.hits.len(), first.runs).max(if is_exact { SEEDS_MIN } else { 0 });
         let mut signalled = first.signalled;
         let mut best = before.for_time(self.time_for(&first, &before));
@@ -139,7 +139,12 @@ impl Shrink<'_> {
             return Ok(Shrunk { before, after: best, trials: first, schedule: None });
         };
         first.hits.iter().for_each(ChildRun::forget);
-        (self.progress)(&format!("counting how often {} shows it", best.described()));
+        let last_step = if is_exact { "repeating" } else { "counting how often" };
+        (self.progress)(&format!(
+            "{last_step} {}{}",
+            best.described(),
+            if is_exact { "" } else { " shows it" }
+        ));
         self.deadline = end;
         let schedule = self.schedule.clone();
         let last = self.trials(&best, judge, (hits, FIRST_RUNS), &schedule).await?;
@@ -255,7 +260,10 @@ impl Shrunk {
             let _ = writeln!(text, "  {name:<8} {before:<width$} {after}");
         }
         let hits = &self.trials.hits;
-        let _ = writeln!(text, "INVALID  in {} of {}", hits.len(), count(self.trials.runs, "run"));
+        let _ = match self.after.spec.deterministic {
+            true => writeln!(text, "INVALID  in a deterministic run"),
+            false => writeln!(text, "INVALID  in {} of {}", hits.len(), count(self.trials.runs, "run")),
+        };
         if let Some(shortest) = hits.iter().min_by_key(|hit| hit.totals.duration_ns) {
             let _ = writeln!(text, "  {}", shortest.anomaly().expect("an invalid run").sentence);
             if let Some(likely) = likely_from(hits) {

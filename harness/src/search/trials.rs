@@ -139,7 +139,10 @@ impl Trials {
                 }
                 let clean = clean_runs_needed(hits, self.runs);
                 let _ = match exactly {
-                    Some(_) => writeln!(text, "fixed?   after a change, this command also tries other seeds"),
+                    Some(_) => writeln!(
+                        text,
+                        "fixed?   rerun after your fix: if the steps differ, fresh seeds are tried"
+                    ),
                     None => writeln!(
                         text,
                         "fixed?   after {clean} clean runs in a row: squall rerun {run} --runs {clean}"
@@ -149,6 +152,11 @@ impl Trials {
             None => {
                 let word = if self.trouble.is_empty() { "VALID" } else { "UNKNOWN" };
                 let _ = writeln!(text, "{word}  not invalid {again}in {runs}");
+                text.extend(
+                    exactly
+                        .is_some()
+                        .then(|| format!("more?    squall rerun {run} --seed 1 tries fresh seeds\n")),
+                );
             }
         }
         text.extend(exactly);
@@ -176,7 +184,7 @@ impl Trials {
             "trouble": self.trouble,
         });
         if let Some(steps) = self.exact_steps {
-            document["exact_steps"] = steps.into();
+            (document["exact_steps"], document["clean_runs_needed"]) = (steps.into(), Value::Null);
         }
         document
     }

@@ -1,23 +1,20 @@
-//! Calls that wait for descriptors: reads, writes, `poll`, `select` and `epoll_wait`.
+//! Waits for descriptors: `poll`, `select` and `epoll_wait`.
 
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, user_regs_struct};
-use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::poll::PollFlags;
 use nix::sys::epoll::EpollFlags;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::time::TimeValLike as _;
 
 use super::time::{read_time, split};
-use super::{Entry, Handled, Next, Outcome, Then, Wait, entries, unsupported};
+use super::{Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, unsupported};
 use crate::state::{Call, World};
 use crate::sys;
 use crate::tracee::{Descriptor, Tid};
-
-/// The most bytes that one call receives from a random device.
-const RANDOM_MAX: u64 = 1 << 20;
 
 /// The most descriptors that one call can wait for.
 const DESCRIPTORS_MAX: u64 = 1 << 20;
@@ -26,11 +23,9 @@ const DESCRIPTORS_MAX: u64 = 1 << 20;
 pub(super) const CREATION_FLAGS: u64 = (libc::O_NONBLOCK | libc::O_CLOEXEC) as u64;
 
 pub(super) const CALLS: &[Entry] = entries! {
-    SYS_write | SYS_writev | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_sendfile => write,
     SYS_poll | SYS_ppoll => poll,
     SYS_select | SYS_pselect6 => select,
     SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 => epoll_wait,
-    SYS_getrandom => |world, call| fill_randomly(world, call, call.args()[0], call.args()[1]),
     SYS_io_uring_setup => |world, call| unsupported(world, call, "io_uring"),
     SYS_io_setup => |world, call| unsupported(world, call, "asynchronous I/O (io_setup)"),
 };
@@ -65,10 +60,8 @@ pub(super) fn blocks(descriptor: &OwnedFd) -> nix::Result<bool> {
 }
 
 /// The events that a descriptor has now, of `events` and of those that are always reported.
-fn ready(descriptor: &OwnedFd, events: PollFlags) -> PollFlags {
-    let mut asked = [PollFd::new(descriptor.as_fd(), events)];
-    while nix::poll::poll(&mut asked, PollTimeout::ZERO) == Err(Errno::EINTR) {}
-    PollFlags::from_bits_retain(asked[0].revents().map_or(libc::POLLHUP, |happened| happened.bits()))
+pub(super) fn ready(descriptor: &OwnedFd, events: PollFlags) -> PollFlags {
+    PollFlags::from_bits_retain(sys::poll(descriptor, events.bits()))
 }
 
 /// The wait of a blocking call for one descriptor, or `None` if that is ready.
@@ -99,61 +92,6 @@ pub(super) fn wait_for(
 /// The two kinds of flags have the same values.
 fn for_epoll(events: PollFlags) -> EpollFlags {
     EpollFlags::from_bits_retain(i32::from(events.bits() as u16))
-}
-
-/// A copy of the descriptor of a read or a write, if the call can block on it.
-fn blocking_descriptor(world: &mut World, call: &Call, kind: Descriptor) -> nix::Result<Option<OwnedFd>> {
-    let args = call.args();
-    let flags = match call.number() {
-        libc::SYS_recvmsg | libc::SYS_sendmsg => args[2],
-        libc::SYS_recvfrom | libc::SYS_sendto | libc::SYS_recvmmsg | libc::SYS_sendmmsg => args[3],
-        _ => 0,
-    };
-    if matches!(kind, Descriptor::File | Descriptor::Random) || flags as i32 & libc::MSG_DONTWAIT != 0 {
-        return Ok(None);
-    }
-    let descriptor = copy(world, call.thread, args[0] as i32)?;
-    Ok(blocks(&descriptor)?.then_some(descriptor))
-}
-
-fn fill_randomly(world: &mut World, call: &Call, address: u64, length: u64) -> Handled {
-    let bytes = world.thread(call.thread).random.take(length.min(RANDOM_MAX) as usize);
-    call.thread.write(address, &bytes)?;
-    Ok(Outcome::Return(bytes.len() as i64))
-}
-
-pub(super) fn read(world: &mut World, call: &Call, kind: Descriptor) -> Handled {
-    let [_, address, length, ..] = call.args();
-    if kind == Descriptor::Random && call.number() == libc::SYS_read {
-        return fill_randomly(world, call, address, length);
-    }
-    let Some(descriptor) = blocking_descriptor(world, call, kind)? else { return Ok(Outcome::Pass) };
-    Ok(wait_for(world, call, descriptor, PollFlags::POLLIN)?.map_or(Outcome::Pass, Outcome::Wait))
-}
-
-fn write(world: &mut World, call: &Call) -> Handled {
-    let [number, _, length, ..] = call.args();
-    // The reader of the controller's output is not supervised, so it is waited for in real time.
-    if number <= 2 && world.threads[&call.thread].process == world.controller {
-        return Ok(Outcome::Pass);
-    }
-    let kind = call.thread.descriptor(number as i32)?;
-    let Some(descriptor) = blocking_descriptor(world, call, kind)? else { return Ok(Outcome::Pass) };
-    let own = descriptor.try_clone().map_err(|_| Errno::ENFILE)?;
-    if let Some(wait) = wait_for(world, call, descriptor, PollFlags::POLLOUT)? {
-        return Ok(Outcome::Wait(wait));
-    }
-    if [libc::SYS_write, libc::SYS_sendto].contains(&call.number()) && length <= libc::PIPE_BUF as u64 {
-        return Ok(Outcome::Pass);
-    }
-    // A longer write could block halfway. It returns early instead, as it does after a signal.
-    let flags = OFlag::from_bits_retain(fcntl(&own, FcntlArg::F_GETFL)?);
-    fcntl(&own, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
-    let restore = move |_: &mut World, _, _| {
-        let _ = fcntl(&own, FcntlArg::F_SETFL(flags));
-        Next::Resume
-    };
-    Ok(Outcome::Execute(call.registers.into(), Then::new(restore)))
 }
 
 /// Polls descriptors of a thread. Returns the events of each, and the wait for any of them.
@@ -247,7 +185,8 @@ fn select(world: &mut World, call: &Call) -> Handled {
     let ready = Vec::from_iter(ready.map(|(asked, _)| *asked));
     let (until_ns, is_over) = deadline(world, call, read_time(thread, timeout_at, unit_ns)?);
     if ready.is_empty() && !is_over {
-        return Ok(Outcome::Wait(Wait { until_ns, mask, ..wait }));
+        let interruption = Interruption::ByKernelWithRemainder { address: timeout_at, unit_ns };
+        return Ok(Outcome::Wait(Wait { until_ns, mask, interruption, ..wait }));
     }
     for (set, address) in addresses.into_iter().enumerate().filter(|it| it.1 != 0) {
         let mut bits = vec![0; length];

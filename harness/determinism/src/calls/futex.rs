@@ -7,6 +7,8 @@ use super::time::{read_time, when_clock_shows};
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries, unsupported};
 use crate::state::{Call, Futex, Role, World};
 
+const PAGE_BYTES: u64 = 4096;
+
 pub(super) const CALLS: &[Entry] = entries! {
     SYS_futex => futex,
     SYS_futex_waitv => |world, call| unsupported(world, call, "futex_waitv"),
@@ -16,7 +18,7 @@ fn futex(world: &mut World, call: &Call) -> Handled {
     let [address, operation, value, _, _, bits] = call.args();
     let (operation, process) = (operation as i32, world.thread(call.thread).process);
     let futex = match operation & libc::FUTEX_PRIVATE_FLAG {
-        0 => Futex::Shared(world.process_of(call.thread).host, address),
+        0 => Futex::Shared(world.process_of(call.thread).host, address % PAGE_BYTES),
         _ => Futex::Private(process, address),
     };
     // A thread that is woken without a reason waits again. So all waiters are woken instead of being moved to another
@@ -50,8 +52,9 @@ fn wait(world: &mut World, call: &Call, futex: Futex, bits: Option<u32>) -> Hand
     if until_ns.is_some_and(|until_ns| until_ns <= world.now_ns) {
         return Err(Errno::ETIMEDOUT);
     }
-    let (futex, interruption) =
-        (Some((futex, bits.unwrap_or(u32::MAX))), Interruption::Fails { remaining_at: 0 });
+    let futex = Some((futex, bits.unwrap_or(u32::MAX)));
+    let interruption =
+        until_ns.map_or(Interruption::Restartable, |_| Interruption::Fails { remaining_at: 0 });
     Ok(Outcome::Wait(Wait { until_ns, futex, interruption, ..Wait::default() }))
 }
 

@@ -3,6 +3,7 @@
 //! A thread that must wait stays stopped at the entry of its call. The call's handler runs again each time that the
 //! thread is woken, and decides anew, so the kernel only ever executes calls that return at once.
 
+mod counter;
 mod descriptors;
 mod futex;
 mod notifiers;
@@ -10,6 +11,7 @@ mod processes;
 mod requests;
 mod sockets;
 mod time;
+mod transfers;
 
 use std::os::fd::OwnedFd;
 use std::sync::LazyLock;
@@ -18,10 +20,12 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::EpollFlags;
-use squall_targets::agent::calls::{Watched, tracing_filter};
+use squall_targets::agent::calls::{Test, Watched, tracing_filter};
 
-pub(crate) use self::time::{BOOTED_NS, CLOCK_WORDS, show_time};
-use crate::state::{Call, Futex, FutexWaiter, Role, State, World};
+pub(crate) use self::counter::read_counter;
+use self::time::BOOTED_NS;
+pub(crate) use self::time::{CLOCK_WORDS, show_time};
+use crate::state::{Call, Futex, FutexWaiter, Role, State, Thread, World};
 use crate::sys;
 use crate::tracee::Tid;
 
@@ -35,6 +39,9 @@ const JUDGING_TURN: Duration = Duration::from_millis(20);
 
 /// The length of the `syscall` instruction.
 const SYSCALL_BYTES: u64 = 2;
+
+/// The result with which the kernel's own calls leave it to the action of a signal whether they are restarted.
+const ERESTARTSYS: i64 = 512;
 
 /// A handler's decision. An error makes the call fail with it.
 enum Outcome {
@@ -70,6 +77,10 @@ enum Interruption {
     /// The kernel executes the call, sees the signal, and restarts the call or makes it fail.
     #[default]
     ByKernel,
+    /// The same, and the remaining time is then stored at this address, since the kernel's is real time.
+    ByKernelWithRemainder { address: u64, unit_ns: u64 },
+    /// The call is not executed. It is restarted if the signal's action has `SA_RESTART`, and fails otherwise.
+    Restartable,
     /// The call fails with EINTR, and stores the remaining time at this address unless it is null.
     Fails { remaining_at: u64 },
     /// The wait goes on.
@@ -130,7 +141,9 @@ use entries;
 /// Every intercepted call, indexed by its number.
 static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
     let modules = [
+        counter::CALLS,
         descriptors::CALLS,
+        transfers::CALLS,
         futex::CALLS,
         notifiers::CALLS,
         processes::CALLS,
@@ -144,7 +157,11 @@ static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
 });
 
 pub(crate) fn filter(points: &[Watched]) -> Vec<libc::sock_filter> {
-    let simulated = ENTRIES.iter().flatten().map(|entry| Watched::every(entry.number));
+    let only_segv = || Test::OneOf { argument: 0, mask: u32::MAX, values: vec![libc::SIGSEGV as u32] };
+    let simulated = ENTRIES.iter().flatten().map(|&&Entry { number, .. }| Watched {
+        number,
+        tests: Vec::from_iter((number == libc::SYS_rt_sigaction).then(only_segv)),
+    });
     tracing_filter(&Vec::from_iter(simulated.chain(points.iter().cloned())))
 }
 
@@ -167,8 +184,7 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     }
     let judged = world.turn_began.map(|began| sys::real_time() - began);
     let thread = world.thread(id);
-    thread.calls += 1;
-    let polling_ns = if thread.calls > FREE_CALLS { CALL_NS_MAX.min(5 * thread.calls) } else { 0 };
+    let polling_ns = polling_delay_ns(thread);
     let delay_ns = match judged {
         Some(turn) if turn > JUDGING_TURN => turn.as_nanos() as u64,
         Some(_) => 0,
@@ -181,6 +197,12 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     world.run_at(id, call.since_ns);
     world.thread(id).state = State::InCall(call);
     Next::Yield
+}
+
+/// Counts a call of a thread, and returns the time that it takes: see [`FREE_CALLS`].
+fn polling_delay_ns(thread: &mut Thread) -> u64 {
+    thread.calls += 1;
+    if thread.calls > FREE_CALLS { CALL_NS_MAX.min(5 * thread.calls) } else { 0 }
 }
 
 /// Decides whether a call returns or waits.
@@ -235,11 +257,25 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
     if world.thread(thread).may_be_signalled || wait.mask.is_some() {
         let signals = thread.signals();
         world.thread(thread).may_be_signalled = signals.pending != 0;
+        let (entry, remaining_ns) =
+            (call.registers, wait.until_ns.unwrap_or_default().saturating_sub(world.now_ns));
         match wait.interruption {
             _ if !signals.interrupts(wait.mask.unwrap_or(signals.blocked)) => {}
             Interruption::ByKernel => return Next::Resume,
+            Interruption::ByKernelWithRemainder { address, unit_ns } => {
+                return Next::Return(Then::new(move |_, thread, _| {
+                    let _ = thread.write_words(address, &time::split(remaining_ns, unit_ns));
+                    Next::Resume
+                }));
+            }
+            Interruption::Restartable => {
+                thread.set_registers(user_regs_struct { orig_rax: libc::SYS_getpid as u64, ..entry });
+                return Next::Return(Then::new(move |_, thread, _| {
+                    thread.set_registers(user_regs_struct { rax: -ERESTARTSYS as u64, ..entry });
+                    Next::Resume
+                }));
+            }
             Interruption::Fails { remaining_at } => {
-                let remaining_ns = wait.until_ns.unwrap_or_default().saturating_sub(world.now_ns);
                 let _ = thread.write_words(remaining_at, &time::split(remaining_ns, 1));
                 return skip(&call, -(Errno::EINTR as i64));
             }

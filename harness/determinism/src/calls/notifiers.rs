@@ -10,10 +10,10 @@ use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::socket::{MsgFlags, recv};
 
-use super::descriptors::{self, blocks, copy, create_stand_in, wait_for};
+use super::descriptors::{blocks, copy, create_stand_in, wait_for};
 use super::time::{read_time, split, when_clock_shows};
 use super::{Entry, Handled, Next, Outcome, Then, entries};
-use crate::state::{Call, Notifier, Reports, Timer, World};
+use crate::state::{Call, Notifier, Reports, World};
 use crate::tracee::{Descriptor, Tid};
 
 /// The length of `signalfd_siginfo`, and of `siginfo_t`.
@@ -24,23 +24,35 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_timerfd_settime => set_timer,
     SYS_timerfd_gettime => get_timer,
     SYS_signalfd4 => signalfd,
-    SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg => read,
 };
 
-/// Reads from a descriptor that may be a signalfd.
-fn read(world: &mut World, call: &Call) -> Handled {
-    let kind = call.thread.descriptor(call.args()[0] as i32)?;
-    let notifier = if let Descriptor::Socket(inode) = kind { world.notifiers.get(&inode) } else { None };
-    match notifier.map(|notifier| notifier.reports) {
-        Some(Reports::Signals { mask }) => read_signal(world, call, mask),
-        _ => descriptors::read(world, call, kind),
+/// Reads from the notifier with this inode number.
+pub(super) fn read(world: &mut World, call: &Call, inode: u64) -> Handled {
+    let ([_, buffer, length, ..], notifier) = (call.args(), &world.notifiers[&inode]);
+    let (reports, expirations) = (notifier.reports, notifier.expirations);
+    let least = if let Reports::Signals { .. } = reports { INFO_BYTES } else { size_of::<u64>() };
+    if call.number() != libc::SYS_read || length < least as u64 {
+        return Err(Errno::EINVAL);
+    }
+    let theirs = clear(world, call, inode)?;
+    match reports {
+        Reports::Signals { mask } if call.thread.signals().pending & mask != 0 => read_signal(call, mask),
+        Reports::Timer { .. } if expirations > 0 => {
+            call.thread.write_words(buffer, &[expirations]).map(|()| Outcome::Return(least as i64))
+        }
+        _ if blocks(&theirs)? => {
+            wait_for(world, call, theirs, PollFlags::POLLIN)?.map(Outcome::Wait).ok_or(Errno::EAGAIN)
+        }
+        _ => Err(Errno::EAGAIN),
     }
 }
 
 fn create(call: &Call, flags: u64, reports: Reports) -> Outcome {
     create_stand_in(call, flags, move |world, thread, theirs| {
         let ((inode, end), process) = (world.network.meet(theirs)?, world.thread(thread).process);
-        world.notifiers.insert(inode, Notifier { process, end, reports });
+        world.notifiers_created += 1;
+        let serial = world.notifiers_created;
+        world.notifiers.insert(inode, Notifier { process, serial, end, reports, expirations: 0 });
         world.notice_signals(|id, _| id == process);
         Ok(())
     })
@@ -55,7 +67,8 @@ fn find(world: &World, call: &Call) -> nix::Result<(u64, Reports)> {
 }
 
 /// Discards what the supervisor has written to the descriptor that is a call's first argument.
-fn clear(world: &mut World, call: &Call) -> nix::Result<OwnedFd> {
+fn clear(world: &mut World, call: &Call, inode: u64) -> nix::Result<OwnedFd> {
+    world.notifiers.entry(inode).and_modify(|notifier| notifier.expirations = 0);
     let theirs = copy(world, call.thread, call.args()[0] as i32)?;
     while recv(theirs.as_raw_fd(), &mut [0; 1024], MsgFlags::MSG_DONTWAIT).is_ok_and(|length| length > 0) {}
     Ok(theirs)
@@ -75,13 +88,15 @@ fn set_timer(world: &mut World, call: &Call) -> Handled {
         0 => world.now_ns.saturating_add(value_ns),
         _ => when_clock_shows(world, call.thread, clock, value_ns),
     };
-    clear(world, call)?;
-    let old = world.set_timer(Timer::Descriptor(inode), (value_ns > 0).then_some([at_ns, interval_ns]));
+    clear(world, call, inode)?;
+    let old =
+        world.set_timer(world.notifiers[&inode].timer(inode), (value_ns > 0).then_some([at_ns, interval_ns]));
     write_setting(call.thread, old_at, old)
 }
 
 fn get_timer(world: &mut World, call: &Call) -> Handled {
-    let timer = Timer::Descriptor(find(world, call)?.0);
+    let (inode, _) = find(world, call)?;
+    let timer = world.notifiers[&inode].timer(inode);
     let setting = world.set_timer(timer, world.timers.get(&timer).copied());
     write_setting(call.thread, call.args()[1], setting)
 }
@@ -99,15 +114,8 @@ fn signalfd(world: &mut World, call: &Call) -> Handled {
 }
 
 /// Reads from a signalfd, by taking one signal of `mask` with `sigtimedwait`.
-fn read_signal(world: &mut World, call: &Call, mask: u64) -> Handled {
-    let ([_, buffer, length, ..], entry, theirs) = (call.args(), call.registers, clear(world, call)?);
-    if call.number() != libc::SYS_read || length < INFO_BYTES as u64 {
-        return Err(Errno::EINVAL);
-    }
-    if call.thread.signals().pending & mask == 0 {
-        let wait = if blocks(&theirs)? { wait_for(world, call, theirs, PollFlags::POLLIN)? } else { None };
-        return wait.map(Outcome::Wait).ok_or(Errno::EAGAIN);
-    }
+fn read_signal(call: &Call, mask: u64) -> Handled {
+    let (buffer, entry) = (call.args()[1], call.registers);
     // The buffer holds the mask first, then the kernel's `siginfo_t`, and then the result.
     call.thread.write_words(buffer, &[mask])?;
     let finish = move |world: &mut World, thread: Tid, _| {

@@ -4,7 +4,7 @@ use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 
 use super::time::read_time;
-use super::{Entry, Handled, Next, Outcome, Then, Wait, entries, restarted};
+use super::{ERESTARTSYS, Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, restarted};
 use crate::network::CONTROLLER;
 use crate::state::{Call, State, World};
 use crate::tracee::Tid;
@@ -77,47 +77,61 @@ fn sigtimedwait(world: &mut World, call: &Call) -> Handled {
     Ok(Outcome::Wait(Wait { until_ns, ..Wait::default() }))
 }
 
-/// Makes the call without blocking. If no child has ended, the thread makes the call again after one has.
-fn wait_for_child(_: &mut World, call: &Call) -> Handled {
-    let (entry, is_waitid) = (call.registers, call.number() == libc::SYS_waitid);
-    let mut changed = entry;
+/// Executes a call with the registers `changed`, which keep it from blocking. If `would_block` then says so, the thread
+/// makes the call again, and this time waits before it tries.
+fn try_or_wait(
+    world: &mut World,
+    call: &Call,
+    changed: user_regs_struct,
+    until_ns: Option<u64>,
+    would_block: impl FnOnce(Tid, i64) -> bool + 'static,
+) -> Handled {
+    if std::mem::take(&mut world.thread(call.thread).has_tried) {
+        return Ok(Outcome::Wait(Wait {
+            until_ns,
+            interruption: Interruption::Restartable,
+            ..Wait::default()
+        }));
+    }
+    let entry = call.registers;
+    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+        let signals = thread.signals();
+        thread.set_registers(match would_block(thread, returned.rax as i64) {
+            false => user_regs_struct { rax: returned.rax, ..entry },
+            true if signals.interrupts(signals.blocked) => {
+                user_regs_struct { rax: -ERESTARTSYS as u64, ..entry }
+            }
+            true => {
+                world.thread(thread).has_tried = true;
+                restarted(entry)
+            }
+        });
+        Next::Resume
+    };
+    Ok(Outcome::Execute(changed.into(), Then::new(finish)))
+}
+
+/// The end of a process wakes the threads that wait here.
+fn wait_for_child(world: &mut World, call: &Call) -> Handled {
+    let (mut changed, is_waitid) = (call.registers, call.number() == libc::SYS_waitid);
     let options = if is_waitid { &mut changed.r10 } else { &mut changed.rdx };
     if *options as i32 & libc::WNOHANG != 0 {
         return Ok(Outcome::Pass);
     }
     *options |= libc::WNOHANG as u64;
-    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
-        if returned.rax != 0 || is_waitid && thread.read_int(entry.rdx + SI_PID) != Ok(0) {
-            thread.set_registers(user_regs_struct { rax: returned.rax, ..entry });
-            return Next::Resume;
-        }
-        thread.set_registers(restarted(entry));
-        world.thread(thread).state = State::AwaitsChild;
-        if std::mem::take(&mut world.thread(thread).may_be_signalled) {
-            world.wake(thread);
-        }
-        Next::Yield
-    };
-    Ok(Outcome::Execute(changed.into(), Then::new(finish)))
+    let info = changed.rdx;
+    try_or_wait(world, call, changed, None, move |thread, result| {
+        result == 0 && (!is_waitid || thread.read_int(info + SI_PID) == Ok(0))
+    })
 }
 
-/// Makes the call without blocking, and again a little later while another process holds the lock.
-fn flock(_: &mut World, call: &Call) -> Handled {
-    let entry = call.registers;
-    if entry.rsi as i32 & libc::LOCK_NB != 0 {
+fn flock(world: &mut World, call: &Call) -> Handled {
+    if call.registers.rsi as i32 & libc::LOCK_NB != 0 {
         return Ok(Outcome::Pass);
     }
-    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
-        if returned.rax as i64 != -(Errno::EWOULDBLOCK as i64) {
-            thread.set_registers(user_regs_struct { rax: returned.rax, ..entry });
-            return Next::Resume;
-        }
-        thread.set_registers(restarted(entry));
-        world.wake_at(thread, world.now_ns + LOCK_RETRY_NS);
-        Next::Yield
-    };
-    let changed = user_regs_struct { rsi: entry.rsi | libc::LOCK_NB as u64, ..entry };
-    Ok(Outcome::Execute(changed.into(), Then::new(finish)))
+    let changed = user_regs_struct { rsi: call.registers.rsi | libc::LOCK_NB as u64, ..call.registers };
+    let until_ns = Some(world.now_ns + LOCK_RETRY_NS);
+    try_or_wait(world, call, changed, until_ns, |_, result| result == -(Errno::EWOULDBLOCK as i64))
 }
 
 fn exit(world: &mut World, call: &Call) -> Handled {

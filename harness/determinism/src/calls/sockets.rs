@@ -9,7 +9,7 @@ use nix::libc;
 use nix::poll::PollFlags;
 use nix::sys::socket::{MsgFlags, recv};
 
-use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, wait_for};
+use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, ready, wait_for};
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::chance::mix;
 use crate::network::{SocketId, Stage, Surroundings, wildcard};
@@ -116,12 +116,13 @@ fn accept(world: &mut World, call: &Call) -> Handled {
         None => None,
     };
     let (Some(listener), Some(id)) = (listener, accepted) else {
-        let wait = if blocks(&theirs)? { wait_for(world, call, theirs, PollFlags::POLLIN)? } else { None };
-        return match (wait, listener) {
-            (None, None) => Ok(Outcome::Pass),
-            (None, Some(_)) => Err(Errno::EAGAIN),
-            (Some(wait), None) => Ok(Outcome::Wait(wait)),
-            (Some(wait), Some(_)) => Ok(Outcome::Wait(fails_at_signal(wait))),
+        let is_readable = !ready(&theirs, PollFlags::POLLIN).is_empty();
+        return match listener {
+            // Without a connection, it is readable because the program has shut it down.
+            Some(_) if is_readable => Err(Errno::EINVAL),
+            None if is_readable || !blocks(&theirs)? => Ok(Outcome::Pass),
+            Some(_) if !blocks(&theirs)? => Err(Errno::EAGAIN),
+            _ => wait_for(world, call, theirs, PollFlags::POLLIN)?.map(restartable).ok_or(Errno::EAGAIN),
         };
     };
     while recv(theirs.as_raw_fd(), &mut [0; 1024], MsgFlags::MSG_DONTWAIT).is_ok_and(|length| length > 0) {}
@@ -138,8 +139,8 @@ fn accept(world: &mut World, call: &Call) -> Handled {
 }
 
 /// The kernel cannot interrupt a call that makes no sense for the Unix socket.
-fn fails_at_signal(wait: Wait) -> Wait {
-    Wait { interruption: Interruption::Fails { remaining_at: 0 }, ..wait }
+fn restartable(wait: Wait) -> Outcome {
+    Outcome::Wait(Wait { interruption: Interruption::Restartable, ..wait })
 }
 
 fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
@@ -156,7 +157,10 @@ fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
             Errno::EINPROGRESS
         }
         Stage::Connecting(_) => Errno::EALREADY,
-        Stage::Connected if call.has_waited => return Ok(Outcome::Return(0)),
+        Stage::Connected if network.sockets[id].owes_connect_result => {
+            network.sockets[id].owes_connect_result = false;
+            return Ok(Outcome::Return(0));
+        }
         Stage::Connected | Stage::Listening(_) => return Err(Errno::EISCONN),
         Stage::Closed => return Err(network.sockets[id].error.take().unwrap_or(Errno::ECONNABORTED)),
     };
@@ -164,7 +168,7 @@ fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
         return Err(pending);
     }
     match wait_for(world, call, theirs, PollFlags::POLLOUT).map_err(|_| pending)? {
-        Some(wait) => Ok(Outcome::Wait(fails_at_signal(wait))),
+        Some(wait) => Ok(restartable(wait)),
         None => Err(world.network.sockets[id].error.take().unwrap_or(Errno::ECONNABORTED)),
     }
 }
@@ -186,6 +190,9 @@ fn set_option(world: &mut World, call: &Call, id: SocketId) -> Handled {
     let [_, level, option, value_at, ..] = call.args();
     match (level as i32, option as i32) {
         (libc::SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Ok(Outcome::Pass),
+        (libc::SOL_SOCKET, libc::SO_REUSEPORT) => {
+            world.network.sockets[id].shares_port = call.thread.read_int(value_at)? != 0;
+        }
         (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => {
             world.network.sockets[id].is_ipv6_only = call.thread.read_int(value_at)? != 0;
         }

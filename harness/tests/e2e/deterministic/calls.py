@@ -52,6 +52,8 @@ def check_time():
     with takes(0.15):
         assert libc.timerfd_settime(timer, 0, struct.pack("4q", 0, 50_000_000, 0, 100_000_000), None) == 0
         assert [os.read(timer, 8), os.read(timer, 8)] == [struct.pack("q", 1)] * 2
+    time.sleep(0.22)
+    assert os.read(timer, 8) == struct.pack("q", 4)
     os.close(timer)
 
 
@@ -69,6 +71,7 @@ def check_signals():
 
 
 def check_processes():
+    assert os.cpu_count() == 1
     with takes(0.1):
         assert subprocess.run(["sh", "-c", "sleep 0.1; exit 3"], check=False).returncode == 3
     data = os.urandom(1 << 20)
@@ -105,10 +108,45 @@ def check_sockets():
     socket.create_server(("", 4000)).close()
 
 
+def check_connections():
+    server, second = (socket.create_server(("127.0.0.1", 4001), reuse_port=True) for _ in range(2))
+    second.close()
+    time.sleep(0.001)
+
+    def pair():
+        return socket.create_connection(("127.0.0.1", 4001)), server.accept()[0]
+
+    client, peer = pair()
+    client.send(b"ab")
+    with takes(0.1):
+        threading.Timer(0.1, lambda: (client.send(b"cde"), client.shutdown(socket.SHUT_WR))).start()
+        assert peer.recv(4, socket.MSG_WAITALL) == b"abcd"
+    time.sleep(0.05)
+    poller = select.poll()
+    poller.register(peer, select.POLLIN | select.POLLRDHUP)
+    assert poller.poll(0) == [(peer.fileno(), select.POLLIN | select.POLLRDHUP)]
+    # Closing a socket with data unread resets its connection.
+    for use in lambda end: end.send(b"x"), lambda end: end.recv(1):
+        sender, receiver = pair()
+        sender.send(b"unread")
+        time.sleep(0.05)
+        receiver.close()
+        time.sleep(0.05)
+        with fails(errno.ECONNRESET):
+            use(sender)
+    server.shutdown(socket.SHUT_RD)
+    with fails(errno.EINVAL):
+        server.accept()
+    reader, writer = os.pipe()
+    threading.Thread(target=os.fdopen(reader, "rb").read).start()
+    assert os.write(writer, bytes(200_000)) == 200_000
+    os.close(writer)
+
+
 suffix = ""
 match sys.argv[1]:
     case "checks":
-        for check in check_time, check_signals, check_processes, check_sockets:
+        for check in check_time, check_signals, check_processes, check_sockets, check_connections:
             check()
         print("all checks passed", file=sys.stderr, flush=True)
         # Random bytes decide the timing of everything that follows.
@@ -127,6 +165,8 @@ match sys.argv[1]:
     case "block":
         os.mkfifo("fifo")
         os.open("fifo", os.O_RDONLY)
+    case program:
+        subprocess.run([program], check=True)
 
 for line in sys.stdin:
     request = json.loads(line)

@@ -81,7 +81,7 @@ fn hold_at_stops_the_same_history_before_the_bad_read() {
 fn shrinking_ends_at_one_run_that_repeats() {
     let (folder, _) = finding();
     let shrunk = folder.squall_once("shrink --seed 1 --jobs 2 --for 15s").code(1);
-    assert!(shrunk.line("INVALID").starts_with("in 1 of "), "{shrunk:#?}");
+    assert_eq!(shrunk.line("INVALID"), "in a deterministic run");
     let again = folder.squall_once(shrunk.line("again").strip_prefix("squall ").unwrap()).code(1);
     assert!(again.line("exact").starts_with("the same "), "{again:#?}");
 }

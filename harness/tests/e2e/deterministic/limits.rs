@@ -5,7 +5,7 @@ use nix::unistd::Pid;
 use squall_testkit::has;
 
 use super::{same_twice, with_program};
-use crate::squall::{Folder, SQUALL, said, until};
+use crate::squall::{Folder, SQUALL, ended, said, until};
 
 const ECHO: &str = "--bin ./calls.py -w echo --nodes 1 --rate 20 --time-limit 1s -o arg=";
 
@@ -18,6 +18,16 @@ fn python() -> Option<Folder> {
 fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
     let Some(folder) = python() else { return };
     same_twice(&folder, &format!("{ECHO}checks")).code(0);
+    assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
+}
+
+/// Python restarts calls itself, and cannot read the time stamp counter.
+#[test]
+fn signals_interrupt_calls_and_the_time_stamp_counter_runs_as_on_a_real_machine() {
+    let Some(folder) = python() else { return };
+    folder.write("calls.c", include_str!("calls.c"));
+    ended(folder.command("cc").args(["-Wall", "-Werror", "-pthread", "calls.c", "-o", "calls"])).code(0);
+    folder.squall_once(&format!("test --deterministic {ECHO}{}/calls", folder.path().display())).code(0);
     assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
 }
 

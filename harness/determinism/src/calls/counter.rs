@@ -1,0 +1,72 @@
+//! The time stamp counter, each read of which raises SIGSEGV.
+//!
+//! If that signal is blocked or ignored, the kernel resets its action before the supervisor sees it. Go and the JVM
+//! depend on their handlers, so the supervisor records the action and installs it again.
+
+use nix::libc::{self, user_regs_struct};
+
+use super::{BOOTED_NS, Entry, Handled, Next, Outcome, Then, entries, polling_delay_ns};
+use crate::state::{Call, Role, World};
+use crate::tracee::Tid;
+
+/// The rate of the counter, in cycles per nanosecond.
+const CYCLES_PER_NS: u64 = 2;
+
+/// The bytes below the stack pointer that a function may use, and room for a `sigaction` below those.
+const BELOW_STACK: u64 = 128 + 32;
+
+/// The filter selects only the calls for SIGSEGV.
+pub(super) const CALLS: &[Entry] = entries! {
+    SYS_rt_sigaction => sigaction,
+};
+
+/// Emulates the instruction at which a thread has received SIGSEGV. `None` if that does not read the counter.
+pub(crate) fn read_counter(world: &mut World, thread: Tid) -> Option<Next> {
+    let mut registers = thread.registers().ok()?;
+    match thread.read(registers.rip, 3).ok()?[..] {
+        // rdtsc
+        [0x0f, 0x31, _] => registers.rip += 2,
+        // rdtscp, which also returns the processor's number
+        [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
+        _ => return None,
+    }
+    let cycles = (BOOTED_NS + world.now_ns) * CYCLES_PER_NS;
+    (registers.rax, registers.rdx) = (cycles & 0xffff_ffff, cycles >> 32);
+    thread.set_registers(registers);
+    let process = world.process_of(thread);
+    if process.role == Role::Device {
+        return Some(Next::Resume);
+    }
+    if let Some(action) = process.segv_action.filter(|_| thread.signals().has_default_action(libc::SIGSEGV)) {
+        let (rip, rsi) = (process.syscall_instruction, registers.rsp - BELOW_STACK);
+        thread.write_words(rsi, &action).ok()?;
+        let (rax, rdi) = (libc::SYS_rt_sigaction as u64, libc::SIGSEGV as u64);
+        thread.set_registers(user_regs_struct { rip, rax, rdi, rsi, rdx: 0, r10: 8, ..registers });
+        world.thread(thread).after_repair = Some(registers.into());
+        return Some(Next::Resume);
+    }
+    let delay_ns = polling_delay_ns(world.thread(thread));
+    if delay_ns == 0 {
+        return Some(Next::Resume);
+    }
+    world.run_at(thread, world.now_ns + delay_ns);
+    Some(Next::Yield)
+}
+
+fn sigaction(world: &mut World, call: &Call) -> Handled {
+    if let Some(registers) = world.thread(call.thread).after_repair.take() {
+        let resume = move |_: &mut World, thread: Tid, _| {
+            thread.set_registers(*registers);
+            Next::Resume
+        };
+        return Ok(Outcome::Execute(call.registers.into(), Then::new(resume)));
+    }
+    if let [signal, action_at @ (1..), ..] = call.args()
+        && signal as i32 == libc::SIGSEGV
+    {
+        let action = call.thread.read_words(action_at)?;
+        world.process_of(call.thread).segv_action =
+            Some(action).filter(|_| action[0] != libc::SIG_DFL as u64);
+    }
+    Ok(Outcome::Pass)
+}
