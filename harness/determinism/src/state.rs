@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
-use nix::libc::user_regs_struct;
+use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::signal::{Signal, kill};
 use squall_nemeses::faults::simulated::Faults;
@@ -160,6 +160,12 @@ pub(crate) struct Thread {
     pub(crate) after_repair: Option<Box<user_regs_struct>>,
     /// The answer to its last request to the supervisor, until it has been fetched.
     pub(crate) answer: Vec<u8>,
+}
+
+impl Thread {
+    pub(crate) fn waits_for_child(&self) -> bool {
+        matches!(&self.state, State::InCall(call) if [libc::SYS_wait4, libc::SYS_waitid].contains(&call.number()))
+    }
 }
 
 /// A blocking write that the thread repeats until all of its bytes are written.
@@ -442,7 +448,7 @@ impl World {
         };
         let threads = self.threads.iter().filter(is_scheduled);
         let threads = Vec::from_iter(threads.map(|(&id, thread)| (id, thread.process, id.signals())));
-        let stopped = threads.iter().filter(|(.., signals)| signals.pending & bit(nix::libc::SIGSTOP) != 0);
+        let stopped = threads.iter().filter(|(.., signals)| signals.pending & bit(libc::SIGSTOP) != 0);
         let paused = BTreeSet::from_iter(stopped.map(|(_, process, _)| *process));
         for (id, process, signals) in threads {
             self.process_of(id).is_paused = paused.contains(&process);

@@ -419,7 +419,7 @@ impl Supervisor {
         self.release_parent(id);
         let Some(ended) = self.world.remove_process(id) else { return };
         self.world.notice_signals(|_, process| [ended.host, CONTROLLER].contains(&process.host));
-        let waiting = self.world.threads.iter().filter(|(_, it)| matches!(&it.state, State::InCall(call) if [libc::SYS_wait4, libc::SYS_waitid].contains(&call.number())));
+        let waiting = self.world.threads.iter().filter(|(_, thread)| thread.waits_for_child());
         for thread in Vec::from_iter(waiting.map(|(&id, _)| id)) {
             if [ended.host, CONTROLLER].contains(&self.world.process_of(thread).host) {
                 self.world.wake(thread);

@@ -1,5 +1,5 @@
 //! Runs tests in child processes, so that a crash or a hang of one cannot hurt the others. This is the only place
-//! where the harness starts its own program.
+//! where the harness starts other runs.
 //!
 //! A child runs the hidden command `squall child` with the flags of a [`TestSpec`]. It ignores `squall.toml` and the
 //! `SQUALL_` environment variables for flags, and prints a [`Document`]. It heals and exits when its parent dies.

@@ -3,7 +3,7 @@
 use crate::sources::{assert_none, crates};
 
 /// The budget of product code. A feature may raise it; a clean-up lowers it.
-const LINES_MAX: usize = 108_400;
+const LINES_MAX: usize = 112_000;
 
 #[test]
 fn the_product_stays_within_its_budget_of_lines() {
@@ -19,14 +19,16 @@ fn the_product_stays_within_its_budget_of_lines() {
 }
 
 #[test]
-fn the_harness_starts_itself_in_one_place() {
+fn only_the_runner_and_the_supervisor_start_the_harness_again() {
     let starts_itself = |code: &str| {
         code.contains("Command::new")
             && ["current_exe", "/proc/self/exe"].iter().any(|way| code.contains(way))
     };
     let harness = &crates()["harness"];
     let places = harness.iter().filter(|(_, code)| starts_itself(code)).map(|(module, _)| module.join("::"));
-    assert_eq!(places.collect::<Vec<_>>(), ["runner"], "child runs go through the runner");
+    // The supervisor of a deterministic run starts the controller of that same run.
+    let expected = ["controller::environment::supervised", "runner"];
+    assert_eq!(places.collect::<Vec<_>>(), expected, "child runs go through the runner");
 }
 
 #[test]

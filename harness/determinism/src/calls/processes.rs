@@ -16,7 +16,8 @@ const SI_PID: u64 = 16;
 const LOCK_RETRY_NS: u64 = 1_000_000;
 
 pub(super) const CALLS: &[Entry] = entries! {
-    SYS_kill | SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo | SYS_rt_tgsigqueueinfo | SYS_pidfd_send_signal => send_signal,
+    SYS_kill | SYS_tkill | SYS_tgkill => send_signal,
+    SYS_rt_sigqueueinfo | SYS_rt_tgsigqueueinfo | SYS_pidfd_send_signal => send_signal,
     SYS_pause => |_, _| Ok(Outcome::Wait(Wait::default())),
     SYS_rt_sigsuspend => sigsuspend,
     SYS_rt_sigtimedwait => sigtimedwait,

@@ -19,7 +19,7 @@ use crate::tracee::{Descriptor, Tid};
 pub(super) const CALLS: &[Entry] = entries! {
     SYS_socket => socket,
     SYS_bind => bind,
-    SYS_listen => |world, call| on_socket(world, call, |world, _, id| world.network.listen(id).map(|()| Outcome::Return(0))),
+    SYS_listen => |world, call| on_socket(world, call, listen),
     SYS_accept | SYS_accept4 => accept,
     SYS_connect => |world, call| on_socket(world, call, connect),
     SYS_getsockname | SYS_getpeername => |world, call| on_socket(world, call, name),
@@ -105,6 +105,10 @@ fn bind(world: &mut World, call: &Call) -> Handled {
         world.warnings.insert(warning);
     }
     Ok(Outcome::Pass)
+}
+
+fn listen(world: &mut World, _: &Call, id: SocketId) -> Handled {
+    world.network.listen(id).map(|()| Outcome::Return(0))
 }
 
 fn accept(world: &mut World, call: &Call) -> Handled {

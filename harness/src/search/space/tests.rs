@@ -21,12 +21,25 @@ struct Drawn {
 
 /// So many runs of shard `index` of two, all of which can be planned.
 fn runs(flags: &str, given: &[&str], without: &[&str], index: usize, count: usize) -> Vec<Drawn> {
+    runs_after(|_| {}, flags, given, without, index, count)
+}
+
+/// The same, from a space that `learn` has changed as earlier runs would.
+fn runs_after(
+    learn: fn(&mut Space<'_>),
+    flags: &str,
+    given: &[&str],
+    without: &[&str],
+    index: usize,
+    count: usize,
+) -> Vec<Drawn> {
     let (squall, folder) = (Squall::new(), tempfile::tempdir().unwrap());
     let store = Store::open(folder.path());
     let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
     let base = TestSpec::from_flags(flags.split_whitespace()).unwrap();
     let mut space = Space::new(&squall, &store, base, owned(given), &owned(without)).unwrap();
     space.shard(index, 2);
+    learn(&mut space);
     if space.single_node == SingleNode::Untried {
         space.single_node = SingleNode::Works;
     }
@@ -178,6 +191,10 @@ fn a_deterministic_hunt_draws_only_faults_that_it_can_simulate() {
 
 #[test]
 fn a_target_with_maintenance_operations_gets_runs_with_nothing_else() {
-    let runs = runs("-t etcd", &["target"], &[], 0, 120);
+    let calibrate = |space: &mut Space<'_>| {
+        space.awaits_speed = false;
+        space.calibration.add_failover(Duration::from_secs(1));
+    };
+    let runs = runs_after(calibrate, "-t etcd", &["target"], &[], 0, 120);
     assert!(runs.iter().any(|run| kinds(std::slice::from_ref(run)) == ["maintenance"].into()));
 }

@@ -1,4 +1,4 @@
-//! What a user does with a deterministic finding: repeat it, add a log line, hold it, shrink it, hunt for it.
+//! Work on a deterministic finding: repeating it, adding a log line, holding it, shrinking it and hunting for it.
 
 use std::process::Stdio;
 

@@ -9,14 +9,14 @@ use crate::squall::{Folder, SQUALL, ended, said, until};
 
 const ECHO: &str = "--bin ./calls.py -w echo --nodes 1 --rate 20 --time-limit 1s -o arg=";
 
-fn python() -> Option<Folder> {
+fn node_or_skip() -> Option<Folder> {
     has(&["python3"]).then(|| with_program("calls.py", include_str!("calls.py")))
 }
 
 /// The node exits if a check fails.
 #[test]
 fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
-    let Some(folder) = python() else { return };
+    let Some(folder) = node_or_skip() else { return };
     same_twice(&folder, &format!("{ECHO}checks")).code(0);
     assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
 }
@@ -24,7 +24,7 @@ fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
 /// Python restarts calls itself, and cannot read the time stamp counter.
 #[test]
 fn signals_interrupt_calls_and_the_time_stamp_counter_runs_as_on_a_real_machine() {
-    let Some(folder) = python() else { return };
+    let Some(folder) = node_or_skip() else { return };
     folder.write("calls.c", include_str!("calls.c"));
     ended(folder.command("cc").args(["-Wall", "-Werror", "-pthread", "calls.c", "-o", "calls"])).code(0);
     folder.squall_once(&format!("test --deterministic {ECHO}{}/calls", folder.path().display())).code(0);
@@ -33,7 +33,7 @@ fn signals_interrupt_calls_and_the_time_stamp_counter_runs_as_on_a_real_machine(
 
 #[test]
 fn a_finding_that_does_not_repeat_is_not_called_deterministic() {
-    let Some(folder) = python() else { return };
+    let Some(folder) = node_or_skip() else { return };
     let said = folder.squall_once(&format!("test --deterministic {ECHO}true-randomness")).code(1);
     assert!(
         said.line("warning  This run is not deterministic.").starts_with("In a second run, step "),
@@ -45,7 +45,7 @@ fn a_finding_that_does_not_repeat_is_not_called_deterministic() {
 
 #[test]
 fn io_uring_and_udp_get_warnings() {
-    let Some(folder) = python() else { return };
+    let Some(folder) = node_or_skip() else { return };
     let said = folder.squall_once(&format!("test --deterministic {ECHO}unsupported")).code(0);
     for warning in ["python3 asked for io_uring, ", "python3 uses UDP port 5353"] {
         assert!(said.stdout.contains(warning), "{said:#?}");
@@ -54,7 +54,7 @@ fn io_uring_and_udp_get_warnings() {
 
 #[test]
 fn a_thread_that_never_ends_its_turn_is_an_error() {
-    let Some(folder) = python() else { return };
+    let Some(folder) = node_or_skip() else { return };
     for (mode, what) in [("spin", "has computed for 5 s without waiting"), ("block", "s in system call 257")]
     {
         let said = folder.squall_once(&format!("test --deterministic {ECHO}{mode}")).code(3);

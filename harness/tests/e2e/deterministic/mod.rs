@@ -45,7 +45,8 @@ fn same_twice(folder: &Folder, args: &str) -> Said {
         fs::remove_dir_all(folder.path().join("first")).unwrap();
         first
     };
-    (1..=pairs).rev().map(pair).last().expect("at least one pair")
+    (2..=pairs).for_each(|seed| drop(pair(seed)));
+    pair(1)
 }
 
 /// A folder with this executable file.
