@@ -296,7 +296,7 @@ impl Space<'_> {
         let dealt =
             (!rng.random_bool(0.1)).then(|| self.points.deal(nodes, interval, &allowed, &mut dealer, rng));
         let (options, steps) = dealt.flatten().unzip();
-        let length = if steps.is_some() { 5.0 + interval.min(10.0) } else { 4.0 };
+        let length = steps.as_deref().map_or(4.0, |steps| points::length(steps, interval));
         let script = points::script(steps.unwrap_or_default(), length, &allowed);
         self.dealer = dealer;
         (outline.faults, outline.options) = (Faults::Written(script.schedule()), options);

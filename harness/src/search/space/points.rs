@@ -91,7 +91,7 @@ impl Points {
                 (&other.call, &other.file) != (&seen.call, &seen.file) && other.options == *options
             });
             // A second partition would end the first before the cluster has failed over.
-            let has_partition = steps.iter().any(|step: &Step| step.faults == [PARTITION]);
+            let has_partition = partition_lasts(&steps).is_some();
             let can = |(act, _): &&(&str, f64)| match *act {
                 "" => true,
                 PARTITION if has_partition => false,
@@ -112,10 +112,20 @@ impl Points {
     }
 }
 
+fn partition_lasts(steps: &[Step]) -> Option<f64> {
+    steps.iter().find(|step| step.faults == [PARTITION])?.lasts
+}
+
+/// The length in seconds of a run with these steps: time to reach the points, and for a failover after them.
+pub(super) fn length(steps: &[Step], interval: f64) -> f64 {
+    5.0 + partition_lasts(steps).unwrap_or(interval.min(10.0))
+}
+
 /// A script with these steps that records its crash points. It includes a restart, so that recovery code is reached
-/// too.
+/// too, unless the restart could stop the election that a partition causes.
 pub(super) fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -> bool) -> Script {
-    if let Some(fault) = ["kill@one", "term@one"].into_iter().find(|fault| allowed(fault)) {
+    let restart = ["kill@one", "term@one"].into_iter().find(|fault| allowed(fault));
+    if let Some(fault) = restart.filter(|_| partition_lasts(&steps).is_none()) {
         steps.push(Step::new(length * 0.6, 0.05, fault));
     }
     Script { name: "crash points".to_owned(), steps, lists_points: true, ..Script::default() }
@@ -143,5 +153,15 @@ mod tests {
             Some(steps.iter().filter(|step| step.faults == [PARTITION]).count())
         };
         assert_eq!((0..20).filter_map(partitions).max(), Some(1));
+    }
+
+    #[test]
+    fn a_partition_at_a_point_leaves_time_and_nodes_for_a_failover() {
+        let steps = |fault: &str| vec![Step::new(1.0, 30.0, fault)];
+        assert_eq!([PARTITION, "kill@event"].map(|fault| length(&steps(fault), 25.0)), [35.0, 15.0]);
+        assert_eq!(
+            [PARTITION, "kill@event"].map(|fault| script(steps(fault), 9.0, &|_| true).steps.len()),
+            [1, 2]
+        );
     }
 }
