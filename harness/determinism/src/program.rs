@@ -13,6 +13,10 @@ use crate::state::{Role, World};
 use crate::sys::{CLOCK_CODE, CLOCK_SLOT_BYTES};
 use crate::tracee::Tid;
 
+/// The virtual time that a program of the controller takes to start. The controller polls a node less often if a probe
+/// is slow, and a probe that starts a program costs much more than one that does not.
+const START_NS: u64 = 20_000_000;
+
 /// A copy of the kernel's vDSO whose clock functions read the clock page.
 pub(crate) struct VirtualVdso {
     image: Vec<u8>,
@@ -63,6 +67,8 @@ pub(crate) fn prepare(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) ->
     (process.clock_page, process.segv_action) = (clock_page, None);
     if process.host != CONTROLLER {
         process.role = Role::Target;
+    } else {
+        world.thread(thread).owed_ns += START_NS;
     }
     calls::show_time(world, thread);
     Ok(())

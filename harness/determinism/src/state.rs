@@ -149,7 +149,7 @@ pub(crate) struct Thread {
     pub(crate) may_be_signalled: bool,
     /// The number of intercepted calls since it last waited.
     pub(crate) calls: u64,
-    /// The time that its next intercepted call is delayed, for a slow disk.
+    /// The time that its next intercepted call is delayed, for a slow disk or the start of a program.
     pub(crate) owed_ns: u64,
     /// Whether the kernel executes its calls unchanged, while it talks to a [`Role::Device`].
     pub(crate) is_direct: bool,

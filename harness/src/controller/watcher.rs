@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
 use squall_results::{Leadership, RoleChange, Run, target_logs};
-use squall_targets::{Cluster, NodeHandle, Target, supervision};
+use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::{sleep, timeout};
 
 /// The minimum interval between two polls of a node. Some bugs need a fault within a few milliseconds of an event.
@@ -95,9 +95,7 @@ impl Watcher {
                 self.pause(began).await;
             } else {
                 let least = RECORD_EVERY * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
-                // In virtual time a poll takes no time, however much it costs.
-                let took = if supervision::is_active() { least / 10 } else { began.elapsed() };
-                sleep((20 * took).clamp(least, 4 * least)).await;
+                sleep((20 * began.elapsed()).clamp(least, 4 * least)).await;
             }
         }
     }
