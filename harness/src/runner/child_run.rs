@@ -84,8 +84,11 @@ impl ChildRun {
             ),
         };
         if let Some(why) = cut_short {
-            // A violation found before the run was cut short still counts.
-            outcome = outcome.ok().filter(|outcome| outcome.verdict.valid == Valid::False).ok_or(why);
+            // A violation found before the run was cut short still counts. The exception is a deterministic run that
+            // was stopped: the signal came at a real time, so the run would not repeat.
+            let counts = !(spec.deterministic && why == RunError::Stopped);
+            outcome =
+                outcome.ok().filter(|outcome| counts && outcome.verdict.valid == Valid::False).ok_or(why);
             exit = outcome.is_ok().then_some(Exit::Invalid);
         }
         let run = id.map(|id| Run::at(store.dir().join(id)));

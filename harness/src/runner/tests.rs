@@ -114,3 +114,16 @@ fn the_time_limit_leaves_room_for_everything_that_the_spec_and_the_target_allow(
     std::fs::write(&slow, text).unwrap();
     assert!(limit(TestSpec::new(slow.to_str().unwrap()).nodes(3)) > 4 * day);
 }
+
+#[test]
+fn a_violation_in_a_stopped_run_counts_unless_the_run_is_deterministic() {
+    let verdict = Verdict::invalid("set", "bad", vec![Anomaly::new("lost-write", "7 is lost", [0])]);
+    let counts = |deterministic| {
+        let output =
+            Output { status: Default::default(), stdout: document(&verdict).into(), stderr: Vec::new() };
+        let ended = ProcessEnd { output: Some(output), cut_short: Some(RunError::Stopped) };
+        let spec = TestSpec { deterministic, ..TestSpec::default() };
+        ChildRun::new(spec, &Store::open("runs"), ended).anomaly().is_some()
+    };
+    assert!(counts(false) && !counts(true));
+}

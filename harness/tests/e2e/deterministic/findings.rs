@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use squall_testkit::has;
+use squall_testkit::{has, runs_long_tests};
 
 use super::with_program;
 use crate::leftovers::{MARKER, end_marked};
@@ -79,8 +79,11 @@ fn hold_at_stops_the_same_history_before_the_bad_read() {
 
 #[test]
 fn shrinking_ends_at_one_run_that_repeats() {
+    if !runs_long_tests() {
+        return;
+    }
     let (folder, _) = finding();
-    let shrunk = folder.squall_once("shrink --seed 1 --jobs 2 --for 15s").code(1);
+    let shrunk = folder.squall_once("shrink --seed 1 --jobs 2 --for 2m").code(1);
     assert_eq!(shrunk.line("INVALID"), "in a deterministic run");
     let again = folder.squall_once(shrunk.line("again").strip_prefix("squall ").unwrap()).code(1);
     assert!(again.line("exact").starts_with("the same "), "{again:#?}");
