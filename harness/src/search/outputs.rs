@@ -112,12 +112,11 @@ impl Outputs<'_> {
             let _ = writeln!(text, "{:<9}{gap}", if nth == 0 { "coverage" } else { "" });
         }
         let _ = writeln!(text, "hunt     {}", hunt.page_path().display());
+        let undecided = hunt.runs_with(Outcome::Error).chain(hunt.runs_with(Outcome::Unknown)).count();
         let word = match findings.first().map(|finding| finding.status) {
             Some(Status::New) => "",
             Some(Status::Known) => "nothing new found in ",
-            _ if !hunt.runs.is_empty() && hunt.runs_with(Outcome::Error).count() == hunt.runs.len() => {
-                "no verdict in "
-            }
+            _ if !hunt.runs.is_empty() && undecided == hunt.runs.len() => "no verdict in ",
             Some(Status::Gone) | None => "nothing found in ",
         };
         text + word + &totals(hunt) + "\n"

@@ -143,7 +143,7 @@ fn case(bug: &Bug, version: &str, source: &Source, selection: &Selection<'_>, fo
     let target = if is_file { folder.join(&bug.target).display().to_string() } else { bug.target.clone() };
     let limit = format!("{}s", selection.limit.as_secs_f64());
     let command = format!(
-        "PATH={}:$PATH squall hunt -t {} --for {limit}",
+        "PATH={}:$PATH squall hunt -t {} --keep-going --for {limit}",
         shell_quoted(&bin.to_string_lossy()),
         shell_quoted(&target)
     );

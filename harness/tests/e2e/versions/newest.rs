@@ -39,6 +39,24 @@ fn mysql() {
 }
 
 #[test]
+fn mysql_is_maintained_and_its_cpp_code_has_crash_points() {
+    let Some(programs) = newest_or_skip(&["mysql/bin"]) else { return };
+    if !squall_testkit::has(&["mysql"]) {
+        return;
+    }
+    let folder = Folder::new();
+    let flags = "-w append -o isolation=serializable -o log-size=8M -n maintenance --interval 200ms --points";
+    let succeeded = |name: &&str| folder.run().holds("faults.jsonl", &format!("{name} on n1 succeeded"));
+    let all_succeeded = || ["rebuild", "analyze", "flush"].iter().all(succeeded);
+    folder
+        .squall_until(&format!("test -t mysql {programs} {flags} --rate 30 --time-limit 8s"), |_| {
+            all_succeeded()
+        })
+        .code(0);
+    assert!(all_succeeded() && folder.run().holds("points.json", "os_file_create_func"));
+}
+
+#[test]
 fn nats() {
     runs("nats/bin", "-t nats -w set", Kill::Keeps);
 }
