@@ -180,6 +180,8 @@ fn on_stored_runs(named: &Named) -> Option<String> {
     match words[..] {
         // These runs are valid, and a bug report needs an anomaly.
         ["export", .., "issue"] => None,
+        // It needs a deterministic run and waits for Ctrl-C, so `deterministic::findings` tests it.
+        ["rerun", _, "--hold-at", ..] => None,
         ["rerun", run, ..] if !is_night() => Some(format!("rerun {run} --runs 1")),
         ["runs" | "serve", ..] | ["export" | "rerun", _, ..] | ["suite", "ci.toml", ..] => {
             Some(words.join(" ").replace("FORM", "csv"))
