@@ -75,11 +75,13 @@ impl TestOutcome {
         let verdict = data.verdict_with_nodes().context("the run was not judged")?;
         let (outline, near) = Report::new(data).outline_and_nearest_fault();
         let is_ours = !data.config.argv.is_empty();
-        let points = verdict.all_anomalies().first().map(|worst| PointHit::before(worst, data));
+        let worst = verdict.all_anomalies().first().copied();
+        let points = worst.map(|worst| PointHit::before(worst, data));
         let determinism = data.config.determinism();
-        let worst = verdict.all_anomalies().first().copied().filter(|_| determinism.is_some());
         Ok(TestOutcome {
-            hold_at_s: worst.and_then(|worst| last_invocation_s(worst, &data.history)),
+            hold_at_s: worst
+                .filter(|_| determinism.is_some())
+                .and_then(|worst| last_invocation_s(worst, &data.history)),
             determinism,
             word: verdict.valid.word().to_owned(),
             id: data.id.clone(),

@@ -175,6 +175,11 @@ impl Socket {
         })
     }
 
+    /// Whether it is connected, and the program can still write to it.
+    fn sends(&self) -> bool {
+        self.stage == Stage::Connected && !self.sending.is_over
+    }
+
     fn route(&self) -> Option<Route> {
         Some(Route { from: self.local?, to: self.remote? })
     }
@@ -319,7 +324,7 @@ impl Network {
         for id in 0..self.sockets.len() {
             let socket = &self.sockets[id];
             if socket.stage == Stage::Connected && socket.route().is_some_and(|route| faults.cuts(route)) {
-                socket.peer.into_iter().chain([id]).for_each(|end| self.reset(end));
+                self.reset_both_ends(id);
                 count += 1;
             }
         }
@@ -351,11 +356,9 @@ impl Network {
             self.send(id, segment, around);
         }
         let socket = &self.sockets[id];
-        let has_more = socket.stage == Stage::Connected && !socket.sending.is_over;
-        if events.contains(EpollFlags::EPOLLHUP) && !has_more {
-            self.close(id);
-        } else if let Stage::Listening(_) = socket.stage {
-            // The program has shut the listener down.
+        let has_hung_up = events.contains(EpollFlags::EPOLLHUP) && !socket.sends();
+        // A listener has an event only when the program has closed it or shut it down.
+        if has_hung_up || matches!(socket.stage, Stage::Listening(_)) {
             self.close(id);
         }
         self.update_interest(id);
@@ -409,7 +412,7 @@ impl Network {
     fn update_interest(&mut self, id: SocketId) {
         let socket = &mut self.sockets[id];
         let Some(end) = &socket.end else { return };
-        let sends = socket.stage == Stage::Connected && !socket.sending.is_over;
+        let sends = socket.sends();
         let is_full = sends && socket.sending.outstanding >= WINDOW;
         let mut events = EpollFlags::empty();
         events.set(EpollFlags::EPOLLIN, sends && !is_full);
@@ -435,11 +438,7 @@ impl Network {
             Stage::Listening(waiting) => {
                 self.listeners.retain(|&listener| listener != id);
                 for unaccepted in waiting {
-                    self.sockets[unaccepted]
-                        .peer
-                        .into_iter()
-                        .chain([unaccepted])
-                        .for_each(|it| self.reset(it));
+                    self.reset_both_ends(unaccepted);
                 }
             }
             Stage::New | Stage::Connected | Stage::Closed => {}
@@ -456,6 +455,10 @@ impl Network {
         });
         socket.sending.queue.clear();
         self.close(id);
+    }
+
+    fn reset_both_ends(&mut self, id: SocketId) {
+        self.sockets[id].peer.into_iter().chain([id]).for_each(|end| self.reset(end));
     }
 
     fn send(&mut self, id: SocketId, segment: Segment, around: &mut Surroundings<'_>) {

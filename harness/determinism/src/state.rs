@@ -300,6 +300,15 @@ impl World {
         self.processes.get_mut(&self.threads[&thread].process).expect("a thread has a process")
     }
 
+    pub(crate) fn threads_of(&self, process: Tid) -> impl Iterator<Item = Tid> {
+        self.threads.iter().filter(move |(_, thread)| thread.process == process).map(|(&id, _)| id)
+    }
+
+    /// Whether this is the first thread of a process that has others.
+    pub(crate) fn leads_others(&self, thread: Tid) -> bool {
+        self.threads_of(thread).any(|other| other != thread)
+    }
+
     pub(crate) fn add_thread(&mut self, thread: Tid, process: Tid) {
         let owner = self.processes.get_mut(&process).expect("the process was added before");
         owner.threads += 1;
@@ -408,23 +417,24 @@ impl World {
         }
     }
 
-    /// Removes a thread from the agenda and from everything that could wake it.
-    pub(crate) fn stop_waiting(&mut self, thread: Tid) {
+    /// Removes a thread from the agenda, and stops watching its descriptors.
+    fn unschedule(&mut self, thread: Tid) {
         self.unwatch(thread);
-        self.futex_waiters.retain(|waiter| waiter.thread != thread);
         if let Some(due) = self.thread(thread).due.take() {
             self.agenda.remove(&(due, thread));
         }
     }
 
+    /// Removes a thread from the agenda and from everything that could wake it.
+    pub(crate) fn stop_waiting(&mut self, thread: Tid) {
+        self.unschedule(thread);
+        self.futex_waiters.retain(|waiter| waiter.thread != thread);
+    }
+
     /// Takes a thread of a paused process off the agenda. It remains a futex waiter, so that it misses no wake-up.
-    pub(crate) fn postpone(&mut self, id: Tid) {
-        self.unwatch(id);
-        let thread = self.thread(id);
-        thread.is_overdue = true;
-        if let Some(due) = thread.due.take() {
-            self.agenda.remove(&(due, id));
-        }
+    pub(crate) fn postpone(&mut self, thread: Tid) {
+        self.unschedule(thread);
+        self.thread(thread).is_overdue = true;
     }
 
     /// Ends the wait of the first `most` futex waiters that are chosen, and returns their number.

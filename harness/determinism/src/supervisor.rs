@@ -379,8 +379,7 @@ impl Supervisor {
     /// When a thread exits, the kernel wakes a shared futex that the supervisor does not know. Futex waiters tolerate
     /// a wake-up without a reason.
     fn wake_joiners(&mut self, process: Tid) {
-        let threads = self.world.threads.iter().filter(|(_, thread)| thread.process == process);
-        let threads = BTreeSet::from_iter(threads.map(|(&id, _)| id));
+        let threads = BTreeSet::from_iter(self.world.threads_of(process));
         self.world.wake_from_futex(usize::MAX, |waiter| {
             matches!(waiter.futex, Futex::Shared(..)) && threads.contains(&waiter.thread)
         });
@@ -390,10 +389,8 @@ impl Supervisor {
     fn reap_killed(&mut self) -> Result<()> {
         loop {
             let world = &self.world;
-            let has_siblings =
-                |id: Tid| world.threads.iter().any(|(&other, it)| other != id && it.process == id);
             let mut dying = world.threads.iter().filter(|&(&id, thread)| match thread.state {
-                State::Zombie => !has_siblings(id),
+                State::Zombie => !world.leads_others(id),
                 _ => world.processes[&thread.process].role != Role::Device && id.is_dying(),
             });
             if self.code.is_some() || dying.next().is_none() {

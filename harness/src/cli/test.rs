@@ -155,9 +155,9 @@ pub(super) const BROKEN: &str = "run";
 /// Runs the plan, and whatever came of it is judged, written down and told.
 async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -> Result<Exit> {
     let json = mode.json;
-    // Before there is a folder, so that none is left without a word.
     let is_held_at = plan.hold_at.is_some();
     let next = if is_held_at { "ending the cluster" } else { "healing faults and saving the run" };
+    // Before there is a folder, so that none is left without a word.
     let stop = Stop::on_signal(next, SecondSignal::Exit)?;
     let dir = store.create(&plan.config)?;
     // For lists, which show that it is running. A file system without locks does without.

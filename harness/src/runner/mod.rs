@@ -115,14 +115,11 @@ impl<'a> Runner<'a> {
     }
 
     async fn start(&self, spec: TestSpec, shares_errors: bool) -> Result<ChildRun> {
-        let mut command = own_program()?;
-        command.args(["child", "--results"]).arg(self.store.dir());
-        if let Caller::Search(Shortcuts { discarded, ends_at_crash, .. }) = self.caller {
-            // A deterministic run must end where the command that repeats it would.
-            let ends_at_crash = ends_at_crash && !spec.deterministic;
-            command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
-        }
-        command.arg("--").args(spec.flags());
+        let mut shortcuts =
+            if let Caller::Search(shortcuts) = self.caller { shortcuts } else { Shortcuts::default() };
+        // A deterministic run must end where the command that repeats it would.
+        shortcuts.ends_at_crash &= !spec.deterministic;
+        let mut command = child_command(&spec, self.store, shortcuts)?;
         if self.caller != Caller::Library {
             // Use a separate process group, so that Ctrl-C reaches only this process, which forwards it once.
             command.process_group(0);
@@ -150,13 +147,21 @@ impl<'a> Runner<'a> {
 
 /// Replaces this process by a child run that is held at this time. Returns only if that fails.
 pub(crate) fn become_held_child(spec: &TestSpec, at: Duration, store: &Store) -> io::Error {
-    let at = format!("--hold-at={}ns", at.as_nanos());
-    own_program().map_or_else(
-        |error| error,
-        |mut command| {
-            command.args(["child", &at, "--results"]).arg(store.dir()).arg("--").args(spec.flags()).exec()
-        },
-    )
+    match child_command(spec, store, Shortcuts { hold_at: Some(at), ..Shortcuts::default() }) {
+        Ok(mut command) => command.exec(),
+        Err(error) => error,
+    }
+}
+
+/// The command `squall child` for this test.
+fn child_command(spec: &TestSpec, store: &Store, shortcuts: Shortcuts) -> io::Result<Command> {
+    let Shortcuts { discarded, ends_at_crash, hold_at } = shortcuts;
+    let mut command = own_program()?;
+    command.args(["child", "--results"]).arg(store.dir());
+    command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
+    command.args(hold_at.map(|at| format!("--hold-at={}ns", at.as_nanos())));
+    command.arg("--").args(spec.flags());
+    Ok(command)
 }
 
 /// A command that starts this program again.

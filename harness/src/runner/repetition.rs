@@ -9,11 +9,12 @@ use squall_targets::supervision::EPOCH_UNIX_S;
 
 /// Returns `None` if the two runs have the same hash, and otherwise a sentence about their first difference.
 pub(crate) fn difference(first: &Run, second: &Run) -> Option<String> {
-    let hash = |run: &Run| Some(run.config().ok()?.determinism()?.hash);
-    if hash(first).is_some() && hash(first) == hash(second) {
+    let (config, other) = (first.config().ok(), second.config().ok());
+    let [hash, other_hash] = [&config, &other].map(|config| Some(config.as_ref()?.determinism()?.hash));
+    if hash.is_some() && hash == other_hash {
         return None;
     }
-    let zero_ns = first.config().ok().and_then(|config| config.zero_unix_ns());
+    let zero_ns = config.and_then(|config| config.zero_unix_ns());
     let zero_s = zero_ns.map_or(0.0, |ns| ns.saturating_sub(EPOCH_UNIX_S * 1_000_000_000) as f64 / 1e9);
     let found = || first_difference(steps(first)?, steps(second)?, zero_s);
     Some(match found() {

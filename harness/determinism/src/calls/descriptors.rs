@@ -1,16 +1,16 @@
 //! Waits for descriptors: `poll`, `select` and `epoll_wait`.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::epoll::EpollFlags;
-use nix::sys::socket::{getsockopt, sockopt};
+use nix::sys::socket::{MsgFlags, getsockopt, recv, sockopt};
 use nix::sys::time::TimeValLike as _;
 
-use super::time::{read_time, split};
+use super::time::{deadline, read_time, split};
 use super::{Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, unsupported};
 use crate::state::{Call, World};
 use crate::sys;
@@ -55,6 +55,11 @@ pub(super) fn create_stand_in(
     Outcome::Execute(user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }.into(), Then::new(finish))
 }
 
+/// Discards the bytes with which the supervisor has made a stand-in readable.
+pub(super) fn drain(theirs: &OwnedFd) {
+    while recv(theirs.as_raw_fd(), &mut [0; 1024], MsgFlags::MSG_DONTWAIT).is_ok_and(|length| length > 0) {}
+}
+
 pub(super) fn blocks(descriptor: &OwnedFd) -> nix::Result<bool> {
     Ok(fcntl(descriptor, FcntlArg::F_GETFL)? & libc::O_NONBLOCK == 0)
 }
@@ -82,8 +87,8 @@ pub(super) fn wait_for(
         _ => getsockopt(&descriptor, sockopt::SendTimeout),
     };
     let timeout_ns = timeout.map_or(0, |timeout| timeout.num_microseconds() as u64).saturating_mul(1_000);
-    let until_ns = (timeout_ns > 0).then(|| call.since_ns.saturating_add(timeout_ns));
-    if until_ns.is_some_and(|until_ns| until_ns <= world.now_ns) {
+    let (until_ns, is_over) = deadline(world, call, (timeout_ns > 0).then_some(timeout_ns));
+    if is_over {
         return Err(Errno::EAGAIN);
     }
     Ok(Some(Wait { until_ns, descriptors: vec![(descriptor, for_epoll(events))], ..Wait::default() }))
@@ -119,12 +124,6 @@ fn millis(timeout: u64) -> Option<u64> {
 
 fn read_mask(thread: Tid, address: u64) -> nix::Result<Option<u64>> {
     (address != 0).then(|| thread.read_words(address).map(|[mask]| mask)).transpose()
-}
-
-/// The time at which a call times out, and whether that has come.
-fn deadline(world: &World, call: &Call, timeout_ns: Option<u64>) -> (Option<u64>, bool) {
-    let until_ns = timeout_ns.map(|ns| call.since_ns.saturating_add(ns));
-    (until_ns, until_ns.is_some_and(|until_ns| until_ns <= world.now_ns))
 }
 
 fn poll(world: &mut World, call: &Call) -> Handled {

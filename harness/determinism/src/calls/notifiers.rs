@@ -3,14 +3,13 @@
 //! The kernel's timerfd runs on the real clock, and its signalfd is ready for the process that polls it, which would be
 //! the supervisor. So both are Unix sockets, to which the supervisor writes.
 
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
-use nix::sys::socket::{MsgFlags, recv};
 
-use super::descriptors::{blocks, copy, create_stand_in, wait_for};
+use super::descriptors::{blocks, copy, create_stand_in, drain, wait_for};
 use super::time::{read_time, split, when_clock_shows};
 use super::{Entry, Handled, Next, Outcome, Then, entries};
 use crate::state::{Call, Notifier, Reports, World};
@@ -70,7 +69,7 @@ fn find(world: &World, call: &Call) -> nix::Result<(u64, Reports)> {
 fn clear(world: &mut World, call: &Call, inode: u64) -> nix::Result<OwnedFd> {
     world.notifiers.entry(inode).and_modify(|notifier| notifier.expirations = 0);
     let theirs = copy(world, call.thread, call.args()[0] as i32)?;
-    while recv(theirs.as_raw_fd(), &mut [0; 1024], MsgFlags::MSG_DONTWAIT).is_ok_and(|length| length > 0) {}
+    drain(&theirs);
     Ok(theirs)
 }
 

@@ -3,7 +3,7 @@
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 
-use super::time::read_time;
+use super::time::{deadline, read_time};
 use super::{ERESTARTSYS, Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, restarted};
 use crate::network::CONTROLLER;
 use crate::state::{Call, State, World};
@@ -71,8 +71,8 @@ fn sigtimedwait(world: &mut World, call: &Call) -> Handled {
     if call.thread.signals().pending & awaited != 0 {
         return Ok(Outcome::Pass);
     }
-    let until_ns = read_time(call.thread, timeout_at, 1)?.map(|ns| call.since_ns.saturating_add(ns));
-    if until_ns.is_some_and(|until_ns| until_ns <= world.now_ns) {
+    let (until_ns, is_over) = deadline(world, call, read_time(call.thread, timeout_at, 1)?);
+    if is_over {
         return Err(Errno::EAGAIN);
     }
     Ok(Outcome::Wait(Wait { until_ns, ..Wait::default() }))
@@ -137,7 +137,7 @@ fn flock(world: &mut World, call: &Call) -> Handled {
 
 fn exit(world: &mut World, call: &Call) -> Handled {
     world.record(call.thread, "exit");
-    if !world.threads.iter().any(|(&id, thread)| thread.process == call.thread && id != call.thread) {
+    if !world.leads_others(call.thread) {
         return Ok(Outcome::Pass);
     }
     world.thread(call.thread).state = State::Zombie;

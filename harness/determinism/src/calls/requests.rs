@@ -121,8 +121,7 @@ fn hold(world: &mut World) {
     for process in Vec::from_iter(targets.map(|(&id, _)| id)) {
         // These fail only for a process or a thread that has ended.
         let _ = kill(process.pid(), Signal::SIGSTOP);
-        let threads = world.threads.iter().filter(|(_, thread)| thread.process == process);
-        for thread in Vec::from_iter(threads.map(|(&id, _)| id)) {
+        for thread in Vec::from_iter(world.threads_of(process)) {
             let _ = ptrace::detach(thread.pid(), None);
             world.remove_thread(thread);
         }

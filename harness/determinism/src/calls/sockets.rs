@@ -2,14 +2,12 @@
 //! TCP socket: see [`network`](crate::network).
 
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::AsRawFd as _;
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::poll::PollFlags;
-use nix::sys::socket::{MsgFlags, recv};
 
-use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, ready, wait_for};
+use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, drain, ready, wait_for};
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::chance::mix;
 use crate::network::{SocketId, Stage, Surroundings, wildcard};
@@ -129,7 +127,7 @@ fn accept(world: &mut World, call: &Call) -> Handled {
             _ => wait_for(world, call, theirs, PollFlags::POLLIN)?.map(restartable).ok_or(Errno::EAGAIN),
         };
     };
-    while recv(theirs.as_raw_fd(), &mut [0; 1024], MsgFlags::MSG_DONTWAIT).is_ok_and(|length| length > 0) {}
+    drain(&theirs);
     world.network.announce(listener);
     let socket = &world.network.sockets[id];
     if socket.stage == Stage::Closed {

@@ -92,6 +92,12 @@ pub(super) fn when_clock_shows(world: &mut World, thread: Tid, clock: i32, deadl
     deadline_ns.saturating_sub(read_clock(world, thread, clock)).saturating_add(world.now_ns)
 }
 
+/// The time at which a call times out, and whether that has come.
+pub(super) fn deadline(world: &World, call: &Call, timeout_ns: Option<u64>) -> (Option<u64>, bool) {
+    let until_ns = timeout_ns.map(|ns| call.since_ns.saturating_add(ns));
+    (until_ns, until_ns.is_some_and(|until_ns| until_ns <= world.now_ns))
+}
+
 fn clock_gettime(world: &mut World, call: &Call) -> Handled {
     let [clock, address, ..] = call.args();
     call.thread.write_words(address, &split(read_clock(world, call.thread, clock as i32), 1))?;

@@ -127,17 +127,20 @@ impl Skew {
         Ok(())
     }
 
+    /// How far this skew sets a monotonic clock ahead when it begins. That clock never goes back, so it ignores a
+    /// negative offset, and a strobe is a single jump ahead.
+    pub(in crate::faults) fn monotonic_jump_ns(&self) -> i64 {
+        self.offset_ns.max(0).saturating_add(self.strobe_ns.abs())
+    }
+
     /// The skew of each clock of a node whose monotonic clock is ahead by this much already.
-    ///
-    /// A monotonic clock never goes back, so it ignores a negative offset, and a strobe is a single jump ahead.
     #[cfg(target_arch = "x86_64")]
     pub(super) fn by_clock(&self, lead_ns: i64) -> Skews {
         let [real, monotonic] = self.clocks.each();
         let kept = Skew { offset_ns: lead_ns, clocks: Clocks::Monotonic, ..Skew::default() };
         // A slow clock is already behind when the skew reaches a process, so give it a head start.
         let head_start_ns = -self.drift_ppm.min(0) * (SWITCH_NS / 1_000_000);
-        let jump_ns =
-            self.offset_ns.max(0).saturating_add(self.strobe_ns.abs()).saturating_add(head_start_ns);
+        let jump_ns = self.monotonic_jump_ns().saturating_add(head_start_ns);
         let offset_ns = lead_ns.saturating_add(jump_ns).min(lead_ns.max(NS_MAX as i64));
         let own = Skew { offset_ns, drift_ppm: self.drift_ppm, ..kept };
         [real.then_some(*self), if monotonic { Some(own) } else { (lead_ns > 0).then_some(kept) }]

@@ -42,6 +42,11 @@ impl CutOptions {
         *self == CutOptions::default()
     }
 
+    /// Whether the cut applies to a packet with these two ports, or with none.
+    pub(in crate::faults) fn covers(&self, ports: Option<[u16; 2]>) -> bool {
+        self.ports.is_empty() || ports.iter().flatten().any(|port| self.ports.contains(port))
+    }
+
     /// Splits `halves+port=2380+reset` into the remaining text, `halves`, and the cut options.
     pub(crate) fn split(text: &str) -> Result<(String, CutOptions)> {
         let is_how = |item: &&str| *item == "reset" || item.contains('=');

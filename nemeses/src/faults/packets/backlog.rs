@@ -63,9 +63,7 @@ impl<P> Backlog<P> {
     /// Shapes these flows and no others from now on, and returns the counts so far. A flow whose profile is unchanged
     /// keeps its state. Held packets become due sooner where less delay is asked for, and keep their order.
     pub(in crate::faults) fn set(&mut self, flows: &[Flow], seed: u64) -> BySender {
-        let shaper =
-            |(at, flow): (usize, &Flow)| (flow.from, Shaper::new(flow.profile, seed ^ (at as u64) << 32));
-        let before = self.lines.set(flows.iter().enumerate().map(shaper));
+        let before = self.lines.set(Shaper::of_flows(flows, seed));
         let (changed, now) = (self.lines.changed(), self.now());
         for ((mut due, _), held) in std::mem::take(&mut self.held) {
             if changed.contains(&held.entry.from) {

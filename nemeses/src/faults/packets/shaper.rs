@@ -1,9 +1,12 @@
 //! Decides whether and when each packet arrives.
 
+use std::net::IpAddr;
+
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 
+use super::Flow;
 use super::profile::{Gilbert, Profile, Spread};
 
 /// Decides the fate of one flow's packets, as a pure function of the profile, the seed and the packets. Modelled on `tc
@@ -40,6 +43,14 @@ impl Shaper {
     pub(in crate::faults) fn new(profile: Profile, seed: u64) -> Shaper {
         let rng = ChaCha8Rng::seed_from_u64(seed);
         Shaper { profile, rng, last_loss: 1.0, is_bad: false, free_ns: 0 }
+    }
+
+    /// The sender and the shaper of each flow. Each shaper has its own random numbers, derived from the seed.
+    pub(in crate::faults) fn of_flows(flows: &[Flow], seed: u64) -> impl Iterator<Item = (IpAddr, Shaper)> {
+        flows
+            .iter()
+            .zip(0u64..)
+            .map(move |(flow, at)| (flow.from, Shaper::new(flow.profile, seed ^ at << 32)))
     }
 
     pub(super) fn profile(&self) -> &Profile {

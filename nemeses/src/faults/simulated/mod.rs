@@ -91,8 +91,7 @@ struct Cut {
 
 impl Cut {
     fn covers(&self, Route { from, to }: Route) -> bool {
-        let has_port =
-            self.how.ports.is_empty() || [from, to].iter().any(|end| self.how.ports.contains(&end.port()));
+        let has_port = self.how.covers(Some([from.port(), to.port()]));
         !self.is_suspended && has_port && self.dropped.contains_key(&(from.ip(), to.ip()))
     }
 }
@@ -109,7 +108,7 @@ struct SkewedClock {
 impl SkewedClock {
     fn errors_ns(&self, now_ns: u64) -> [i64; 2] {
         let ([real, monotonic], after_ns) = (self.skew.clocks.each(), (now_ns - self.since_ns) as i64);
-        let offset_ns = self.skew.offset_ns.max(0).saturating_add(self.skew.strobe_ns.abs());
+        let offset_ns = self.skew.monotonic_jump_ns();
         let forward = Skew { offset_ns, drift_ppm: self.skew.drift_ppm, ..Skew::default() };
         [
             if real { self.skew.error_ns(after_ns) } else { 0 },
@@ -143,12 +142,12 @@ impl Faults {
             Change::SetFlows { flows, seed } => {
                 let mut old = self.flows.remove(&node).unwrap_or_default();
                 let before = counts(&old);
-                let line = |(at, flow): (usize, &Flow)| {
-                    let mut counts = old.remove(&flow.from).map(|(_, counts)| counts).unwrap_or_default();
+                let line = |(from, shaper): (IpAddr, Shaper)| {
+                    let mut counts = old.remove(&from).map(|(_, counts)| counts).unwrap_or_default();
                     counts.held_us.push(0);
-                    (flow.from, (Shaper::new(flow.profile, seed ^ (at as u64) << 32), counts))
+                    (from, (shaper, counts))
                 };
-                self.flows.insert(node, flows.iter().enumerate().map(line).collect());
+                self.flows.insert(node, Shaper::of_flows(&flows, seed).map(line).collect());
                 before
             }
             Change::ReadFlows => counts(self.flows.entry(node).or_default()),

@@ -49,12 +49,6 @@ pub(super) struct Cuts {
     pub(super) is_suspended: bool,
 }
 
-impl Cuts {
-    fn covers(&self, ports: Option<[u16; 2]>) -> bool {
-        self.how.ports.is_empty() || ports.iter().flatten().any(|port| self.how.ports.contains(port))
-    }
-}
-
 impl Forwarding {
     /// Begins to receive on these ports.
     pub(super) fn open(ports: Vec<Port>) -> io::Result<Forwarding> {
@@ -107,7 +101,7 @@ impl Forwarding {
         let (cuts, ports) = (&self.cuts, &self.ports);
         let cut = self.connections.take(|direction| {
             let pair = pair(ports, direction.nodes.map(usize::from), direction.is_ipv4);
-            cuts.dropped.contains_key(&pair) && cuts.covers(Some(direction.ports))
+            cuts.dropped.contains_key(&pair) && cuts.how.covers(Some(direction.ports))
         });
         for (Direction { nodes, ports, .. }, senders) in &cut {
             for (from, to) in [(0, 1), (1, 0)] {
@@ -138,7 +132,7 @@ impl Forwarding {
         let is_exempt =
             self.cuts.is_suspended || self.cuts.how.reset && tcp.is_some_and(|tcp| tcp.flags & RST != 0);
         if !is_exempt
-            && self.cuts.covers(headers.ports(frame))
+            && self.cuts.how.covers(headers.ports(frame))
             && let Some(dropped) = self.cuts.dropped.get_mut(&pair)
         {
             *dropped += 1;
