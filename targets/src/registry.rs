@@ -64,11 +64,7 @@ pub static ALL: &[Entry] = &[
         options: maelstrom::OPTIONS,
         build: |options| Ok(Box::new(maelstrom::Maelstrom::new(options)?)),
     },
-    shipped!(
-        "mariadb",
-        "MariaDB, a single server",
-        &[("isolation", ISOLATION), ("log-size", "size of the redo log"), PROGRAMS]
-    ),
+    shipped!("mariadb", "MariaDB, a single server", INNODB),
     shipped!("memcached", "memcached, a single server", &[PROGRAMS]),
     shipped!(
         "mongodb",
@@ -81,7 +77,7 @@ pub static ALL: &[Entry] = &[
         ]
     ),
     shipped!("mosquitto", "Mosquitto, a single broker of MQTT", &[PROGRAMS]),
-    shipped!("mysql", "MySQL, a single server", &[("isolation", ISOLATION), PROGRAMS]),
+    shipped!("mysql", "MySQL, a single server", INNODB),
     shipped!(
         "nats",
         "NATS with JetStream, three servers",
@@ -156,6 +152,7 @@ const POSTGRES: &[(&str, &str)] = &[
     PROGRAMS,
     ("shared-buffers", "size of the buffer cache"),
 ];
+const INNODB: &[(&str, &str)] = &[("isolation", ISOLATION), ("log-size", "size of the redo log"), PROGRAMS];
 const PROGRAMS: (&str, &str) = ("programs", "folder of the server's programs");
 const BACKLOG: (&str, &str) = ("backlog", "size of the replication backlog");
 const RDB_PREAMBLE: (&str, &str) = ("rdb-preamble", "yes or no: a rewritten log begins with a snapshot");
