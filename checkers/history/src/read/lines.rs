@@ -53,6 +53,7 @@ pub(crate) fn read_lines(
             continue;
         };
         lines(&buffer[..end], file, &mut line, format)?;
+        format.loader().ahead.borrow_mut().text_offset += end as u64;
         buffer.copy_within(end..len, 0);
         len -= end;
     }

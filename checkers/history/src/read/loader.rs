@@ -1,6 +1,7 @@
 //! Builds a history from parsed events, and collects the warnings.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use serde_json::Value;
@@ -10,6 +11,7 @@ use super::file_order::{FileOrder, by_start, by_time};
 use super::options::{ReadOptions, Role};
 use super::process_names::Names;
 use super::repeated_keys;
+use super::shape::ParsedAhead;
 use super::synonyms::{Event, Synonyms, Usage, Values};
 use super::times::Times;
 use crate::meaning::keying;
@@ -28,6 +30,8 @@ pub(crate) struct Loader {
     pub(crate) tear: Option<ReadError>,
     format: FileFormat,
     pub(super) options: Rc<ReadOptions>,
+    /// The events that other threads have parsed.
+    pub(super) ahead: Rc<RefCell<ParsedAhead>>,
     rules: Rules,
     lines: Lines,
     last_index: Option<u64>,
@@ -78,6 +82,7 @@ impl Loader {
             torn: false,
             tear: None,
             format,
+            ahead: Rc::default(),
             rules: Rules::default(),
             lines: Lines::default(),
             last_index: None,

@@ -1,5 +1,6 @@
 //! Reads a history from a file or a stream, in any format.
 
+mod ahead;
 pub(crate) mod fields;
 pub(crate) mod file_order;
 pub(crate) mod formats;
@@ -26,6 +27,7 @@ use lzma_rust2::XzReader;
 use super::{FileFormat, History};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Parse, ReadError, unreadable};
+use ahead::{Division, ReadAhead};
 use formats::awdit::AwditTest;
 use formats::dbcop_text::DbcopText;
 use formats::fastlin::Fastlin;
@@ -137,7 +139,7 @@ pub fn read_with(mut source: impl Read, name: &str, options: &ReadOptions) -> Re
     } else if format == FileFormat::Jsonl && json_op::spans_lines(&head) {
         whole(text, name, json_op::sequence, &mut loader)?
     } else {
-        stream(format, text, name, &mut loader)?
+        stream(format, text, Division::for_this_machine(), name, &mut loader)?
     }
     loader.torn |= frames.torn();
     loader.finish();
@@ -158,7 +160,14 @@ pub fn read_as(source: impl Read, name: &str, format: Option<super::Format>) -> 
     read_in(source, name, format.map(super::Format::today))
 }
 
-fn stream(format: FileFormat, mut text: impl Read, name: &str, loader: &mut Loader) -> Result<(), ReadError> {
+fn stream(
+    format: FileFormat,
+    text: impl Read,
+    division: Division,
+    name: &str,
+    loader: &mut Loader,
+) -> Result<(), ReadError> {
+    let mut text = ReadAhead::new(text, division, loader.ahead.clone());
     let end = |end: Parse<()>| end.map_err(|misread| misread.locate(name, b"", 1));
     match format {
         FileFormat::Jsonl => read_lines(text, name, &mut JsonLines::new(loader)),

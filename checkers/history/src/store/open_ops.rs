@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use super::intern::FastBuild;
+
 /// Ids below this have a slot in a table. Processes are numbered from 0, so nearly all do.
 const DENSE_MAX: u32 = 1 << 16;
 
@@ -9,12 +11,12 @@ const DENSE_MAX: u32 = 1 << 16;
 #[derive(Clone, Debug)]
 pub(crate) struct OpenOps<T> {
     dense: Vec<Option<T>>,
-    sparse: HashMap<u32, T>,
+    sparse: HashMap<u32, T, FastBuild>,
 }
 
 impl<T> Default for OpenOps<T> {
     fn default() -> OpenOps<T> {
-        OpenOps { dense: Vec::new(), sparse: HashMap::new() }
+        OpenOps { dense: Vec::new(), sparse: HashMap::default() }
     }
 }
 

@@ -18,6 +18,12 @@ pub(crate) struct PackedValue(u64);
 
 impl PackedValue {
     pub(crate) const NULL: PackedValue = PackedValue(TAG_CONST);
+
+    /// The same value, after its arena was [appended](Arena::append) to another at this position.
+    #[inline]
+    pub(crate) fn moved_by(self, position: usize) -> PackedValue {
+        if self.0 & 3 == TAG_ARENA { PackedValue(self.0 + ((position as u64) << 2)) } else { self }
+    }
 }
 
 const TAG_CONST: u64 = 0;
@@ -159,6 +165,12 @@ impl Arena {
             }
             _ => self.stored_at(at),
         }
+    }
+
+    /// Appends the values of another arena, and returns the position of the first.
+    pub(crate) fn append(&mut self, other: &Arena) -> usize {
+        self.bytes.extend_from_slice(&other.bytes);
+        self.len() - other.len()
     }
 
     /// Discards everything stored after the first `len` bytes.

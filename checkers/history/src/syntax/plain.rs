@@ -141,19 +141,16 @@ pub(crate) fn name(text: &[u8]) -> Option<&[u8]> {
     (len > 0).then_some(&text[..len])
 }
 
+/// The most common function names.
+pub(crate) const COMMON_FUNCTIONS: [&str; 7] = ["read", "write", "cas", "get", "put", "append", "txn"];
+
 /// A name as a string. The common functions need no check of their UTF-8.
 #[inline]
 pub(crate) fn as_str(name: &[u8]) -> Option<&str> {
-    Some(match name {
-        b"read" => "read",
-        b"write" => "write",
-        b"cas" => "cas",
-        b"get" => "get",
-        b"put" => "put",
-        b"append" => "append",
-        b"txn" => "txn",
-        _ => return str::from_utf8(name).ok(),
-    })
+    COMMON_FUNCTIONS
+        .into_iter()
+        .find(|common| common.as_bytes() == name)
+        .or_else(|| str::from_utf8(name).ok())
 }
 
 /// The client id at the start of `text`, and its length in bytes.

@@ -47,6 +47,7 @@ fn in_chunks(mut source: impl Read, chunk: usize, name: &str, loader: &mut Loade
         lines_before += lines.line(&text, done) - 1;
         let line_start = text[..done].iter().rposition(|&byte| byte == b'\n').map_or(0, |at| at + 1);
         text.drain(..line_start);
+        loader.ahead.borrow_mut().text_offset += line_start as u64;
         done -= line_start;
     }
 }

@@ -4,8 +4,12 @@
 //! An event of a known shape is read by comparing those bytes, without looking up any field (speculative parsing: Li et
 //! al., Mison, VLDB 2017). Any event that does not match goes to the full parser, which also reports syntax errors.
 
-use std::borrow::Cow;
+mod block;
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
+pub(crate) use self::block::{ParsedAhead, ParsedBlock};
 use super::fields::{Field, Fields, Stamp};
 use super::loader::Loader;
 use crate::store::value::Arena;
@@ -21,6 +25,7 @@ const SHAPES_MAX: usize = 6;
 const PIECE_BYTES: usize = 16;
 
 /// The shapes that were seen in a file.
+#[derive(Clone)]
 pub(crate) struct Shapes {
     language: Language,
     known: Vec<Shape>,
@@ -28,7 +33,7 @@ pub(crate) struct Shapes {
     last: usize,
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 struct Shape {
     pieces: Vec<Piece>,
     /// Whether the event has a separate key field.
@@ -36,7 +41,7 @@ struct Shape {
 }
 
 /// Some bytes between values, and what follows them.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 struct Piece {
     bytes: u128,
     mask: u128,
@@ -68,14 +73,13 @@ impl Shapes {
         loader: &mut Loader,
         parse: fn(&mut Cursor<'a>, &mut Loader) -> Parse<Fields<'a>>,
     ) -> Parse<Fields<'a>> {
-        for at in (self.last..self.known.len()).chain(0..self.last) {
-            let arena = &mut loader.history.arena;
-            let before = arena.len();
-            if let Some((fields, end)) = self.known[at].read(c, self.language, arena) {
-                (self.last, c.at) = (at, end);
-                return Ok(fields);
-            }
-            arena.truncate(before);
+        let (arena, mut last) = (&mut loader.history.arena, self.last);
+        if let Some(fields) = loader.ahead.borrow_mut().take(c, arena) {
+            return Ok(fields);
+        }
+        if let Some(fields) = self.read_known(c, &mut last, arena) {
+            self.last = last;
+            return Ok(fields);
         }
         let begin = c.at;
         loader.begin_event();
@@ -88,8 +92,24 @@ impl Shapes {
         {
             self.last = self.known.len();
             self.known.push(shape);
+            loader.ahead.borrow_mut().shapes = Some(Arc::new(self.clone()));
         }
         Ok(fields)
+    }
+
+    /// Reads the event under the cursor if it has a known shape. Tries the shape with the index `last` first, and sets
+    /// `last` to the one that matched.
+    #[inline]
+    fn read_known<'a>(&self, c: &mut Cursor<'a>, last: &mut usize, arena: &mut Arena) -> Option<Fields<'a>> {
+        for at in (*last..self.known.len()).chain(0..*last) {
+            let before = arena.len();
+            if let Some((fields, end)) = self.known[at].read(c, self.language, arena) {
+                (*last, c.at) = (at, end);
+                return Some(fields);
+            }
+            arena.truncate(before);
+        }
+        None
     }
 }
 
