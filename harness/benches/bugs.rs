@@ -3,7 +3,7 @@
 //! `-- --for 1m vote-by-length` looks for that one only, and for a minute. `--beside PATH` also looks with another
 //! squall, one from before `squall hunt`, in the two ways that it had: `test -n swarm` again and again, and short runs
 //! of a few kinds of fault, drawn at random, three at a time. `--unseen` looks for the bugs of `unseen.patch`, which
-//! must be applied.
+//! must be applied. `--deterministic` hunts with that flag.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -41,6 +41,9 @@ struct Args {
     /// Look for the held-out bugs instead of the built-in ones.
     #[arg(long)]
     unseen: bool,
+    /// Hunt with deterministic runs.
+    #[arg(long)]
+    deterministic: bool,
     /// Given by cargo.
     #[arg(long, hide = true)]
     bench: bool,
@@ -94,21 +97,23 @@ fn main() {
     let args = Args::parse();
     let mut bugs = Bug::all(args.unseen);
     bugs.retain(|bug| args.bugs.is_empty() || args.bugs.contains(&bug.name));
-    let mut ways: Vec<Way<'_>> = vec![("hunt", Box::new(hunt))];
+    let mut ways: Vec<Way<'_>> =
+        vec![("hunt", Box::new(|bug, search| hunt(bug, args.deterministic, search)))];
     if let Some(old) = &args.beside {
         ways.push(("short runs", Box::new(|bug, search| short_runs(old, bug, search))));
         ways.push(("swarm", Box::new(|bug, search| swarms(old, bug, search))));
     }
     print!("{:<26}", "seconds until it is found");
     ways.iter().for_each(|(name, _)| print!("{name:>12}"));
-    let mut totals = vec![(Vec::new(), Duration::ZERO); ways.len()];
+    let mut totals = vec![(Vec::new(), Duration::ZERO, 0.0); ways.len()];
     for bug in &bugs {
         print!("\n{:<26}", bug.name);
-        for ((_, way), (found, spent)) in ways.iter().zip(&mut totals) {
+        for ((_, way), (found, spent, cpu_s)) in ways.iter().zip(&mut totals) {
             let folder = tempfile::tempdir().expect("a folder for the runs");
-            let began = Instant::now();
+            let (began, busy_before) = (Instant::now(), busy_seconds());
             let is_found = way(bug, Search { deadline: began + args.max, results: folder.path() });
             *spent += began.elapsed();
+            *cpu_s += busy_seconds() - busy_before;
             let after_s =
                 is_found.then(|| recorded_after(folder.path()).unwrap_or(began.elapsed().as_secs_f64()));
             found.extend(after_s);
@@ -117,18 +122,27 @@ fn main() {
         }
     }
     print!("\n\n{:<26}", format!("found of {}", bugs.len()));
-    totals.iter().for_each(|(found, _)| print!("{:>12}", found.len()));
+    totals.iter().for_each(|(found, ..)| print!("{:>12}", found.len()));
     print!("\n{:<26}", "median of all");
-    for (found, _) in &mut totals {
+    for (found, ..) in &mut totals {
         found.sort_by(f64::total_cmp);
         let middle = found.get(bugs.len().saturating_sub(1) / 2).zip(found.get(bugs.len() / 2));
         print!("{:>12}", seconds(middle.map(|(lower, upper)| (lower + upper) / 2.0)));
     }
+    let rate = |found: &[f64], seconds: f64| print!("{:>12.2}", found.len() as f64 * 60.0 / seconds);
     print!("\n{:<26}", "found per minute");
-    totals
-        .iter()
-        .for_each(|(found, spent)| print!("{:>12.2}", found.len() as f64 * 60.0 / spent.as_secs_f64()));
+    totals.iter().for_each(|(found, spent, _)| rate(found, spent.as_secs_f64()));
+    print!("\n{:<26}", "found per CPU minute");
+    totals.iter().for_each(|(found, _, cpu_s)| rate(found, *cpu_s));
     println!();
+}
+
+/// The CPU seconds of the whole machine so far. The times of child processes would leave out the nodes.
+fn busy_seconds() -> f64 {
+    let stat = std::fs::read_to_string("/proc/stat").expect("Linux");
+    // Hundredths of a second: user, nice, system, idle, iowait, irq, softirq.
+    let ticks: Vec<f64> = stat.split_whitespace().skip(1).take(7).flat_map(str::parse).collect();
+    [0, 1, 2, 5, 6].iter().map(|&at| ticks[at]).sum::<f64>() / 100.0
 }
 
 fn seconds(time_s: Option<f64>) -> String {
@@ -142,10 +156,10 @@ fn recorded_after(results: &Path) -> Option<f64> {
     hunt.runs_with(Outcome::Invalid).next().map(|run| run.after_s)
 }
 
-fn hunt(bug: &Bug, search: Search<'_>) -> bool {
+fn hunt(bug: &Bug, is_deterministic: bool, search: Search<'_>) -> bool {
     let left = search.deadline.saturating_duration_since(Instant::now()).as_secs().max(1);
     let mut command = bug.command(Path::new(env!("CARGO_BIN_EXE_squall")), "hunt");
-    command.args(["--for", &format!("{left}s")]);
+    command.args(["--for", &format!("{left}s")]).args(is_deterministic.then_some("--deterministic"));
     // It ends by itself, a moment after its time.
     let search = Search { deadline: search.deadline + Duration::from_secs(60), ..search };
     is_invalid(&mut command, search, &AtomicBool::new(false))
