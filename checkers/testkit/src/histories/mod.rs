@@ -8,6 +8,8 @@ pub mod isolated;
 pub mod registers;
 pub mod reports;
 pub mod simulated;
+mod stale;
 pub mod stores;
 
 pub use arbitrary::random_history;
+pub use stale::with_stale_read;
