@@ -11,7 +11,7 @@ mod mysql;
 mod nats;
 mod postgres;
 mod redis;
-mod resp;
+pub(super) mod resp;
 mod scram;
 pub(super) mod sentinel;
 mod sql;

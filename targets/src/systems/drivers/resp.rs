@@ -1,8 +1,9 @@
 //! RESP 2, the protocol of Redis and of compatible servers such as Valkey.
 
 use std::io;
+use std::net::SocketAddr;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 #[cfg(test)]
@@ -79,6 +80,32 @@ impl Reply {
             Reply::Error(error) => bail!("no value: {error}"),
         }
     }
+
+    /// The reply itself as JSON, with its texts as strings.
+    fn into_json(self) -> Value {
+        match self {
+            Reply::Nothing => Value::Null,
+            Reply::Number(number) => number.into(),
+            Reply::Text(text) | Reply::Error(text) => text.into(),
+            Reply::List(items) => items.into_iter().map(Reply::into_json).collect(),
+        }
+    }
+}
+
+/// Sends a command of a target file. Returns whether it succeeded, and the reply in JSON or the error.
+pub(in crate::systems) async fn probe(
+    address: SocketAddr,
+    host: &str,
+    login: &Login,
+    text: &str,
+) -> Result<(bool, String)> {
+    let command = words(&Vec::from_iter(text.split_whitespace()));
+    ensure!(!command.is_empty(), "the Redis command is empty");
+    let mut server = Server::connect(&address.to_string(), host, login).await?;
+    Ok(match server.ask(&[command]).await? {
+        Reply::Error(error) => (false, error),
+        reply => (true, reply.into_json().to_string()),
+    })
 }
 
 fn command(words: &[String]) -> Vec<u8> {

@@ -42,7 +42,7 @@ use self::container::Containers;
 pub use self::installation::version_number;
 use self::maintenance::Outcomes;
 use self::places::Places;
-use self::probe::{Asker, Probe};
+use self::probe::{Probe, Prober};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
 use self::spec::{Choice, Process, Spec, includes};
@@ -84,7 +84,7 @@ pub struct FileTarget {
     login: Login,
     /// The folder of the target file. Client programs are started there.
     folder: PathBuf,
-    asker: Asker,
+    prober: Prober,
     /// The nodes' client addresses, where they differ from the default port.
     endpoints: Endpoints,
     /// The nodes on which the target was last started.
@@ -159,7 +159,7 @@ impl FileTarget {
         let op_sets = known.into_iter().map(|name| &*String::leak(name.to_owned())).collect();
         let log_events = spec.hunt.log_events.iter().map(|text| &*String::leak(text.clone())).collect();
         let chosen = spec.chosen(&TargetOptions::default())?;
-        let asker = Asker::new(program_folders(&spec, &chosen, &folder))?;
+        let prober = Prober::new(program_folders(&spec, &chosen, &folder))?;
         let endpoints = Endpoints::default();
         let (login, nodes, workload, outcomes) = Default::default();
         Ok(FileTarget {
@@ -169,7 +169,7 @@ impl FileTarget {
             log_events,
             login,
             folder,
-            asker,
+            prober,
             endpoints,
             nodes,
             workload,
@@ -198,13 +198,17 @@ impl FileTarget {
         let (of_login, options) = login::split(options, &own)?;
         let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
         let target = self.choosing(&options)?;
-        Ok(FileTarget { asker: target.asker.clone().with_login(&login, &target.endpoints), login, ..target })
+        Ok(FileTarget {
+            prober: target.prober.clone().with_login(&login, &target.endpoints),
+            login,
+            ..target
+        })
     }
 
     fn choosing(self, options: &TargetOptions) -> Result<FileTarget> {
         let chosen = installation::with_absolute_folders(self.spec.chosen(options)?)?;
-        let asker = Asker::new(program_folders(&self.spec, &chosen, &self.folder))?;
-        Ok(FileTarget { chosen, asker, ..self })
+        let prober = Prober::new(program_folders(&self.spec, &chosen, &self.folder))?;
+        Ok(FileTarget { chosen, prober, ..self })
     }
 
     /// The words of a command on a node, with their placeholders replaced.
@@ -330,7 +334,7 @@ impl FileTarget {
 
     async fn ask(&self, probe: &Probe, node: &Node) -> Result<bool> {
         let ip = self.endpoints.given(node).map_or(node.ip, |address| address.ip());
-        self.asker.ask(&self.probe(probe, node), ip, &self.places(node)).await
+        self.prober.ask(&self.probe(probe, node), ip, &self.places(node)).await
     }
 
     /// Describes a probe as it is sent to this node, for messages.
@@ -444,7 +448,7 @@ impl Target for FileTarget {
         };
         let words = self.command(&self.spec.cluster.create, &first.node);
         let deadline = Instant::now() + self.ready_within();
-        while let Err(error) = self.asker.run(&words, self.ready_within()).await {
+        while let Err(error) = self.prober.run(&words, self.ready_within()).await {
             if Instant::now() > deadline {
                 return Err(error.context(StartTimeout("the nodes could not form a cluster".to_owned())));
             }

@@ -114,7 +114,7 @@ fn is_filled(name: &str, key: &str) -> bool {
         [
             "ready" | "primaries" | "settled" | "process" | "maintenance" | "setup",
             ..,
-            "url" | "body" | "say" | "mongodb" | "run" | "contains" | "same",
+            "url" | "body" | "say" | "mongodb" | "redis" | "run" | "contains" | "same",
         ] => off_node,
         ["running", ..] => ["node", "id"].contains(&name),
         // A hint is plain text.
@@ -155,11 +155,11 @@ fn names_in(text: &str) -> impl Iterator<Item = &str> {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Listing {
-    /// The template for one node.
+    /// The text for one node in `{cluster}`; `{ip}` by default.
     pub(super) each: String,
-    /// The separator between nodes.
+    /// The separator between nodes; a comma by default.
     pub(super) join: String,
-    /// A command that joins the nodes into a cluster. It runs on the clients' machine and is retried until it succeeds.
+    /// A command that joins the nodes into a cluster. It runs on the controller until it succeeds.
     pub(super) create: Vec<String>,
 }
 

@@ -18,15 +18,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::places::Places;
 use crate::programs;
-use crate::systems::drivers::mongodb;
+use crate::systems::drivers::{mongodb, resp};
 use crate::systems::endpoints::Endpoints;
 use crate::systems::login::Login;
 
 /// The timeout of a probe.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeout of a command probe, which may have to load a runtime.
-const COMMAND_PATIENCE: Duration = Duration::from_secs(5);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum value of `within`.
 const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -35,25 +35,31 @@ const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Probe {
-    /// The URL to request. `{ip}` is the node's address.
+    /// A URL to request. The status must be 2xx.
     url: Option<String>,
-    /// The body of a POST request. Without a body, the request is a GET.
+    /// The body of the request, which makes it a POST.
     body: Option<String>,
-    /// A port that must accept connections.
+    /// A port that must accept a connection.
     tcp: Option<u16>,
-    /// A line to send to the `tcp` port. The server's response is the answer.
+    /// A line to send to the `tcp` port. The response is the data received within a second.
     say: Option<String>,
-    /// Instead of a line, a MongoDB command in JSON, which must succeed; its reply in JSON is the answer.
+    /// A MongoDB command in JSON for the `tcp` port, which must succeed. It runs in the database `admin` unless it has
+    /// `$db`. The response is the reply as JSON without spaces.
     mongodb: Option<String>,
-    /// A command that runs on the clients' machine and must succeed. Its standard output is the answer.
+    /// A Redis command for the `tcp` port, such as `ROLE`, which must succeed. Unlike `say`, it is sent with the
+    /// client's password and TLS settings. The response is the reply as JSON.
+    redis: Option<String>,
+    /// A command that must succeed. It runs on the controller, in the folder in which squall was started. The response
+    /// is its standard output.
     run: Option<Vec<String>>,
-    /// A substring that the answer must contain, or a list of alternatives.
+    /// A text that the response must contain, or a list of alternatives.
     contains: Option<Parts>,
-    /// A JSON pointer (RFC 6901). With it, `contains` searches only the JSON text of that part of the answer.
+    /// A JSON pointer such as `"/cluster/leader"`. `contains` then searches only that part of the response.
     at: Option<String>,
-    /// Two JSON pointers (RFC 6901) into the answer, whose values must exist and be equal.
+    /// Two JSON pointers, whose values in the response must be equal.
     equal: Option<[String; 2]>,
-    /// How long the probe may take to succeed, such as `90s`.
+    /// How long `[ready]`, `after` or a setup step may take, such as `90s`, at most `24h`. If the time expires, the
+    /// test does not start (exit code 4). It may be the only key of `[ready]`.
     within: Option<String>,
 }
 
@@ -85,6 +91,10 @@ impl Probe {
             self.mongodb.is_none() || self.tcp.is_some() && self.say.is_none(),
             "mongodb needs tcp = PORT, and takes no say"
         );
+        ensure!(
+            self.redis.is_none() || self.tcp.is_some() && self.say.is_none() && self.mongodb.is_none(),
+            "redis needs tcp = PORT, and takes neither say nor mongodb"
+        );
         ensure!(self.run.as_ref().is_none_or(|run| !run.is_empty()), "run has no program");
         self.within.as_deref().map_or(Ok(()), |within| duration(within).map(drop))
     }
@@ -96,7 +106,12 @@ impl Probe {
 
     /// Whether the probe sends a request, rather than only connecting to a port.
     pub(super) fn has_answer(&self) -> bool {
-        self.url.is_some() || self.run.is_some() || self.say.is_some() || self.mongodb.is_some()
+        self.url.is_some() || self.run.is_some() || self.say.is_some() || self.database_command().is_some()
+    }
+
+    /// The command in the protocol of a database, if the probe has one.
+    fn database_command(&self) -> Option<&String> {
+        self.mongodb.as_ref().or(self.redis.as_ref())
     }
 
     /// How long the probe may take to succeed, if the file sets a limit.
@@ -144,7 +159,7 @@ impl fmt::Display for Probe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.url, self.tcp, &self.run) {
             (Some(url), ..) => f.write_str(url),
-            (_, Some(port), _) => match &self.mongodb {
+            (_, Some(port), _) => match self.database_command() {
                 Some(command) => write!(f, "{command} at port {port}"),
                 None => write!(f, "port {port}"),
             },
@@ -163,7 +178,7 @@ pub(super) struct Answer {
 
 /// Runs probes. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Asker {
+pub(super) struct Prober {
     http: reqwest::Client,
     /// The folders that are searched first for programs.
     folders: Vec<String>,
@@ -172,16 +187,16 @@ pub(super) struct Asker {
     endpoints: Endpoints,
 }
 
-impl Asker {
-    pub(super) fn new(folders: Vec<String>) -> Result<Asker> {
+impl Prober {
+    pub(super) fn new(folders: Vec<String>) -> Result<Prober> {
         let http = reqwest::Client::builder().no_proxy().build();
         let (login, endpoints) = Default::default();
-        Ok(Asker { http: http.context("making an HTTP client")?, folders, login, endpoints })
+        Ok(Prober { http: http.context("making an HTTP client")?, folders, login, endpoints })
     }
 
     /// Sets the credentials for commands.
-    pub(super) fn with_login(self, login: &Login, endpoints: &Endpoints) -> Asker {
-        Asker { login: login.clone(), endpoints: endpoints.clone(), ..self }
+    pub(super) fn with_login(self, login: &Login, endpoints: &Endpoints) -> Prober {
+        Prober { login: login.clone(), endpoints: endpoints.clone(), ..self }
     }
 
     /// Runs a probe against the node at `ip` and returns whether it succeeded. A missing answer is an error.
@@ -197,14 +212,16 @@ impl Asker {
         places: &Places,
         limit: Option<Duration>,
     ) -> Result<Answer> {
-        if let Some((port, command)) = probe.tcp.zip(probe.mongodb.as_ref()) {
+        if let Some((port, command)) = probe.tcp.zip(probe.database_command()) {
             let host = self.endpoints.host(&Node::new(places.fill("{node}"), ip));
             let command = places.fill_probe(command);
-            let reply = timeout(
-                limit.unwrap_or(PATIENCE),
-                mongodb::probe((ip, port).into(), &host, &self.login, &command),
-            );
-            let (is_ok, text) = reply
+            let reply = async {
+                match probe.redis {
+                    Some(_) => resp::probe((ip, port).into(), &host, &self.login, &command).await,
+                    None => mongodb::probe((ip, port).into(), &host, &self.login, &command).await,
+                }
+            };
+            let (is_ok, text) = timeout(limit.unwrap_or(TIMEOUT), reply)
                 .await
                 .unwrap_or_else(|late| Err(late.into()))
                 .with_context(|| format!("port {port}"))?;
@@ -213,12 +230,12 @@ impl Asker {
         if let Some(port) = probe.tcp {
             let holds = |answer: &str| probe.holds(answer, places);
             let line = probe.say.as_ref().map(|line| places.fill_probe(line));
-            let asked = over_tcp((ip, port).into(), line.as_deref(), holds, limit.unwrap_or(PATIENCE)).await;
+            let asked = over_tcp((ip, port).into(), line.as_deref(), holds, limit.unwrap_or(TIMEOUT)).await;
             return asked.with_context(|| format!("port {port}"));
         }
         if let Some(words) = &probe.run {
             let words: Vec<String> = words.iter().map(|word| places.fill_probe(word)).collect();
-            let text = self.run(&words, limit.unwrap_or(COMMAND_PATIENCE)).await?;
+            let text = self.run(&words, limit.unwrap_or(COMMAND_TIMEOUT)).await?;
             return Ok(Answer { is_yes: probe.holds(&text, places), text });
         }
         let url = places.fill_probe(probe.url.as_deref().unwrap_or_default());
@@ -227,7 +244,7 @@ impl Asker {
             .http
             .request(method, &url)
             .body(places.fill_probe(probe.body.as_deref().unwrap_or_default()));
-        let answer = request.timeout(limit.unwrap_or(PATIENCE)).send().await.with_context(|| url.clone())?;
+        let answer = request.timeout(limit.unwrap_or(TIMEOUT)).send().await.with_context(|| url.clone())?;
         let status = answer.status();
         if !status.is_success() {
             return Ok(Answer {
@@ -280,7 +297,7 @@ async fn over_tcp(
             read => read??,
         };
         // Once the answer has begun, the rest of it follows promptly.
-        deadline = deadline.min(Instant::now() + PATIENCE);
+        deadline = deadline.min(Instant::now() + TIMEOUT);
         let text = String::from_utf8_lossy(&answer).into_owned();
         let is_yes = holds(&text);
         if is_yes || length == 0 || Instant::now() > deadline {
@@ -351,8 +368,8 @@ mod tests {
     async fn a_command_is_asked_for_each_node() {
         let node = Node::new("n1", [127, 0, 0, 1]);
         let places = Places::of(&node, std::slice::from_ref(&node), &Default::default(), &[]);
-        let asker = Asker::new(Vec::new()).unwrap();
-        let ask = async |text: &str| asker.ask(&probe(text), node.ip, &places).await;
+        let prober = Prober::new(Vec::new()).unwrap();
+        let ask = async |text: &str| prober.ask(&probe(text), node.ip, &places).await;
         assert!(ask("run = [\"echo\", \"{node} leads\"]\ncontains = \"n1 leads\"").await.unwrap());
         assert!(!ask("run = [\"echo\", \"{node} leads\"]\ncontains = \"n2 leads\"").await.unwrap());
         let error = ask("run = [\"sh\", \"-c\", \"echo no route >&2; exit 2\"]").await.unwrap_err();
@@ -380,12 +397,8 @@ mod tests {
                 stream.write_all(b"+PONG\n").await.unwrap();
                 stream
             };
-            let ask = over_tcp(
-                listener.local_addr().unwrap(),
-                Some("ping"),
-                |text| text.contains(wanted),
-                PATIENCE,
-            );
+            let ask =
+                over_tcp(listener.local_addr().unwrap(), Some("ping"), |text| text.contains(wanted), TIMEOUT);
             let (_kept, answer) = tokio::join!(serve, ask);
             assert_eq!(answer.unwrap().is_yes, is_yes);
         }

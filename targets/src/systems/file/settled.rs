@@ -59,7 +59,7 @@ impl Settling for FileTarget {
                     None => places.fill(word),
                 };
                 let words: Vec<String> = settled.same.iter().map(fill).collect();
-                anyhow::Ok((handle.name(), self.asker.run(&words, READY_MAX).await?))
+                anyhow::Ok((handle.name(), self.prober.run(&words, READY_MAX).await?))
             });
             let said = join_all(said).await.into_iter().collect::<Result<Vec<_>>>()?;
             let differ = said.windows(2).find(|pair| pair[0].1 != pair[1].1);
