@@ -1,5 +1,5 @@
-//! Extracts the squall commands from the documentation: lines of code blocks, and inline `code`, that begin with
-//! `squall`.
+//! The pages of the documentation, and the squall commands in them: lines of code blocks, and inline `code`, that begin
+//! with `squall`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -37,6 +37,18 @@ pub fn pages() -> Vec<PathBuf> {
     }
     pages.sort();
     pages
+}
+
+/// Asserts that a generated page under `harness/docs` has this text, or writes the page if `SQUALL_DOCS=write` is set.
+/// `test` holds the arguments with which `cargo test` runs the calling test.
+#[track_caller]
+pub fn assert_generated(page: &str, text: &str, test: &str) {
+    let path = crate::workspace().join("harness/docs").join(page);
+    if fs::read_to_string(&path).unwrap_or_default() != text {
+        let may_write = std::env::var("SQUALL_DOCS").is_ok_and(|what| what == "write");
+        assert!(may_write, "{page} is out of date: SQUALL_DOCS=write cargo test {test}");
+        fs::write(path, text).expect("a page");
+    }
 }
 
 /// All commands of all pages.

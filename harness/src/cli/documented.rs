@@ -135,7 +135,8 @@ fn description(arg: &clap::Arg) -> String {
     if arg.get_action().takes_values() {
         let choices = arg.get_possible_values().into_iter().filter(|choice| !choice.is_hide_set());
         let choices: Vec<String> = choices.map(|choice| format!("`{}`", choice.get_name())).collect();
-        if !choices.is_empty() {
+        // A spelling such as `<yes|no>` already lists the choices.
+        if !choices.is_empty() && !spelling(arg).contains('|') {
             text = format!("{text}. One of {}", choices.join(", "));
         }
         if let Some(default) = arg.get_default_values().first() {
@@ -182,15 +183,7 @@ fn the_reference_has_every_command_and_flag() {
     let test = command.find_subcommand("test").expect("the command `test`");
     let of_test: Vec<String> = test.get_arguments().filter(|arg| !arg.is_hide_set()).map(item).collect();
     let made = format!("{HEAD}{}", sections(&command, "squall", &of_test));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/COMMANDS.md");
-    if fs::read_to_string(&path).unwrap_or_default() != made {
-        let write = std::env::var("SQUALL_DOCS").is_ok_and(|what| what == "write");
-        assert!(
-            write,
-            "COMMANDS.md is out of date: SQUALL_DOCS=write cargo test -p squall --lib cli::documented"
-        );
-        fs::write(path, made).expect("a page");
-    }
+    pages::assert_generated("reference/COMMANDS.md", &made, "-p squall --lib cli::documented");
 }
 
 /// The name that a heading has in a link, as GitHub makes it.

@@ -4,8 +4,8 @@
 //! them.
 
 use std::fmt::Write as _;
+use std::fs;
 use std::path::Path;
-use std::{env, fs};
 
 use squall_checkers::profile::{REGISTERS, Rung, TRANSACTIONS};
 use squall_checkers::registry::{self, MODELS, find_model};
@@ -25,12 +25,8 @@ fn hold(file: &str, made: &str) {
             (start, text[start..].find("\n\n").map_or(text.len(), |at| start + at + 1))
         }
     };
-    if text[start..end] == *made {
-        return;
-    }
-    let write = env::var("SQUALL_DOCS").is_ok_and(|what| what == "write");
-    assert!(write, "{file} is old: SQUALL_DOCS=write cargo test -p squall --lib explain::pages");
-    fs::write(path, [&text[..start], made, &text[end..]].concat()).expect("a page");
+    let whole = [&text[..start], made, &text[end..]].concat();
+    squall_testkit::pages::assert_generated(file, &whole, "-p squall --lib explain::pages");
 }
 
 /// The meaning of a model, in one phrase.

@@ -61,7 +61,7 @@ pub struct CrashRules {
     pub ignore: Vec<String>,
     /// Exit codes with which the target ends on purpose.
     pub exit_codes: Vec<i32>,
-    /// Texts that the target logs shortly before it ends on purpose.
+    /// Texts that the target logs at most 30 s before it exits or aborts on purpose.
     pub exit_messages: Vec<String>,
 }
 

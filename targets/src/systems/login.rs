@@ -30,13 +30,21 @@ pub(crate) const OPTIONS: &[(&str, &str)] = &[
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub(super) struct LoginSpec {
+    /// The user name; by default the system's usual user.
     user: Option<String>,
+    /// The environment variable that holds the password.
     password_env: Option<String>,
+    /// The file that holds the password.
     password_file: Option<PathBuf>,
+    /// The database that clients write to (PostgreSQL, MySQL, MariaDB, MongoDB). An SQL database must exist.
     database: Option<String>,
+    /// If `true`, clients use TLS.
     tls: bool,
+    /// A certificate authority to trust instead of the machine's.
     ca: Option<PathBuf>,
+    /// The client's certificate.
     cert: Option<PathBuf>,
+    /// The client's private key.
     key: Option<PathBuf>,
 }
 

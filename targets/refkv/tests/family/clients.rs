@@ -27,7 +27,7 @@ pub(crate) struct Client {
 
 impl Client {
     /// Two for each node.
-    pub(super) fn crew(names: &[NodeId]) -> Vec<Client> {
+    pub(super) fn one_for_each(names: &[NodeId]) -> Vec<Client> {
         let twice = names.iter().chain(names).enumerate();
         twice
             .map(|(process, node)| Client {

@@ -137,7 +137,7 @@ impl World {
         };
         World {
             servers: names.iter().map(|name| (name.clone(), server(name))).collect(),
-            clients: Client::crew(&names),
+            clients: Client::one_for_each(&names),
             processes: 2 * plan.nodes as u32,
             names,
             plan,

@@ -1,48 +1,139 @@
-//! The manual documents every key that the parser of target files accepts.
+//! Generates the manual's page of target-file keys from the doc comments of the schema.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use squall_testkit::pages::assert_generated;
+
 use super::spec::Spec;
 
-/// Each table of a target file, and the page that documents its keys.
-const TABLES: [(&str, &str); 11] = [
-    ("", "reference/TARGET-FILE.md"),
-    ("[[process]]", "reference/TARGET-FILE.md"),
-    ("[cluster]", "reference/TARGET-FILE.md"),
-    ("[ready]", "reference/TARGET-FILE.md"),
-    ("[settled]", "reference/TARGET-FILE.md"),
-    ("[crashes]", "reference/TARGET-FILE.md"),
-    ("[hunt]", "reference/TARGET-FILE.md"),
-    ("[client]", "reference/TARGET-FILE.md"),
-    ("[client.login]", "reference/LOGIN.md"),
-    ("[client.http.register.read]", "guide/HTTP-SQL.md"),
-    ("[running]", "guide/RUNNING.md"),
+const HEAD: &str = "# Keys of target files\n\n\
+    This page is generated from the code. [Target files](TARGET-FILE.md) explains the keys with examples.\n";
+
+/// A section of the page.
+struct Table {
+    title: &'static str,
+    intro: &'static str,
+    /// A header under which the parser accepts exactly these keys; `None` if it accepts more.
+    header: Option<&'static str>,
+    /// The file under `src`, and the name of the struct that defines the keys.
+    schema: (&'static str, &'static str),
+}
+
+const TABLES: [Table; 12] = [
+    Table { title: "Top level", intro: "", header: Some(""), schema: ("systems/file/spec.rs", "Spec") },
+    Table {
+        title: "`[[process]]`",
+        intro: "",
+        header: Some("[[process]]"),
+        schema: ("systems/file/spec.rs", "Process"),
+    },
+    Table {
+        title: "`[cluster]`",
+        intro: "",
+        header: Some("[cluster]"),
+        schema: ("systems/file/places.rs", "Listing"),
+    },
+    Table {
+        title: "Probes",
+        intro: "`[ready]`, `[primaries]`, `[[setup]]`, `after` and `each` are [probes](TARGET-FILE.md#probes). A probe has one \
+            of `url`, `tcp` and `run`.",
+        header: Some("[ready]"),
+        schema: ("systems/file/probe.rs", "Probe"),
+    },
+    Table {
+        title: "`[settled]`",
+        intro: "The conditions that must hold [before the final reads](TARGET-FILE.md#waiting-for-a-settled-cluster).",
+        header: Some("[settled]"),
+        schema: ("systems/file/spec.rs", "Settled"),
+    },
+    Table {
+        title: "`[crashes]`",
+        intro: "",
+        header: Some("[crashes]"),
+        schema: ("cluster/crashes.rs", "CrashRules"),
+    },
+    Table {
+        title: "`[client]`",
+        intro: "",
+        header: Some("[client]"),
+        schema: ("systems/file/spec.rs", "ClientSpec"),
+    },
+    Table {
+        title: "`[client.login]`",
+        intro: "Each key is also [an option for `-o`](LOGIN.md).",
+        header: Some("[client.login]"),
+        schema: ("systems/login.rs", "LoginSpec"),
+    },
+    Table {
+        title: "HTTP requests",
+        intro: "The keys of each operation under [`[client.http]`](../guide/HTTP-SQL.md).",
+        header: Some("[client.http.register.read]"),
+        schema: ("systems/drivers/declared/http.rs", "Request"),
+    },
+    Table {
+        title: "`[maintenance.NAME]`",
+        intro: "An operation is either built in, or a request with the keys of a [probe](#probes).",
+        header: None,
+        schema: ("systems/file/maintenance.rs", "OperationSpec"),
+    },
+    Table {
+        title: "`[hunt]`",
+        intro: "",
+        header: Some("[hunt]"),
+        schema: ("systems/file/hunt.rs", "HuntSpec"),
+    },
+    Table {
+        title: "`[running]`",
+        intro: "See [Test a running cluster](../guide/RUNNING.md).",
+        header: Some("[running]"),
+        schema: ("systems/running/spec.rs", "Spec"),
+    },
 ];
 
-/// The keys that a table accepts. Serde lists them in its error for an unknown key.
-fn keys(table: &str) -> Vec<String> {
-    let error = toml::from_str::<Spec>(&format!("{table}\nno-such-key = 1\n")).unwrap_err();
-    let (_, expected) = error.message().split_once("expected").unwrap_or_else(|| panic!("{table}: {error}"));
+/// The keys that the parser accepts under a header. Serde lists them in its error for an unknown key.
+fn accepted_keys(header: &str) -> BTreeSet<String> {
+    let error = toml::from_str::<Spec>(&format!("{header}\nno-such-key = 1\n")).unwrap_err();
+    let (_, expected) = error.message().split_once("expected").unwrap_or_else(|| panic!("{header}: {error}"));
     expected.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-#[test]
-fn the_manual_documents_every_key() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../harness/docs");
-    for (table, page) in TABLES {
-        let text = fs::read_to_string(docs.join(page)).unwrap();
-        let keys = keys(table);
-        assert!(keys.len() > 1, "{table}: {keys:?}");
-        for key in keys {
-            let forms = [
-                format!("`{key}`"),
-                format!("[{key}]"),
-                format!("`{key}="),
-                format!("`{key} = "),
-                format!("\n{key} = "),
-            ];
-            assert!(forms.iter().any(|form| text.contains(form.as_str())), "{page} lacks `{key}` of {table}");
+/// The keys that a struct defines, each with its doc comment.
+fn documented_keys((file, name): (&str, &str)) -> Vec<(String, String)> {
+    let source = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(file)).unwrap();
+    let (_, rest) = source.split_once(&format!("struct {name} {{\n")).expect("the struct");
+    let (mut keys, mut comment, mut is_key) = (Vec::new(), Vec::new(), true);
+    for line in rest.lines().take_while(|line| *line != "}").map(str::trim) {
+        if let Some(text) = line.strip_prefix("/// ") {
+            comment.push(text);
+        } else if line.starts_with("#[") {
+            is_key &= !["#[serde(skip)]", "#[serde(flatten)]"].contains(&line);
+        } else {
+            let field = line.split(':').next().and_then(|left| left.split(' ').next_back()).expect("a field");
+            if is_key {
+                assert!(!comment.is_empty(), "{file}: `{field}` of {name} needs a doc comment");
+                keys.push((field.replace('_', "-"), comment.join(" ")));
+            }
+            (comment, is_key) = (Vec::new(), true);
         }
     }
+    keys
+}
+
+#[test]
+fn the_reference_has_every_key() {
+    let mut page = HEAD.to_owned();
+    for Table { title, intro, header, schema } in TABLES {
+        let keys = documented_keys(schema);
+        if let Some(header) = header {
+            assert_eq!(accepted_keys(header), keys.iter().map(|(key, _)| key.clone()).collect(), "{title}");
+        }
+        page += &format!("\n## {title}\n\n");
+        if !intro.is_empty() {
+            page += &format!("{intro}\n\n");
+        }
+        page.extend(keys.iter().map(|(key, comment)| format!("- `{key}`: {comment}\n")));
+    }
+    assert_generated("reference/KEYS.md", &page, "-p squall-targets --lib file::documented");
 }

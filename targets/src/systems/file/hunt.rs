@@ -14,18 +14,30 @@ use crate::interface::HuntHints;
 /// Each option of a file with its allowed values; `None` for an option that takes any text.
 pub(super) type Options<'a> = BTreeMap<&'a str, Option<&'a [String]>>;
 
-/// The schema of `[hunt]`. The fields are those of [`HuntHints`].
+/// The schema of `[hunt]`, from which [`HuntHints`] is made.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct HuntSpec {
+    /// The time until a new cluster answers; measured if absent.
     start_up: Option<String>,
+    /// The usual time of an operation; measured if absent.
     latency: Option<String>,
+    /// The time until a lost leader is replaced; measured if absent.
     failover: Option<String>,
+    /// The operations per second that the cluster sustains; measured if absent.
     rate: Option<f64>,
+    /// The nemeses that the system promises to survive; all if absent.
     survives: Option<Faults>,
+    /// The faults that the system does not promise to survive, such as `power` or `kill:all`, and the workloads whose
+    /// guarantee it does not give, such as `lock`.
     without: Option<Faults>,
+    /// Harmless options, each with its values from usual to extreme. The hunt combines them, and `shrink` may drop
+    /// them. An option on which the promised model depends is refused.
     vary: BTreeMap<String, Vec<String>>,
+    /// Harmless options that shorten time-outs, such as `{ election-ms = "400" }`, so that more failovers fit into a
+    /// run. `failover` is then always measured.
     quick: BTreeMap<String, String>,
+    /// Parts of the lines that nodes log at rare events. Faults are injected right after them.
     pub(super) log_events: Vec<String>,
 }
 

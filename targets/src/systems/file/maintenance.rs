@@ -23,9 +23,25 @@ const DEFAULT_LIMIT: Duration = Duration::from_secs(30);
 /// The most characters of a server's answer that an error quotes.
 const QUOTE_MAX: usize = 200;
 
+/// The schema of a maintenance operation.
+#[derive(Deserialize)]
+struct OperationSpec {
+    /// An operation that squall implements, instead of a request: `etcd-compact`; and for the NATS driver's stream
+    /// `nats-update-stream`, `nats-step-down`, `nats-purge` (of a subject that no workload uses) and `nats-snapshot`.
+    builtin: Option<String>,
+    /// Where the operation runs unless a schedule names nodes: `one` (the default), `primaries`, `followers`, `all` and
+    /// so on.
+    nodes: Option<String>,
+    /// The time limit of the operation; 30 s by default.
+    within: Option<String>,
+    /// The keys of a probe.
+    #[serde(flatten)]
+    request: toml::Table,
+}
+
 /// One maintenance operation.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(try_from = "toml::Table")]
+#[serde(try_from = "OperationSpec")]
 pub(super) struct Operation {
     action: Action,
     /// The default choice of nodes, such as `primaries`.
@@ -41,23 +57,17 @@ enum Action {
     Builtin(String),
 }
 
-impl TryFrom<toml::Table> for Operation {
+impl TryFrom<OperationSpec> for Operation {
     type Error = String;
 
-    fn try_from(table: toml::Table) -> Result<Operation, String> {
-        Operation::parse(table).map_err(|error| format!("{error:#}"))
+    fn try_from(spec: OperationSpec) -> Result<Operation, String> {
+        Operation::parse(spec).map_err(|error| format!("{error:#}"))
     }
 }
 
 impl Operation {
-    fn parse(mut table: toml::Table) -> Result<Operation> {
-        let mut take = |key: &str| match table.remove(key) {
-            None => Ok(None),
-            Some(toml::Value::String(text)) => Ok(Some(text)),
-            Some(other) => bail!("{key} must be a string, not {other}"),
-        };
-        let (nodes, builtin) = (take("nodes")?, take("builtin")?);
-        let limit = take("within")?.map_or(Ok(DEFAULT_LIMIT), |text| duration(&text))?;
+    fn parse(OperationSpec { builtin, nodes, within, request: table }: OperationSpec) -> Result<Operation> {
+        let limit = within.map_or(Ok(DEFAULT_LIMIT), |text| duration(&text))?;
         let action = match builtin {
             Some(name) => {
                 ensure!(table.is_empty(), "an operation with `builtin` takes only `nodes` and `within`");
@@ -137,9 +147,9 @@ impl FileTarget {
             }
             Action::Request(request) => {
                 let places = self.places(node).with("run.name", run).with("run.op-set", op_set);
-                let (asker, ip, limit) = (self.asker.clone(), node.ip, operation.limit);
+                let (prober, ip, limit) = (self.prober.clone(), node.ip, operation.limit);
                 Box::pin(async move {
-                    let answer = asker.request(&request, ip, &places, Some(limit)).await?;
+                    let answer = prober.request(&request, ip, &places, Some(limit)).await?;
                     ensure!(answer.is_yes, "unexpected answer: {}", answer.text);
                     Ok(())
                 })

@@ -16,7 +16,7 @@ impl FileTarget {
         let hidden =
             |text: String| self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
         loop {
-            let error = match self.asker.request(step, node.ip, &self.places(node), Some(limit)).await {
+            let error = match self.prober.request(step, node.ip, &self.places(node), Some(limit)).await {
                 Ok(answer) if answer.is_yes => return Ok(()),
                 Ok(answer) => anyhow!("unexpected answer: {:.200}", hidden(answer.text).trim()),
                 Err(error) => error,

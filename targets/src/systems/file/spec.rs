@@ -23,20 +23,21 @@ use crate::systems::{drivers, running};
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Spec {
-    /// The required number of nodes. By default any number works.
+    /// The number of nodes, if the system needs a fixed number. By default `--nodes` decides.
     #[serde(default)]
     pub(super) nodes: Option<usize>,
-    /// The options that `-o KEY=VALUE` can set, each used as `{key}`. An option is a list of allowed values, of which
-    /// the first is the default, or a single default string if any value is allowed.
+    /// The options that `-o KEY=VALUE` can set, each used as `{key}`. A list has the allowed values, the default first;
+    /// a string is the default of an option that takes any text.
     #[serde(default)]
     pub(super) options: BTreeMap<String, Choice>,
-    /// Programs that a node needs, and how to get each.
+    /// How to install each program, or a file such as `"{jar}"`. Shown if it is missing.
     #[serde(default)]
     pub(super) needs: BTreeMap<String, String>,
-    /// A command that prints the server's version, run on a node.
+    /// A command that prints the server's version, which is recorded in the run.
     #[serde(default)]
     pub(super) version: Vec<String>,
-    /// Files that are created once in `{data}`.
+    /// Files that are created once in `{data}`, as `"conf/db.conf" = "port 1\n"`. `first."conf/db.conf"` appends to the
+    /// file on the first node, and `others."conf/db.conf"` on all others.
     #[serde(default)]
     pub(super) files: BTreeMap<String, FileText>,
     /// The processes of each node, in start order.
@@ -45,25 +46,25 @@ pub(super) struct Spec {
     /// The services of a compose file that run once, at the start.
     #[serde(skip)]
     pub(super) one_shots: Vec<Process>,
-    /// The numbers of the nodes on which no fault acts. They must be the highest node numbers.
+    /// The numbers of the nodes on which no fault acts. They must be the highest numbers.
     #[serde(default)]
     pub(super) spared_nodes: Vec<usize>,
-    /// Describes a cluster that is already running. Such a target has no processes to start.
+    /// A cluster that is already running, in place of processes to start.
     #[serde(default)]
     pub(super) running: Option<running::Spec>,
-    /// How `{cluster}` is expanded, and the command that forms the cluster.
+    /// The format of `{cluster}`, and the command that forms the cluster.
     #[serde(default)]
     pub(super) cluster: Listing,
-    /// The readiness probe. Without it, a node is ready as soon as its processes run.
+    /// A probe for whether a node serves clients. By default a node is ready as soon as its processes run.
     #[serde(default)]
     pub(super) ready: Option<Probe>,
     /// The readiness time limit from a `[ready]` table that has only `within`.
     #[serde(skip)]
     pub(super) ready_within: Option<Duration>,
-    /// Steps that run once on the first node, after all nodes are ready.
+    /// Probes of the first node that prepare the cluster, after all nodes are ready.
     #[serde(default)]
     pub(super) setup: Vec<Probe>,
-    /// The probe for whether a node reports itself as leader.
+    /// A probe for whether a node reports itself as leader.
     #[serde(default)]
     pub(super) primaries: Option<Probe>,
     /// The conditions under which the cluster has settled after faults.
@@ -78,7 +79,7 @@ pub(super) struct Spec {
     /// Commands that an operator runs on the live system, by name.
     #[serde(default)]
     pub(super) maintenance: BTreeMap<String, Operation>,
-    /// Hints for `squall hunt`.
+    /// Facts that `squall hunt` cannot measure, or need not.
     #[serde(default)]
     pub(super) hunt: HuntSpec,
 }
@@ -114,12 +115,12 @@ pub(super) enum FileText {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Process {
-    /// The name of the process and of its log.
+    /// The name of the process and of its log, `nodes/NODE/NAME.log`.
     pub(super) name: String,
     /// Program and arguments. With an image, they replace its entry point and its command.
     #[serde(default)]
     pub(super) argv: Vec<String>,
-    /// The numbers of the nodes on which the process runs, counting from 1. Empty means all.
+    /// The numbers of the nodes that run the process, from 1. By default all.
     #[serde(default)]
     pub(super) on: Vec<usize>,
     /// The container image in which the process runs.
@@ -128,8 +129,8 @@ pub(super) struct Process {
     /// The arguments of the image's entry point.
     #[serde(default)]
     pub(super) command: Vec<String>,
-    /// Volumes as `[SOURCE:]TARGET[:ro]`: image folders that are stored in the data directory, or files of this
-    /// machine.
+    /// `[SOURCE:]TARGET[:ro]`, as in a compose file: folders of the image that are stored in the data directory, or
+    /// files of this machine.
     #[serde(default)]
     pub(super) volumes: Vec<String>,
     /// The settings that only a compose file has.
@@ -138,10 +139,11 @@ pub(super) struct Process {
     /// Environment variables.
     #[serde(default)]
     pub(super) env: BTreeMap<String, String>,
-    /// The user that the process appears to run as.
+    /// The user that the process appears to run as, for servers that refuse to run as root.
     #[serde(default)]
     pub(super) user: Option<String>,
-    /// The folder that is searched first for the program.
+    /// The folders that are searched first for the programs, separated by `:`, such as `/usr/lib/postgresql/*/bin`. The
+    /// entry `$PATH` means the folders of `PATH` other than `/usr/bin`, `/bin` and their `sbin`.
     #[serde(default)]
     pub(super) path: String,
     /// A command that initializes the data. It runs once, before the first start.
@@ -156,7 +158,7 @@ pub(super) struct Process {
     /// A probe that must succeed before the first start on a node.
     #[serde(default)]
     pub(super) after: Option<Probe>,
-    /// Whether faults skip the process.
+    /// If `true`, faults do not affect this process; a kill ends only the others.
     #[serde(default)]
     pub(super) spared: bool,
 }
@@ -220,37 +222,39 @@ pub(super) struct Settled {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct ClientSpec {
-    /// The name of the built-in client.
+    /// The name of a built-in client.
     #[serde(default)]
     pub(super) driver: Option<String>,
-    /// The op sets that an external client supports: see `squall_workloads::Workload`. A driver declares its own.
+    /// The sets of operations that a client program of your own supports, such as `register` and `set`.
     #[serde(default)]
     pub(super) op_sets: Vec<String>,
-    /// Program and arguments, started in the folder of the file.
+    /// A client program of your own, with its arguments. It starts in the folder of the file.
     #[serde(default)]
     pub(super) argv: Vec<String>,
-    /// The client port as it appears in probes. `--running` replaces it with each node's real port.
+    /// The port to which clients connect, for the driver `http` or a program of your own. In probes, `--running`
+    /// replaces it with each node's real port.
     #[serde(default)]
     pub(super) port: Option<u16>,
-    /// The login settings of the built-in client.
+    /// The user, password and TLS settings of a built-in client.
     #[serde(default)]
     pub(super) login: Option<LoginSpec>,
-    /// The numbers of the nodes to which clients connect, from 1. Empty means all.
+    /// The numbers of the nodes to which clients connect, from 1. By default all.
     #[serde(default)]
     pub(super) on: Vec<usize>,
-    /// Whether one program serves all clients of a node.
+    /// If `true`, one client program serves all clients of a node.
     #[serde(default)]
     pub(super) shared: bool,
-    /// The consistency model that the system promises.
+    /// The consistency model that the system promises. By default linearizable, or strict serializable for
+    /// transactions.
     #[serde(default)]
     pub(super) promises: Option<Promise>,
-    /// The requests of the driver `http`.
+    /// The requests of the driver `http`, by op set and operation.
     #[serde(default)]
     http: Tables<Request>,
-    /// Headers of all those requests.
+    /// HTTP headers that are sent with every request.
     #[serde(default)]
     headers: BTreeMap<String, String>,
-    /// Statements that replace those of an SQL driver.
+    /// Statements that replace those of an SQL driver, by op set and operation.
     #[serde(default)]
     sql: Tables<Statements>,
 }

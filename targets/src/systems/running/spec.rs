@@ -12,20 +12,23 @@ use crate::systems::misspelt::with_nearest;
 pub struct Spec {
     /// The client address of each node, as `host:port`.
     pub clients: Vec<String>,
-    /// How each node is reached for faults: an ssh address, or the value of `{node}` in `via`. Same order as `clients`.
+    /// The ssh address of each node, or its name for `via`, in the order of `clients`.
     pub nodes: Vec<String>,
-    /// The command that reaches a node instead of ssh.
+    /// A command that reaches a node instead of ssh: `docker exec -i {node}`, `kubectl exec -i {node} --` or
+    /// `systemd-run -M {node} --pipe --wait -q`. It must pass on the exit code, which `machinectl shell` does not.
     pub via: Option<String>,
     /// The Kubernetes namespace in which Chaos Mesh injects network faults. `nodes` then lists the pods.
     #[serde(rename = "chaos-mesh")]
     pub chaos_mesh: Option<String>,
-    /// The faults that squall may inject. Without the list `--allow` decides; an empty one forbids all.
+    /// The faults that may be injected. Without this key and without `--allow`, there are none. `--allow` can only
+    /// narrow the list, so `allow = []` forbids all.
     pub allow: Option<Vec<String>>,
-    /// Whether `clients` are the addresses of proxies, which faults leave alone.
+    /// If `true`, `clients` are the addresses of proxies in front of the nodes.
     pub proxy: bool,
-    /// The name of the system's systemd service.
+    /// The system's systemd service. systemd starts and stops it; kills, pauses and clock faults act on its processes.
     service: Option<String>,
-    /// The name of the system's container on the machine that runs it.
+    /// The system's Docker or Podman container, used like `service`. Containers on this machine need no `nodes`:
+    /// `"etcd-{id}"` means `etcd-1`, `etcd-2` and so on.
     container: Option<String>,
     /// A command that prints the system's pids.
     pids: Option<String>,

@@ -27,22 +27,35 @@ pub(in crate::systems::drivers) const PORT: u16 = 80;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::systems) struct Request {
-    /// The path and query, in the field that is named after the method. Exactly one of these fields is set.
+    /// The path and query of a GET request. An operation has exactly one method.
     get: Option<String>,
+    /// The path and query of a PUT request.
     put: Option<String>,
+    /// The path and query of a POST request.
     post: Option<String>,
+    /// The path and query of a PATCH request.
     patch: Option<String>,
+    /// The path and query of a DELETE request.
     delete: Option<String>,
+    /// HTTP headers, such as `{ Authorization = "Bearer {token}" }`.
     headers: BTreeMap<String, String>,
-    /// The body, in the field that is named after its content type. At most one of these fields is set.
+    /// A body that is sent as JSON, such as `'{"value": {value}}'`. A request has at most one body.
     json: Option<String>,
+    /// A body that is sent as a form.
     form: Option<String>,
+    /// A body that is sent as plain text.
     body: Option<String>,
+    /// The responses that mean that the operation took effect.
     ok: Patterns,
+    /// The responses that guarantee that the operation had no effect and never will.
     fail: Patterns,
+    /// For `cas` and `create`: the responses that mean that the key held another value.
     mismatch: Patterns,
+    /// For `read` and `dequeue`: the responses that mean that there is no data. The result is then `null`, 0 or an
+    /// empty list.
     absent: Patterns,
-    /// A JSON pointer to the result; the whole body by default.
+    /// A JSON pointer to the result, by default the whole body; `*` selects every element of a list. `"7"` counts as 7,
+    /// and `null` as `absent`.
     value: Option<String>,
 }
 
