@@ -18,14 +18,14 @@ pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     for event in journal.iter().filter(|event| event.phase == Phase::Injected) {
         match event.fault.as_str() {
             "files" => {
-                let struck = event.nodes.iter().filter(|node| has(event, node, "file"));
-                damaged.extend(struck.map(|node| (node.clone(), "its files were damaged".to_owned())));
+                let affected = event.nodes.iter().filter(|node| has(event, node, "file"));
+                damaged.extend(affected.map(|node| (node.clone(), "its files were damaged".to_owned())));
             }
             "disk" if fails_fsyncs(journal, event) => unsaved.extend(event.nodes.iter().cloned()),
             "power" => {
-                let struck = event.nodes.iter().filter(|node| unsaved.contains(*node));
+                let affected = event.nodes.iter().filter(|node| unsaved.contains(*node));
                 let how = "its power failed after fsyncs had failed";
-                damaged.extend(struck.map(|node| (node.clone(), how.to_owned())));
+                damaged.extend(affected.map(|node| (node.clone(), how.to_owned())));
             }
             "replace" => {
                 for node in event.nodes.iter().filter(|node| has(event, node, "new_pids")) {
@@ -75,8 +75,8 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
             Act::Flip(_) | Act::Copy(_) => continue,
         };
         if event.fault == "files" && event.phase == phase {
-            let struck = event.nodes.iter().filter(|node| has(event, node, measured));
-            forgetful.entry(what).or_default().extend(struck.map(String::as_str));
+            let affected = event.nodes.iter().filter(|node| has(event, node, measured));
+            forgetful.entry(what).or_default().extend(affected.map(String::as_str));
         }
     }
     forgetful.retain(|_, nodes| !nodes.is_empty());

@@ -26,7 +26,7 @@ const HEALTH_MAX: Duration = Duration::from_millis(250);
 const EVIDENCE_BY_NODE: &str = "evidence_by_node";
 
 /// The evidence for a node on which no process was running.
-pub(crate) const NOBODY: &str = "no process lived there";
+pub(crate) const NO_PROCESS: &str = "no process was running";
 
 tokio::task_local! {
     /// The nodes that are paused by faults, available while a nemesis plans. [`Scene`] cannot gain a field for them,
@@ -228,11 +228,11 @@ impl<'a> Scene<'a> {
         let spec = nodes.unwrap_or_else(|| NodeChoice::random(choices, names.len(), knows_primaries, rng));
         let led = matches!(spec, NodeChoice::Primaries | NodeChoice::Followers);
         let primaries = if led { self.primaries().await } else { Vec::new() };
-        spec.choose_live(&self.strikable().await, &names, &primaries, rng)
+        spec.choose_live(&self.faultable().await, &names, &primaries, rng)
     }
 
     /// The nodes where a fault has an effect now: the target runs there, and no other fault pauses it.
-    pub(crate) async fn strikable(&self) -> Vec<String> {
+    pub(crate) async fn faultable(&self) -> Vec<String> {
         let paused = PAUSED.try_with(Clone::clone).unwrap_or_default();
         let free = self.cluster.nodes.iter().filter(|node| !paused.contains(node.name()));
         let live = free.map(async |node| {
@@ -280,7 +280,7 @@ impl<'a> Scene<'a> {
         let mut receipts = self.receipts(&live, act).await?.into_iter().peekable();
         let of = |name: &String| match receipts.next_if(|(live, _)| live == name) {
             Some(bitten) => bitten,
-            None => (name.clone(), Receipt::unconfirmed(NOBODY)),
+            None => (name.clone(), Receipt::unconfirmed(NO_PROCESS)),
         };
         Ok(names.iter().map(of).collect())
     }
@@ -393,10 +393,10 @@ pub(crate) fn joined_with(
     };
     let mut evidence = phrases(&receipts, 2);
     if evidence.is_empty() {
-        evidence.push(NOBODY.to_owned());
+        evidence.push(NO_PROCESS.to_owned());
     }
     if !failed.is_empty() && failed.len() < receipts.len() {
-        evidence.insert(0, format!("it did not bite on {}", words::nodes(&failed)));
+        evidence.insert(0, format!("no effect on {}", words::nodes(&failed)));
     }
     evidence.extend(phrases(&others, 1));
     let sure = !receipts.is_empty() && failed.is_empty();
@@ -441,20 +441,20 @@ mod tests {
         let on = |receipts: &[Receipt]| {
             joined((1..).map(|n| format!("n{n}")).zip(receipts.iter().cloned()).collect())
         };
-        let [bit, not] = [Receipt::confirmed("bit"), Receipt::unconfirmed("did not")];
+        let [done, not] = [Receipt::confirmed("done"), Receipt::unconfirmed("did not")];
         let unknown = Receipt::pending("who knows");
         for (receipts, confirmed, pending, evidence) in [
-            (vec![], false, false, "no process lived there"),
-            (vec![bit.clone(), bit.clone()], true, false, "n1: bit; n2: bit"),
+            (vec![], false, false, "no process was running"),
+            (vec![done.clone(), done.clone()], true, false, "n1: done; n2: done"),
             (vec![not.clone()], false, false, "n1: did not"),
             (
-                vec![not.clone(), bit.clone(), not.clone()],
+                vec![not.clone(), done.clone(), not.clone()],
                 false,
                 false,
-                "it did not bite on n1,n3; n1: did not; n2: bit; n3: did not",
+                "no effect on n1,n3; n1: did not; n2: done; n3: did not",
             ),
-            (vec![bit, unknown.clone()], false, true, "n1: bit; n2: who knows"),
-            (vec![not, unknown], false, false, "it did not bite on n1; n1: did not; n2: who knows"),
+            (vec![done, unknown.clone()], false, true, "n1: done; n2: who knows"),
+            (vec![not, unknown], false, false, "no effect on n1; n1: did not; n2: who knows"),
         ] {
             let receipt = on(&receipts);
             assert_eq!(
@@ -467,12 +467,12 @@ mod tests {
     #[test]
     fn the_receipt_of_many_nodes_is_short_and_keeps_the_evidence_of_each() {
         let receipt = |number: usize| match number {
-            7 => Receipt::unconfirmed(NOBODY),
+            7 => Receipt::unconfirmed(NO_PROCESS),
             ..=50 => Receipt::confirmed("pid 3 gone"),
             _ => Receipt::confirmed(format!("pid {number} gone")),
         };
         let all = joined((1..=100).map(|number| (format!("n{number}"), receipt(number))).collect());
-        let expected = "it did not bite on n7; n7: no process lived there; n1..n6,n8..n50: pid 3 gone; \
+        let expected = "no effect on n7; n7: no process was running; n1..n6,n8..n50: pid 3 gone; \
                         and 50 more nodes";
         assert_eq!((all.confirmed, all.evidence.as_str()), (false, expected));
         assert_eq!(all.measured[EVIDENCE_BY_NODE]["n100"], "pid 100 gone");

@@ -87,13 +87,13 @@ mod tests {
         );
         assert_eq!(
             error("hour+offset=5s"),
-            "hour+offset=5s (hour is offset=1h): offset=5s: offset is there twice"
+            "hour+offset=5s (hour is offset=1h): offset=5s: offset is given twice"
         );
         let presets = &crate::kinds::packets::PRESETS;
         assert_eq!(presets.parse::<Profile>("loss=2%").unwrap().loss, 0.02);
         // The last one counted, and the others were passed over.
         let twice = presets.parse::<Profile>("delay=100ms+loss=1%+delay=200ms").unwrap_err();
-        assert_eq!(twice.to_string(), "delay=200ms: delay is there twice");
+        assert_eq!(twice.to_string(), "delay=200ms: delay is given twice");
         assert_eq!(
             presets.parse::<Profile>("lost").unwrap_err().to_string(),
             "there is no profile `lost`, did you mean `loss`? There are: delay, jitter, loss, burst, \

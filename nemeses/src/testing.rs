@@ -61,9 +61,9 @@ impl AgentLink for FakeAgent {
             Request::Heal { fault } => {
                 // Nothing happens to a node that does not run.
                 let receipt = if runs.contains_key(&self.name) || self.name == "switch" {
-                    Receipt::confirmed("it bit")
+                    Receipt::confirmed("it took effect")
                 } else {
-                    Receipt::unconfirmed("it did not bite")
+                    Receipt::unconfirmed("no effect")
                 };
                 (format!("heal {fault}"), receipt.with("healed", true))
             }

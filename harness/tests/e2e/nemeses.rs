@@ -10,7 +10,7 @@ use super::squall::{Folder, SQUALL, ended};
 const TRIES: u64 = 4;
 
 /// One run: valid, healed and clean. How many of its faults are proven.
-fn bites(nemesis: &str, seed: u64) -> usize {
+fn confirmed_faults(nemesis: &str, seed: u64) -> usize {
     let (folder, machine, marker) =
         (Folder::new(), Machine::now(), format!("{nemesis}-{}", std::process::id()));
     let seconds = 3 << seed;
@@ -30,14 +30,14 @@ fn bites(nemesis: &str, seed: u64) -> usize {
     faults(&run.faults(), 0).iter().filter(|fault| fault.confirmed).count()
 }
 
-fn bites_in_some_run(nemesis: &str) {
-    let bit = (0..TRIES).map(|seed| bites(nemesis, seed)).find(|bit| *bit > 0);
-    println!("{nemesis}: {} proven", bit.unwrap_or_default());
-    assert!(bit.is_some(), "{nemesis} never bit in {TRIES} runs");
+fn takes_effect_in_some_run(nemesis: &str) {
+    let confirmed = (0..TRIES).map(|seed| confirmed_faults(nemesis, seed)).find(|confirmed| *confirmed > 0);
+    println!("{nemesis}: {} proven", confirmed.unwrap_or_default());
+    assert!(confirmed.is_some(), "{nemesis} never took effect in {TRIES} runs");
 }
 
 #[test]
-fn every_nemesis_bites_and_is_healed_and_the_store_stays_correct() {
+fn every_nemesis_takes_effect_and_is_healed_and_the_store_stays_correct() {
     let names: Vec<&str> = registry::ALL
         .iter()
         .map(|entry| entry.name)
@@ -46,15 +46,15 @@ fn every_nemesis_bites_and_is_healed_and_the_store_stays_correct() {
     assert_eq!(names.len(), 19);
     std::thread::scope(|scope| {
         for some in names.chunks(10) {
-            scope.spawn(|| some.iter().copied().for_each(bites_in_some_run));
+            scope.spawn(|| some.iter().copied().for_each(takes_effect_in_some_run));
         }
     });
 }
 
 #[test]
-fn a_power_failure_bites_and_is_healed_and_the_store_stays_correct() {
+fn a_power_failure_takes_effect_and_is_healed_and_the_store_stays_correct() {
     if squall_testkit::has_fuse() {
-        bites_in_some_run("power");
+        takes_effect_in_some_run("power");
     }
 }
 

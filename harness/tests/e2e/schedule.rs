@@ -41,7 +41,7 @@ fn acts(run: &RunDir) -> Vec<(f64, String, Value)> {
 }
 
 #[test]
-fn a_file_decides_what_strikes_when_and_recovery_is_measured() {
+fn a_file_decides_which_fault_comes_when_and_recovery_is_measured() {
     let folder = Folder::new();
     folder.write("storm.toml", STORM);
     let args = "test --nodes 3 --time-limit 5s --op-timeout 1s --schedule storm.toml --seed 7";
@@ -174,7 +174,7 @@ fault = "kill:one"
 "#;
 
 #[test]
-fn a_fault_strikes_right_after_another_node_was_elected() {
+fn a_fault_is_injected_right_after_another_node_was_elected() {
     let folder = Folder::new();
     folder.write("succession.toml", SUCCESSION);
     // On a busy machine an election may come before the kill, or only after it.
@@ -189,8 +189,8 @@ fn a_fault_strikes_right_after_another_node_was_elected() {
     let args = "test --nodes 3 --time-limit 6s --op-timeout 1s --schedule succession.toml";
     let said = folder.squall_until(args, is_in_order).code(0);
     let run = folder.run();
-    let struck = intents(&run);
-    let of = |kind: &str| struck.iter().find(|it| it.fault == kind).unwrap_or_else(|| panic!("{said:#?}"));
+    let injected = intents(&run);
+    let of = |kind: &str| injected.iter().find(|it| it.fault == kind).unwrap_or_else(|| panic!("{said:#?}"));
     let (kill, pause, packets) = (of("kill"), of("pause"), of("packets"));
     let [elected] = &pause.nodes[..] else { panic!("{pause:?}") };
     assert!(!kill.nodes.contains(elected), "{kill:?} {pause:?}");
@@ -206,7 +206,9 @@ fn a_fault_strikes_right_after_another_node_was_elected() {
     assert!(said.stdout.contains(vain), "{said:#?}");
 
     // A replay waits for nothing.
-    folder.squall_until("test --replay latest", |_| intents(&folder.latest()).len() >= struck.len()).code(0);
+    folder
+        .squall_until("test --replay latest", |_| intents(&folder.latest()).len() >= injected.len())
+        .code(0);
     let replay = folder.runs().into_iter().find(|other| other.id() != run.id()).expect("a second run");
     let what = |run: &RunDir| -> Vec<(String, String)> {
         intents(run).into_iter().map(|event| (event.fault, event.what)).collect()
@@ -289,7 +291,7 @@ fn a_file_of_defaults_may_name_a_schedule_which_a_list_beats() {
 }
 
 #[test]
-fn the_name_that_stands_for_the_leader_strikes_the_leader() {
+fn the_name_that_stands_for_the_leader_hits_the_leader() {
     let folder = Folder::new();
     // n1 is kept from leading before the phase in which its name stands for the leader.
     let schedule = r#"

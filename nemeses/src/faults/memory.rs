@@ -143,7 +143,7 @@ impl NodeFault for Memory {
             phrases.push(format!("pid {pid} has {} and may have {}", mib(has), mib(reads)));
         }
         if phrases.is_empty() {
-            return Ok(Receipt::unconfirmed("no process lived there"));
+            return Ok(Receipt::unconfirmed("no process was running"));
         }
         Ok(Receipt { confirmed, ..Receipt::confirmed(phrases.join(", ")) }
             .with("headroom_bytes", headroom.bytes)

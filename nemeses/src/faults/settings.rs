@@ -22,7 +22,7 @@ pub(crate) fn each(
         let Some((name, meaning)) = known.iter().find(|(known, _)| *known == name) else {
             bail!("{item}: {}", Unknown::new("setting", name, known.iter().map(|(name, _)| *name)));
         };
-        ensure!(!seen.contains(name), "{item}: {name} is there twice");
+        ensure!(!seen.contains(name), "{item}: {name} is given twice");
         seen.push(*name);
         set(name, value).with_context(|| format!("{item}: {meaning}"))?;
     }

@@ -181,11 +181,11 @@ impl Shared {
         let percent = |time: Duration| 100.0 * time.as_secs_f64() / seen.lasted.as_secs_f64().max(1e-9);
         let (stood, used) = (percent(seen.stood), percent(seen.used));
         // Require only half of the requested effect, because measurements on a busy machine are imprecise.
-        let bit = match self.when {
+        let took_effect = match self.when {
             When::Always => stood > (100.0 - self.share.percent) / 2.0,
             When::Used => seen.stops > 0 && used < 2.0 * self.share.percent + 2.0,
         };
-        let who = if pids.is_empty() { "no process lived there".to_owned() } else { text::pids(pids) };
+        let who = if pids.is_empty() { "no process was running".to_owned() } else { text::pids(pids) };
         let mut evidence = format!(
             "{who}: stopped {stood:.0}% of {:.1} s, got {used:.1}% of a processor",
             seen.lasted.as_secs_f64()
@@ -193,7 +193,7 @@ impl Shared {
         if !seen.others.is_zero() {
             evidence += &format!(" ({:.1} s more stopped by another fault)", seen.others.as_secs_f64());
         }
-        Receipt { confirmed: bit && !pids.is_empty(), ..Receipt::confirmed(evidence) }
+        Receipt { confirmed: took_effect && !pids.is_empty(), ..Receipt::confirmed(evidence) }
             .with("stopped_percent", (stood * 10.0).round() / 10.0)
             .with("cpu_percent", (used * 10.0).round() / 10.0)
             .with("asked_percent", self.share.percent)
@@ -335,8 +335,8 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_does_not_bite_who_needs_less() {
-        in_namespaces("faults::throttle::tests::a_quota_does_not_bite_who_needs_less", || {
+    fn a_quota_does_not_slow_a_process_that_needs_less() {
+        in_namespaces("faults::throttle::tests::a_quota_does_not_slow_a_process_that_needs_less", || {
             let idle = Running::shell(IDLE);
             let mut cpu = Throttle::cpu();
             cpu.inject(&args("10%"), &[idle.pid()]).unwrap();

@@ -188,6 +188,6 @@ mod tests {
         assert!(receipt.evidence.ends_with("; n1 started again"), "{}", receipt.evidence);
         // It was enough that it bit on n2.
         assert!(!receipt.confirmed, "{receipt:?}");
-        assert!(receipt.evidence.starts_with("it did not bite on n1,n3,n4; "), "{}", receipt.evidence);
+        assert!(receipt.evidence.starts_with("no effect on n1,n3,n4; "), "{}", receipt.evidence);
     }
 }

@@ -85,7 +85,7 @@ impl Nemesis for Leader {
             Some(to) => on.pick(Some(to), &[], rng).await?,
             None => {
                 let from = std::slice::from_ref(&from);
-                let (live, all) = (others(from, &on.strikable().await), others(from, &names));
+                let (live, all) = (others(from, &on.faultable().await), others(from, &names));
                 let (to, remark) = live_or_any(&live, &all);
                 (to.to_vec(), remark)
             }

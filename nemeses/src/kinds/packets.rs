@@ -136,7 +136,7 @@ async fn directed(
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<(Flows, String)> {
-    let (names, live, primaries) = (on.cluster.names(), on.strikable().await, on.primaries().await);
+    let (names, live, primaries) = (on.cluster.names(), on.faultable().await, on.primaries().await);
     let (senders, _) = from.choose_live(&live, &names, &primaries, rng)?;
     let receivers = match to {
         Some(to) => to.choose_live(&live, &names, &primaries, rng)?.0,
@@ -364,7 +364,7 @@ mod tests {
 
     /// It was enough that it bit anywhere.
     #[tokio::test]
-    async fn it_must_bite_wherever_it_was_asked_to() {
+    async fn it_must_take_effect_wherever_it_was_asked_to() {
         let (cluster, target, _) = crate::testing::cluster(4, true);
         let on = Scene { cluster: &cluster, target: target.as_ref() };
         let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -378,7 +378,7 @@ mod tests {
             let receipt = packets.heal(&on).await.unwrap();
             assert_eq!(receipt.confirmed, confirmed, "{text}: {receipt:?}");
             assert_eq!(receipt.measured.len(), 4, "the others are told too: {receipt:?}");
-            let named = receipt.evidence.starts_with("it did not bite on n3; ");
+            let named = receipt.evidence.starts_with("no effect on n3; ");
             assert_eq!(named, ["n1+n3", "n1>n2+n3"].contains(&text), "{text}: {receipt:?}");
         }
     }

@@ -111,7 +111,7 @@ impl Nemesis for Partition {
                     let knows = on.target.primaries().is_some();
                     let shape = shape.unwrap_or_else(|| Shape::random(names.len(), knows, rng));
                     let primaries = if shape == Shape::Primaries { on.primaries().await } else { Vec::new() };
-                    shape.draw_live(&on.strikable().await, &names, &primaries, rng)?
+                    shape.draw_live(&on.faultable().await, &names, &primaries, rng)?
                 }
             };
             (grudge, what, how)

@@ -127,7 +127,7 @@ impl FromStr for Map {
                 (Some((a, b)), time) => {
                     map.name(a)?;
                     map.name(b)?;
-                    ensure!(a == b || !map.times_ms.contains_key(&ordered(a, b)), "{name} is there twice");
+                    ensure!(a == b || !map.times_ms.contains_key(&ordered(a, b)), "{name} is given twice");
                     let ms = settings::millis(time)
                         .with_context(|| format!("{item}: a round-trip time, such as 80ms"))?;
                     map.times_ms.insert(ordered(a, b), ms);
@@ -309,7 +309,7 @@ mod tests {
             ("us", "at least two regions are needed"),
             ("us=n1+eu=n1", "n1 is in two regions"),
             ("us=n1..n4+eu=n4..n6", "n4 is in two regions"),
-            ("a-b=1ms+b-a=2ms", "b-a is there twice"),
+            ("a-b=1ms+b-a=2ms", "b-a is given twice"),
         ] {
             let error = format!("{:#}", text.parse::<Map>().unwrap_err());
             assert!(error.contains(part), "{text}: {error}");

@@ -12,7 +12,7 @@ use squall_targets::NodeHandle;
 use tokio::time::sleep;
 
 use crate::entry::{self, Entry, Package, Setting};
-use crate::nemesis::{NOBODY, Nemesis, Ops, Plan, Scene, joined, nodes_of};
+use crate::nemesis::{NO_PROCESS, Nemesis, Ops, Plan, Scene, joined, nodes_of};
 use crate::nodes::{self, CHOICES, NodeChoice};
 use crate::start::{answers, start_again};
 
@@ -131,7 +131,7 @@ impl Restart {
         for name in names {
             let node = on.cluster.node(name).with_context(|| format!("there is no node {name}"))?;
             let receipt = match silent {
-                _ if !live.contains(name) => Receipt::unconfirmed(NOBODY),
+                _ if !live.contains(name) => Receipt::unconfirmed(NO_PROCESS),
                 Some(silent) => {
                     Receipt::unconfirmed(format!("not restarted, since {silent} did not come back"))
                 }

@@ -82,7 +82,7 @@ impl Nemesis for Hold {
 
     async fn inject(&mut self, _: &Plan, _: &Scene<'_>) -> Result<Receipt> {
         // The operation only gets here after the agent has confirmed that the call waits.
-        Ok(Receipt::confirmed("the call waits unanswered"))
+        Ok(Receipt::confirmed("the system call is held"))
     }
 
     async fn heal(&mut self, _: &Scene<'_>) -> Result<Receipt> {

@@ -146,8 +146,8 @@ impl Event {
         events.extend(setting.primaries.then(|| "leader".to_owned()));
         events.extend(log_events.iter().map(|line| format!("log:{line}")));
         let (when, fault) = (events.choose(rng)?.clone(), AT_EVENT.choose(rng).copied());
-        let (waits, strikes_there) = (rng.random::<bool>(), rng.random::<bool>());
-        waits.then_some(Event { when, fault: fault.filter(|_| strikes_there) })
+        let (waits, is_injected_there) = (rng.random::<bool>(), rng.random::<bool>());
+        waits.then_some(Event { when, fault: fault.filter(|_| is_injected_there) })
     }
 }
 

@@ -176,7 +176,7 @@ impl Reader<'_> {
                 .map_err(|error| table.error_at(span.clone(), format_args!("{error:#}")))?;
             let Some(fault) = fault else { continue };
             if faults.iter().any(|&other| self.builder.kind(other) == self.builder.kind(fault)) {
-                return Err(table.error_at(span, format_args!("{} is there twice", self.builder.kind(fault))));
+                return Err(table.error_at(span, format_args!("{} is given twice", self.builder.kind(fault))));
             }
             faults.push(fault);
         }

@@ -83,8 +83,8 @@ impl Forecast {
                 };
                 let is_after = value.get("after").is_some();
                 if is_after {
-                    let struck = ops.iter().filter(|ops| f == TOGETHER || ops.inject == f);
-                    heals_later.extend(struck.map(|ops| ops.heal.as_str()));
+                    let injected = ops.iter().filter(|ops| f == TOGETHER || ops.inject == f);
+                    heals_later.extend(injected.map(|ops| ops.heal.as_str()));
                 }
                 let at_least = has_waited || is_after || heals_later.contains(&f.as_ref());
                 acts.push(Foreseen { at_s: time_ns as f64 / 1e9, at_least, act, f: f.into_owned(), value });

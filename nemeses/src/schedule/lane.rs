@@ -51,9 +51,9 @@ pub(super) struct Stepping {
     step: usize,
     due_ns: u64,
     /// The time at which the last injection was due.
-    struck_ns: u64,
+    began_ns: u64,
     /// The number of injections so far.
-    struck: u32,
+    injections: u32,
     /// The step's faults that are in force.
     open: Vec<usize>,
     /// The time from which the awaited event triggers the step. `None` if the step is not waiting.
@@ -75,8 +75,8 @@ impl Lane {
         let at_ns = nanos(it.at);
         let waits_ns = it.when.map(|_| at_ns);
         let due_ns = if waits_ns.is_some() { u64::MAX } else { at_ns };
-        let (struck_ns, open) = (due_ns, Vec::new());
-        Lane::Step(Stepping { step, due_ns, struck_ns, struck: 0, open, waits_ns, seen: None, rng })
+        let (began_ns, open) = (due_ns, Vec::new());
+        Lane::Step(Stepping { step, due_ns, began_ns, injections: 0, open, waits_ns, seen: None, rng })
     }
 
     /// The time of the next operation, from the start of the phase. `u64::MAX` means never, or unknown until the
@@ -144,7 +144,7 @@ impl Stepping {
 
     /// Takes back an injection whose call was no longer held, and waits for the event again.
     pub(super) fn missed(&mut self) -> Act {
-        self.struck -= 1;
+        self.injections -= 1;
         self.waits_ns = Some(0);
         Act::Heal(std::mem::take(&mut self.open))
     }
@@ -161,23 +161,23 @@ impl Stepping {
 
     fn completed(&mut self, now_ns: u64, step: &Step) {
         if let (false, Some(lasts)) = (self.open.is_empty(), step.lasts) {
-            let injected_ns = now_ns.max(self.struck_ns.saturating_add(nanos(step.took)));
+            let injected_ns = now_ns.max(self.began_ns.saturating_add(nanos(step.took)));
             self.due_ns = injected_ns.saturating_add(nanos(lasts));
         }
     }
 
     fn act(&mut self, plot: &Plot, step: &Step) -> Act {
         if !self.open.is_empty() {
-            let again = step.every.filter(|_| step.times.is_none_or(|times| self.struck < times));
-            let again_ns = again.map(|every| self.struck_ns.saturating_add(nanos(every)));
+            let again = step.every.filter(|_| step.times.is_none_or(|times| self.injections < times));
+            let again_ns = again.map(|every| self.began_ns.saturating_add(nanos(every)));
             match step.when {
                 Some(_) => (self.due_ns, self.waits_ns) = (u64::MAX, again_ns),
                 None => self.due_ns = again_ns.unwrap_or(u64::MAX),
             }
             return Act::Heal(std::mem::take(&mut self.open));
         }
-        self.struck += 1;
-        self.struck_ns = self.due_ns;
+        self.injections += 1;
+        self.began_ns = self.due_ns;
         self.due_ns = u64::MAX;
         let picked = rand::seq::index::sample(&mut self.rng, step.faults.len(), step.pick);
         let mut picked: Vec<usize> = picked.into_iter().map(|at| step.faults[at]).collect();

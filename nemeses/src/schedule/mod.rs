@@ -169,7 +169,7 @@ impl Schedule {
             }
             let Some(fault) = builder.fault(item, None, setting.interval)? else { continue };
             if faults.iter().any(|&other| builder.kind(other) == builder.kind(fault)) {
-                bail!("{} is there twice", builder.kind(fault));
+                bail!("{} is given twice", builder.kind(fault));
             }
             faults.push(fault);
         }

@@ -251,7 +251,7 @@ impl<'b> Judge<'_, 'b> {
                     format!("{} has it at offset {}", calls.did(by), log.slots[slot as usize].offset)
                 };
                 let (first, last) = (at(message.first_by, message.first), at(message.last_by, message.last));
-                let sentence = format!("{} is there twice{Detail}{first}, {last}", log.value(id));
+                let sentence = format!("{} appears twice{Detail}{first}, {last}", log.value(id));
                 (sentence, vec![message.first_by, message.last_by])
             });
         }

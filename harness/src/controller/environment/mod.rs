@@ -192,7 +192,7 @@ fn ssh_options(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<SshOptions
         let same = |other: &SshAddress| (other.host(), other.port) == (node.host(), node.port);
         if nodes[..at].iter().any(same) {
             bail!(BadArgument(format!(
-                "--nodes: {node} is there twice; each node needs a machine of its own"
+                "--nodes: {node} is listed twice; each node needs a machine of its own"
             )));
         }
     }
@@ -279,8 +279,8 @@ mod tests {
             (SSH, Some("3"), "not a number"),
             (SSH, None, "needs its nodes"),
             (SSH, Some("db1,,db2"), "names no host"),
-            (SSH, Some("db1,db2,db1"), "db1 is there twice"),
-            (SSH, Some("root@db1:9,db1:9"), "db1:9 is there twice"),
+            (SSH, Some("db1,db2,db1"), "db1 is listed twice"),
+            (SSH, Some("root@db1:9,db1:9"), "db1:9 is listed twice"),
             (SSH, Some("db1:0"), "is no port"),
         ] {
             let error = environment(env, nodes).unwrap_err();

@@ -31,9 +31,9 @@ fn at_night(test: &str, body: impl FnOnce()) {
 }
 
 #[test]
-fn every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left() {
+fn every_fault_takes_effect_on_machines_reached_by_ssh_and_nothing_is_left() {
     in_namespaces(
-        "environments::ssh::every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left",
+        "environments::ssh::every_fault_takes_effect_on_machines_reached_by_ssh_and_nothing_is_left",
         || {
             let machines = Machines::start(3);
             // One after the other, so that none is in the way of another's receipt.

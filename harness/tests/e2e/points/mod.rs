@@ -100,10 +100,10 @@ fn held_calls_wait_for_their_time_and_do_not_block_a_pause_or_the_end_of_the_run
     let said = folder.squall_until(args, |_| hits(&folder.latest()).len() == 4).code(0);
     assert!(said.stdout.contains("waited in vain for the event `point:mkdir:never`"), "{said:#?}");
     let run = folder.run();
-    let mut struck: Vec<String> =
+    let mut injected: Vec<String> =
         hits(&run).iter().map(|(kind, hit)| format!("{kind} {}", hit.call)).collect();
-    struck.sort();
-    assert_eq!(struck, ["hold fsync", "hold fsync", "hold write", "pause truncate"]);
+    injected.sort();
+    assert_eq!(injected, ["hold fsync", "hold fsync", "hold write", "pause truncate"]);
     assert!(run.confirms(&["hold", "pause"]) && run.open_faults().is_empty());
     let history = run.history();
     let adds: Vec<u64> =

@@ -66,7 +66,7 @@ struct Driver {
 }
 
 /// An injection that has been journaled and is ready to begin.
-struct Strike {
+struct PreparedFault {
     /// The index of its driver.
     at: usize,
     plan: Plan,
@@ -260,12 +260,12 @@ impl State {
     }
 
     async fn inject(&mut self, at: usize, value: &Value) -> Result<Value> {
-        let strike = self.prepare(at, value).await?;
-        self.strike(&[strike]).await.pop().expect("as many as strikes")
+        let fault = self.prepare(at, value).await?;
+        self.inject_prepared(&[fault]).await.pop().expect("one outcome for each fault")
     }
 
     /// Plans an injection and journals its intent.
-    async fn prepare(&mut self, at: usize, value: &Value) -> Result<Strike> {
+    async fn prepare(&mut self, at: usize, value: &Value) -> Result<PreparedFault> {
         if !self.drivers[at].nemesis.stacks() && !self.drivers[at].open.is_empty() {
             self.heal(at).await.context("healing what was in force")?;
         }
@@ -286,23 +286,23 @@ impl State {
         let down = if self.hit.is_some() { Map::new() } else { on.down(&paused).await };
         let intent = self.journal.intent(driver.nemesis.fault(), &plan)?;
         driver.open.push(Open { intent: intent.clone(), failed: None, down: down.clone() });
-        Ok(Strike { at, plan, intent, down })
+        Ok(PreparedFault { at, plan, intent, down })
     }
 
     /// Injects the prepared faults concurrently, because some take seconds and the cluster's state would change in
-    /// between. Each must be of a different kind. Returns the outcomes in the order of `strikes`.
-    async fn strike(&mut self, strikes: &[Strike]) -> Vec<Result<Value>> {
+    /// between. Each must be of a different kind. Returns the outcomes in the order of `prepared`.
+    async fn inject_prepared(&mut self, prepared: &[PreparedFault]) -> Vec<Result<Value>> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
         let mut under_way: FuturesUnordered<_> =
             (self.drivers.iter_mut().enumerate())
-                .filter_map(|(at, driver)| Some((strikes.iter().position(|strike| strike.at == at)?, driver)))
+                .filter_map(|(at, driver)| Some((prepared.iter().position(|fault| fault.at == at)?, driver)))
                 .map(|(place, driver)| async move {
-                    (place, driver.nemesis.inject(&strikes[place].plan, &on).await)
+                    (place, driver.nemesis.inject(&prepared[place].plan, &on).await)
                 })
                 .collect();
         let mut outcomes = BTreeMap::new();
         while let Some((place, outcome)) = under_way.next().await {
-            let Strike { plan, intent, down, .. } = &strikes[place];
+            let PreparedFault { plan, intent, down, .. } = &prepared[place];
             let told = outcome.and_then(|receipt| {
                 let mut receipt = noting(receipt, Receipt::DOWN_BEFORE, down.clone());
                 receipt.measured.extend(self.hit.iter().map(|hit| (Hit::NAME.to_owned(), json!(hit))));
@@ -317,7 +317,7 @@ impl State {
         drop(under_way);
         let mut told = Vec::new();
         for (place, outcome) in outcomes {
-            let Strike { at, intent, .. } = &strikes[place];
+            let PreparedFault { at, intent, .. } = &prepared[place];
             told.push(match outcome {
                 Ok(value) => {
                     self.drivers[*at].injected = true;
@@ -371,21 +371,21 @@ impl State {
         }
         let mut done = vec![Value::Null; faults.len()];
         while !left.is_empty() {
-            let (mut strikes, mut places) = (Vec::<Strike>::new(), Vec::new());
+            let (mut prepared, mut places) = (Vec::<PreparedFault>::new(), Vec::new());
             for (place, at, value) in std::mem::take(&mut left) {
-                if strikes.iter().any(|strike| strike.at == at) {
+                if prepared.iter().any(|fault| fault.at == at) {
                     left.push_back((place, at, value));
                     continue;
                 }
                 match self.prepare(at, &value).await {
-                    Ok(strike) => {
-                        strikes.push(strike);
+                    Ok(fault) => {
+                        prepared.push(fault);
                         places.push(place);
                     }
                     Err(error) => done[place] = failed(&faults[place].0, &error),
                 }
             }
-            for (place, outcome) in places.into_iter().zip(self.strike(&strikes).await) {
+            for (place, outcome) in places.into_iter().zip(self.inject_prepared(&prepared).await) {
                 done[place] = outcome.unwrap_or_else(|error| failed(&faults[place].0, &error));
             }
         }

@@ -102,7 +102,7 @@ fn mistakes_in_a_list_are_explained() {
         "nemesis partition: there is no shape of a partition `halfs`, did you mean `halves`? There are: halves, one, \
          majorities-ring, bridge, one-way, primaries, minority, isolate, or nodes such as n1+n3"
     );
-    assert_eq!(error("kill,kill:one", &SETTING), "kill is there twice");
+    assert_eq!(error("kill,kill:one", &SETTING), "kill is given twice");
     assert!(error("kill,", &SETTING).starts_with("a nemesis is missing"));
     let small = Setting { nodes: 2, membership: false, ..SETTING };
     assert_eq!(error("kill:minority", &small), "nemesis kill: minority of 2 nodes selects no node");
@@ -144,7 +144,7 @@ fn does(text: &str, limit_s: u64, expected: &str) {
 }
 
 #[test]
-fn steps_strike_and_end_at_their_times() {
+fn steps_start_and_end_at_their_times() {
     does(
         r#"
         step = [
@@ -166,7 +166,7 @@ fn steps_strike_and_end_at_their_times() {
 }
 
 #[test]
-fn faults_on_the_same_nodes_strike_together_and_those_of_a_kind_are_healed_with_the_last() {
+fn faults_on_the_same_nodes_start_together_and_those_of_a_kind_are_healed_with_the_last() {
     does(
         r#"
         [[step]]
@@ -199,7 +199,7 @@ fn faults_on_the_same_nodes_strike_together_and_those_of_a_kind_are_healed_with_
 }
 
 #[test]
-fn faults_of_a_step_without_nodes_strike_at_the_same_moment_too() {
+fn faults_of_a_step_without_nodes_start_at_the_same_moment_too() {
     does(
         r#"
         [[step]]
@@ -294,17 +294,17 @@ fn a_swarm_is_a_choice_of_the_seed_once_or_phase_by_phase() {
 #[test]
 fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
     let small = Setting { nodes: 1, membership: false, primaries: false, ..SETTING };
-    let mut struck: BTreeMap<String, usize> = BTreeMap::new();
+    let mut injected: BTreeMap<String, usize> = BTreeMap::new();
     for seed in 0..100 {
         let schedule = Schedule::of_list("swarm", &small, &registry::ALL).unwrap();
         let kinds = schedule.kinds(seed);
-        kinds.iter().for_each(|kind| *struck.entry(kind.clone()).or_default() += 1);
+        kinds.iter().for_each(|kind| *injected.entry(kind.clone()).or_default() += 1);
         // The faults that the seed leaves out have no nemesis at all.
         let composed = schedule.compose(seed);
         assert_eq!(composed.nemeses.iter().map(|nemesis| nemesis.fault()).collect::<Vec<_>>(), kinds);
     }
-    assert!(struck["kill"] > 20 && struck["kill"] < 80, "{struck:?}");
-    assert!(!struck.contains_key("partition") && !struck.contains_key("membership"), "{struck:?}");
+    assert!(injected["kill"] > 20 && injected["kill"] < 80, "{injected:?}");
+    assert!(!injected.contains_key("partition") && !injected.contains_key("membership"), "{injected:?}");
     let error = Schedule::of_list("swarm,kill", &SETTING, &registry::ALL).err().unwrap().to_string();
     assert!(error.starts_with("swarm cannot be combined in a list"), "{error}");
     // A node sends no packets to itself, so such a run would have no fault at all.
@@ -320,7 +320,7 @@ async fn what_cannot_act_is_left_out_of_a_swarm_and_nothing_else_changes() {
     let (cluster, target, _) = crate::testing::cluster(3, true);
     let on = Scene { cluster: &cluster, target: target.as_ref() };
     let text = r#"swarm = ["partition", "kill", "clock"]"#;
-    let struck = |schedule: &Schedule, seed| -> Vec<(String, String)> {
+    let injected = |schedule: &Schedule, seed| -> Vec<(String, String)> {
         let acts = schedule.forecast(seed, Duration::from_secs(100)).acts.into_iter();
         let acts = acts.filter(|act| act.act != ActKind::Phase && !act.f.contains("clock"));
         acts.map(|act| (format!("{:.3}", act.at_s), act.f)).collect()
@@ -336,7 +336,7 @@ async fn what_cannot_act_is_left_out_of_a_swarm_and_nothing_else_changes() {
             }
         };
         assert_eq!(left_out.is_empty(), !whole.kinds(seed).contains(&"clock".to_owned()), "{left_out:?}");
-        assert_eq!(struck(&schedule, seed), struck(&whole, seed));
+        assert_eq!(injected(&schedule, seed), injected(&whole, seed));
         assert!(schedule.compose(seed).nemeses.iter().all(|nemesis| nemesis.fault() != "clock"));
         without += left_out.len();
     }
@@ -355,11 +355,11 @@ async fn what_cannot_act_is_left_out_of_a_swarm_and_nothing_else_changes() {
 fn some_of_a_steps_faults_are_picked_each_time() {
     let text = r#"step = [{ for = "1s", every = "2s", faults = ["kill", "pause", "clock"], pick = 1 }]"#;
     let forecast = file(text).forecast(1, Duration::from_secs(100));
-    let struck: Vec<&str> =
+    let injected: Vec<&str> =
         forecast.acts.iter().filter(|act| act.act == ActKind::Inject).map(|act| act.f.as_str()).collect();
-    assert_eq!(struck.len(), 50);
+    assert_eq!(injected.len(), 50);
     for f in ["kill", "pause", "start-clock"] {
-        assert!(struck.contains(&f), "{f} in {struck:?}");
+        assert!(injected.contains(&f), "{f} in {injected:?}");
     }
 }
 
@@ -382,7 +382,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
             "4:1: there is no key `fro`, did you mean `for`? There are: at, for, every, times, fault, faults, \
              pick, nodes, when",
         ),
-        ("mix = [\"kill\", \"kill:one\"]", "1:16: kill is there twice"),
+        ("mix = [\"kill\", \"kill:one\"]", "1:16: kill is given twice"),
         // It was found out when the second was injected.
         (
             "[[step]]\nfault = \"clock:hour\"\n[[step]]\nfault = \"clock:hour+machine\"",

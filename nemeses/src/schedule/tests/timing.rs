@@ -181,9 +181,9 @@ fn what_would_come_again_after_the_end_is_told_and_what_comes_and_goes() {
         for seed in 0..40 {
             let forecast = file(text).forecast(seed, Duration::from_secs(24));
             for f in ["kill", "pause"] {
-                let strikes = forecast.acts.iter().any(|act| act.f == f);
+                let is_injected = forecast.acts.iter().any(|act| act.f == f);
                 let never = |never: &String| never.starts_with(&format!("{f} (interval 20s) at "));
-                assert_eq!(forecast.never.iter().any(never), !strikes, "seed {seed}: {forecast}");
+                assert_eq!(forecast.never.iter().any(never), !is_injected, "seed {seed}: {forecast}");
             }
             told[forecast.never.len()] += 1;
         }

@@ -78,7 +78,7 @@ fn acts(expected: &[(u64, &str, Value)]) -> Vec<(u64, String, Value)> {
 }
 
 #[test]
-fn a_fault_strikes_the_node_that_became_leader_but_not_too_early_nor_too_often() {
+fn a_fault_hits_the_node_that_became_leader_but_not_too_early_nor_too_often() {
     let text = r#"
         [[step]]
         when = "leader"

@@ -72,7 +72,7 @@ struct Shared {
     since: [i64; 2],
     stop: AtomicBool,
     /// Whether a process was observed with a skewed clock that matches the request.
-    bit: AtomicBool,
+    took_effect: AtomicBool,
     /// Processes that were skewed.
     skewed: Mutex<BTreeSet<i32>>,
     /// Held while a clock is read: a process has one tracer at a time.
@@ -113,7 +113,7 @@ impl Shared {
                 eprintln!("skewing clocks: {error:#}");
             }
             // A drifting or strobing clock becomes wrong only later, and may be right again when the fault ends.
-            if !self.bit.load(Ordering::Acquire) && looked.elapsed() > SIGHT {
+            if !self.took_effect.load(Ordering::Acquire) && looked.elapsed() > SIGHT {
                 looked = Instant::now();
                 let _ = target_pids().first().map(|&pid| self.read_back(pid));
             }
@@ -131,7 +131,7 @@ impl Shared {
         let is_asked = off_ns.min(off_ns.abs_diff(strobe_ns)) <= (TOLERANCE + took).as_nanos() as u64;
         // An offset smaller than the duration of the read proves nothing.
         if is_asked && u128::from(error_ns.unsigned_abs()) > took.as_nanos() {
-            self.bit.store(true, Ordering::Release);
+            self.took_effect.store(true, Ordering::Release);
         }
         Ok((error_ns, asked_ns))
     }
@@ -192,7 +192,7 @@ impl NodeFault for Clock {
         let is_right = after.is_none_or(|(off_ns, _, took)| {
             u128::from(off_ns.abs_diff([0, lead_ns][clock])) <= (TOLERANCE + took).as_nanos()
         });
-        let confirmed = lasted.bit.load(Ordering::Acquire) && is_right;
+        let confirmed = lasted.took_effect.load(Ordering::Acquire) && is_right;
         let evidence = match last {
             Some((error_ns, ..)) => {
                 format!("{} at last, {} right again", ahead(error_ns), count(restored as u64, "clock"))
@@ -248,12 +248,12 @@ impl NodeFault for Clock {
 impl Shared {
     fn receipt(&self, done: &[i32]) -> Result<Receipt> {
         let Some(&pid) = done.first() else {
-            return Ok(Receipt::pending("no process lived there"));
+            return Ok(Receipt::pending("no process was running"));
         };
         let (error_ns, asked_ns) = self.read_back(pid)?;
-        let bit = self.bit.load(Ordering::Acquire);
+        let took_effect = self.took_effect.load(Ordering::Acquire);
         let evidence = format!("pid {pid} is {}", ahead(error_ns));
-        Ok(Receipt { confirmed: bit, pending: !bit, ..Receipt::confirmed(evidence) }
+        Ok(Receipt { confirmed: took_effect, pending: !took_effect, ..Receipt::confirmed(evidence) }
             .with("offset_ns", error_ns)
             .with("asked_ns", asked_ns)
             .with("pids", done))
@@ -277,8 +277,8 @@ impl Clock {
     ) -> Result<(Arc<Shared>, Vec<i32>)> {
         let vdso = Vdso::own().map_err(|error| unavailable(&error))?;
         let (stop, skewed, reading) = Default::default();
-        let (since, bit) = (now(), AtomicBool::new(is_healed));
-        let shared = Arc::new(Shared { vdso, skews, shown_by, since, stop, bit, skewed, reading });
+        let (since, took_effect) = (now(), AtomicBool::new(is_healed));
+        let shared = Arc::new(Shared { vdso, skews, shown_by, since, stop, took_effect, skewed, reading });
         if let Some(calls) = &self.calls {
             calls.skew(Some((skews, since)));
         }

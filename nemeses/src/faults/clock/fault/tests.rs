@@ -175,18 +175,20 @@ fn a_skew_is_confirmed_once_it_was_seen() {
     in_namespaces("faults::clock::fault::tests::a_skew_is_confirmed_once_it_was_seen", || {
         let mut clock = Clock::default();
         let reader = Reader::start();
-        for (text, bites) in [("strobe=1h/1h", false), ("drift=500000ppm", true), ("strobe=1h/300ms", true)] {
+        for (text, takes_effect) in
+            [("strobe=1h/1h", false), ("drift=500000ppm", true), ("strobe=1h/300ms", true)]
+        {
             measured(|| {
                 let injected = clock.inject(&skew(text), &[reader.pid()]).unwrap();
                 thread::sleep(Duration::from_millis(800));
                 let healed = clock.heal(&[reader.pid()]).unwrap();
                 println!("{text}: {injected:?}; {healed:?}");
                 assert!(
-                    injected.pending != injected.confirmed && (bites || injected.pending),
+                    injected.pending != injected.confirmed && (takes_effect || injected.pending),
                     "{injected:?}"
                 );
-                assert!(bites || !healed.confirmed, "{text}: {healed:?}");
-                (healed.confirmed == bites).then_some(()).ok_or(format!("{text}: {healed:?}"))
+                assert!(takes_effect || !healed.confirmed, "{text}: {healed:?}");
+                (healed.confirmed == takes_effect).then_some(()).ok_or(format!("{text}: {healed:?}"))
             });
         }
         drop(reader);

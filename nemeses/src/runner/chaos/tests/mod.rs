@@ -319,8 +319,8 @@ async fn a_fault_that_bit_on_some_of_its_nodes_does_not_count_and_names_the_othe
         let value = stage.op(f, value).await.value.unwrap();
         assert_eq!(value["confirmed"], false, "{f}: {value}");
         let evidence = value["receipt"].as_str().unwrap();
-        assert!(evidence.starts_with("it did not bite on n2; n1: "), "{f}: {evidence}");
-        assert!(evidence.ends_with("; n2: no process lived there"), "{f}: {evidence}");
+        assert!(evidence.starts_with("no effect on n2; n1: "), "{f}: {evidence}");
+        assert!(evidence.ends_with("; n2: no process was running"), "{f}: {evidence}");
     }
 }
 
@@ -360,7 +360,7 @@ async fn the_same_seed_chooses_the_same() {
 }
 
 #[tokio::test]
-async fn faults_together_strike_the_same_nodes_and_one_that_fails_keeps_no_other_from_it() {
+async fn faults_together_hit_the_same_nodes_and_one_that_fails_keeps_no_other_from_it() {
     let stage = everything(5, true);
     *stage.target.leaders.lock().unwrap() = vec!["n4".to_owned()];
     let faults = json!({"nodes": "primaries", "faults": [["kill", ""], ["partition", ""], ["pause", ""]]});
@@ -370,7 +370,7 @@ async fn faults_together_strike_the_same_nodes_and_one_that_fails_keeps_no_other
     assert_eq!(
         phases,
         [[Phase::Intent; 3], [Phase::Injected; 3]].concat(),
-        "all are planned before the first strikes"
+        "all are planned before the first is injected"
     );
 
     let all = json!({"nodes": "all", "faults": [["membership", ""], ["kill", ""]]});
@@ -412,7 +412,7 @@ impl Nemesis for Waits {
 
 /// A partition that waited until a leader had handed over came too late to keep the news from it.
 #[tokio::test]
-async fn faults_together_strike_at_the_same_moment_and_those_of_a_kind_one_after_the_other() {
+async fn faults_together_start_at_the_same_moment_and_those_of_a_kind_one_after_the_other() {
     let barrier = Arc::new(Barrier::new(2));
     let stage = stage(3, true, vec![Box::new(Waits("a", barrier.clone())), Box::new(Waits("b", barrier))]);
     let faults = json!({ "faults": [["a", "n1"], ["b", "n2"], ["a", "n3"], ["b", "n3"]] });

@@ -12,7 +12,7 @@ async fn a_rolling_restart_stops_at_a_node_that_does_not_come_back_and_at_no_oth
     assert_eq!(take(&stage.calls), ["n2: kill", "n2: start"]);
     let evidence = value["receipt"].as_str().unwrap();
     assert!(
-        evidence.starts_with("n1: no process lived there; n2: pid 9 gone, does not answer"),
+        evidence.starts_with("n1: no process was running; n2: pid 9 gone, does not answer"),
         "{evidence}"
     );
     let left = ["n3", "n4"].map(|name| format!("; {name}: not restarted, since n2 did not come back"));
