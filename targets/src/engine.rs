@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use serde_json::Value;
 
-/// The program of an engine.
+/// A container engine, identified by the name of its command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Engine(pub(crate) &'static str);
 
@@ -25,7 +25,8 @@ pub(crate) struct Replica {
 }
 
 impl Engine {
-    /// The first engine with which the command succeeds and prints something, and its output.
+    /// Tries the command with each engine. Returns the first engine that succeeds and prints
+    /// something, with its output.
     pub(crate) fn answering(arguments: &[&str]) -> Result<(Engine, String)> {
         let mut first_error = None;
         for engine in ENGINES {

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 /// In a search path, this entry means the user's own folders in `PATH`, such as that of a conda environment.
 const OWN_FOLDERS: &str = "$PATH";
 
-/// The folders of `PATH` without the system folders, in which a distribution may keep wrappers of a server's programs.
+/// The folders of `PATH`, except the system folders: there a distribution may install wrapper scripts in place of a
+/// server's real programs.
 fn own_folders() -> Vec<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let is_own = |folder: &PathBuf| {
@@ -39,13 +40,13 @@ fn expand(path: &str) -> Vec<PathBuf> {
     names.iter().rev().map(|name| Path::new(above).join(name).join(below)).collect()
 }
 
-/// The program in the first of these folders that has it.
+/// Finds `program` in the first folder of the search path `path` that contains it.
 pub(crate) fn find_in(path: &str, program: &str) -> Option<PathBuf> {
     let mut named = folders(path).into_iter().map(|folder| folder.join(program));
     if program.contains('/') { None } else { named.find(|path| path.is_file()) }
 }
 
-/// Whether this machine has a program, by its name or its path.
+/// Whether `program` is installed. A bare name is looked up in `folder`, `PATH`, `/usr/sbin` and `/sbin`.
 pub(crate) fn is_here(folder: &str, program: &str) -> bool {
     if program.contains('/') {
         return Path::new(program).exists();

@@ -19,7 +19,7 @@ pub struct Entry {
     pub build: fn(&TargetOptions) -> Result<Box<dyn Target>>,
 }
 
-/// An entry for a target that a shipped target file defines.
+/// A registry entry for a target that is defined by one of the target files built into squall.
 macro_rules! shipped {
     ($name:literal, $about:literal, $options:expr) => {
         Entry { name: $name, about: $about, options: $options, build: |options| file::make($name, options) }

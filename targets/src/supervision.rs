@@ -24,13 +24,14 @@ pub const MARK: i32 = 0x5371_616c;
 pub const ASK: u64 = 1;
 /// The operation that copies the answer to the address.
 pub const FETCH: u64 = 2;
-/// The operation after which the crash points of the calling process and its descendants are forwarded to its agent.
+/// The operation that makes the supervisor forward the crash points (selected system calls) of the calling process and
+/// its descendants to the node's agent.
 pub const OBSERVE: u64 = 3;
 
 /// The wall-clock time at which every deterministic run begins: 2027-01-01 00:00:00 UTC.
 pub const EPOCH_UNIX_S: u64 = 1_798_761_600;
 
-/// The variable that names further variables for the nodes of a deterministic run, separated by commas.
+/// The environment variable that lists, separated by commas, further variables for deterministic nodes to inherit.
 const PASSED: &str = "SQUALL_PASS_ENV";
 
 /// The environment variables that the nodes of a deterministic run inherit: search paths, the locale, and the settings
@@ -57,11 +58,11 @@ pub enum Request {
         /// The last byte of the node's addresses.
         node: u8,
     },
-    /// The calling process serves a file system, and is no longer scheduled. It must have one thread.
+    /// The calling process serves a file system, so the supervisor stops scheduling it. It must be single-threaded.
     BecomeDevice,
-    /// Whether the calling thread keeps its turn while it waits: see [`directly`].
+    /// Sets whether the calling thread may block without the supervisor scheduling another thread: see [`directly`].
     Direct(bool),
-    /// From a file system: the call that it is answering takes this long.
+    /// Sent by a file system process: the call that it is answering takes this much virtual time.
     DelayCaller(Duration),
     /// Changes or reads a simulated fault of the caller's node.
     Fault(Value),
@@ -71,14 +72,14 @@ pub enum Request {
     NextCall,
     /// Lets the call with this id continue.
     ReleaseCall(u64),
-    /// Begins to write the steps to this file.
+    /// Starts recording the scheduler's steps in this file.
     Record(PathBuf),
     /// Ends the recording, and returns a [`Recorded`].
     Finish {
         /// The last line of the recording.
         last_step: String,
     },
-    /// Stops the target for good, and lets virtual time follow real time.
+    /// Stops the target permanently, so that a debugger can attach, and lets virtual time follow real time.
     Hold,
 }
 
@@ -87,7 +88,7 @@ pub enum Request {
 pub struct ObservedCall {
     /// The id for [`Request::ReleaseCall`].
     pub id: u64,
-    /// The thread that made it, as the node knows it.
+    /// The id of the calling thread in the node's pid namespace.
     pub thread: i32,
     /// Its number on this architecture.
     pub number: i64,
@@ -102,7 +103,7 @@ pub struct Recorded {
     pub steps: u64,
     /// The hash of all steps.
     pub hash: u64,
-    /// Sentences about the features that programs asked for and that are not simulated.
+    /// One warning for each feature that a program requested but that the supervisor does not simulate.
     pub warnings: Vec<String>,
 }
 
@@ -132,7 +133,8 @@ pub fn tell(request: &Request) -> Result<()> {
     if is_active() { ask(request) } else { Ok(()) }
 }
 
-/// Runs code that waits for a process that is not scheduled. No other thread runs and no virtual time passes meanwhile.
+/// Runs `act`, which waits for a process that the supervisor does not schedule, such as a file system server. No other
+/// thread runs and no virtual time passes meanwhile.
 ///
 /// # Errors
 /// The supervisor has failed.

@@ -1,4 +1,4 @@
-//! The crate's only unsafe code: what neither the standard library nor nix can offer safely.
+//! The crate's only unsafe code: operations for which neither the standard library nor `nix` has a safe interface.
 
 use std::ffi::CString;
 use std::fs::{self, File};
@@ -45,7 +45,7 @@ pub(crate) fn default(signal: Signal) -> io::Result<()> {
 
 fn set_handler(signal: Signal, handler: SigHandler) -> io::Result<()> {
     let action = SigAction::new(handler, SaFlags::SA_RESTART, SigSet::empty());
-    // SAFETY: the handler is a disposition, or `note_signal`, which is async-signal-safe.
+    // SAFETY: the handler is `SIG_IGN`, `SIG_DFL`, or `note_signal`, which is async-signal-safe.
     unsafe { sigaction(signal, &action) }?;
     Ok(())
 }
@@ -109,7 +109,7 @@ pub(crate) fn detach(command: &mut Command) {
     unsafe {
         command.pre_exec(|| {
             setsid()?;
-            // Until the exec, the inherited handlers would report a signal to the child as a signal to the agent.
+            // Reset the inherited handlers: until the exec, they would report the child's signals as the agent's own.
             for signal in AGENT_SIGNALS {
                 default(signal)?;
             }
@@ -184,7 +184,7 @@ pub(crate) fn resume(thread: i32, how: Resume, signal: i32) -> io::Result<()> {
         Resume::Step => libc::PTRACE_SINGLESTEP,
     };
     let (address, signal) = (std::ptr::null_mut::<libc::c_void>(), libc::c_long::from(signal));
-    // SAFETY: the request takes two numbers.
+    // SAFETY: the request takes only integer arguments, so the kernel dereferences no pointer.
     Errno::result(unsafe { libc::ptrace(request, thread, address, signal) }).map(drop).map_err(Into::into)
 }
 
@@ -256,7 +256,7 @@ impl Descriptor {
 
     /// A message header with `data` as payload and this descriptor attached. It is valid as long as both are alive.
     fn message(&mut self, data: &mut libc::iovec) -> libc::msghdr {
-        // SAFETY: as above.
+        // SAFETY: the structure has only integer and raw pointer fields, so all zeros is a valid value.
         let mut message: libc::msghdr = unsafe { std::mem::zeroed() };
         (message.msg_iov, message.msg_iovlen) = (data, 1);
         (message.msg_control, message.msg_controllen) =
@@ -353,7 +353,7 @@ fn install_filter(filter: &[libc::sock_filter]) -> io::Result<libc::c_int> {
 #[cfg(test)]
 pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
-    // SAFETY: as for `install_filter`.
+    // SAFETY: the program lives on this stack and points to the borrowed filter, which the kernel only reads.
     let done =
         unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program) };
     Errno::result(done).map(drop).map_err(Into::into)
@@ -361,7 +361,7 @@ pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
 
 /// Makes the child of `command` issue a test system call. The spawn fails unless that call fails with `answer`.
 pub(crate) fn rehearse_call(command: &mut Command, answer: Errno) {
-    // SAFETY: the closure makes one system call, on no file.
+    // SAFETY: the closure makes one system call, on an invalid descriptor, and touches no memory.
     unsafe {
         command.pre_exec(move || match Errno::result(libc::fsync(-1)) {
             Err(errno) if errno == answer => Ok(()),
@@ -403,7 +403,7 @@ pub(crate) fn answer_call(listener: BorrowedFd<'_>, id: u64, reply: Reply) -> io
         Reply::Value(value) => response.val = value,
         Reply::Error(errno) => response.error = -errno,
     }
-    // SAFETY: as in `next_call`.
+    // SAFETY: the request number encodes the size of the structure, which lives on this stack during the call.
     let sent =
         unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut response) };
     match Errno::result(sent) {
@@ -421,6 +421,6 @@ pub(crate) fn call_waits(listener: BorrowedFd<'_>, id: u64) -> bool {
 /// Asks the kernel to switch directly between the caller and the listener on one CPU, if supported (Linux 6.6).
 pub(crate) fn wake_at_once(listener: BorrowedFd<'_>) {
     const SYNC_WAKE_UP: libc::c_ulong = 1;
-    // SAFETY: the argument is a number. Older kernels refuse it, and are slower.
+    // SAFETY: the argument is an integer, not a pointer. Older kernels reject the request, which only costs speed.
     unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
 }

@@ -1,4 +1,5 @@
-//! Makes an image the root of a process: an overlay that takes its changes, with volumes in the node's data directory.
+//! Runs a process with a container image as its root file system. Writes go to an overlay, and volumes are stored in
+//! the node's data directory.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -14,13 +15,13 @@ use crate::images::paths::resolve;
 use crate::isolation::mounts;
 use crate::sys;
 
-/// Holds a folder for each process that runs in an image. It is in memory, and lasts as long as the node.
+/// This folder has a subfolder for each process that runs in an image. It is in memory, and lasts as long as the node.
 const CONTAINERS: &str = "/run/containers";
 
 /// The folders that a process in an image shares with its node.
 const SHARED: [&str; 3] = ["/proc", "/dev", "/sys"];
 
-/// Parts of the paths of files that need not survive a power failure.
+/// A file whose path contains one of these substrings need not survive a power failure.
 const TRANSIENT: [&str; 7] = ["/run/", "/var/log/", ".pid", ".lock", ".log", "hsperfdata", "__pycache__"];
 
 /// The image in which a process runs.
@@ -52,7 +53,7 @@ pub(crate) struct Volume {
     pub(crate) is_data: bool,
 }
 
-/// A root that is ready to be entered.
+/// A prepared root file system, which a process can enter.
 pub(super) struct Root {
     path: PathBuf,
     /// The source and mount point of each bind, mounted in this order at each start.
@@ -71,9 +72,9 @@ impl Root {
         if !own.join("hosts").exists() {
             mounts::overlay(&container.image, &own)?;
             container.hostname.as_ref().map(sethostname).transpose().context("setting the host name")?;
-            // As in Docker, any user may listen on any port. Without the setting, only low ports are affected.
+            // As in Docker, let any user listen on any port. Errors are ignored: they only affect ports below 1024.
             let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-            // A service may have the same name as another node, such as n1.
+            // A compose service may have the same name as a node, such as n1. The service's hosts entry then wins.
             let is_taken =
                 |line: &&str| container.hosts.split_whitespace().any(|it| line.ends_with(&format!(" {it}")));
             let of_node = fs::read_to_string("/run/hosts")?;
@@ -116,7 +117,7 @@ impl Root {
         Ok(root)
     }
 
-    /// Creates the mount point, which may be inside an earlier volume.
+    /// Registers a bind mount of `source` at `target`. Creates the mount point, which may be inside an earlier volume.
     fn bind(&mut self, source: PathBuf, target: &Path) -> Result<()> {
         let at = resolve(&self.path, target)?;
         let mut earlier = self.binds.iter().rev();
@@ -132,7 +133,7 @@ impl Root {
         Ok(())
     }
 
-    /// A file that the process has written outside of its volumes, where disk faults do not act.
+    /// Finds a file that the process has written outside its volumes. Disk faults cannot affect such a file.
     pub(super) fn unprotected_file(&self) -> Option<PathBuf> {
         let upper = self.path.with_file_name("upper");
         let mut paths = vec![upper.clone()];

@@ -18,10 +18,11 @@ use super::logs;
 /// The most bytes of a log that are searched at a time. If a log grows faster, only the newest part is searched.
 const SEARCH_MAX: u64 = 4 << 20;
 
-/// How far before the end of a log the cause of an exit is looked for. The stacks of all threads may follow a panic.
+/// The number of bytes at the end of a log that are searched for the cause of an exit. It is large because a panic
+/// message may be followed by the stacks of all threads.
 const CAUSE_MAX: u64 = 1 << 20;
 
-/// An exit counts as expected if it follows an exit message within this time.
+/// An exit counts as intentional if the process logged one of the `exit_messages` at most this long before.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
 
 /// The number of lines that are quoted, and their greatest length in characters.
@@ -34,7 +35,7 @@ const ERROR_WITHIN: usize = 30;
 /// Further matching lines within this time belong to the same report, such as a panic and its backtrace.
 const SAME_REPORT: Duration = Duration::from_secs(1);
 
-/// The most crashes that wait for the controller to fetch them.
+/// The maximum number of crashes that are kept until the controller fetches them.
 const WAITING_MAX: usize = 32;
 
 /// Signals that the kernel or the process itself sends when the program has failed.
@@ -46,7 +47,8 @@ const FATAL: [Signal; 6] =
 pub(crate) struct Noticed {
     /// The crashes since the last request, each with its age in milliseconds.
     pub(crate) crashes: Vec<(u64, Crash)>,
-    /// The same for named processes that exited with a code. Only the controller knows which of them are set-up jobs.
+    /// Named processes that exited with an exit code, each with the exit's age in milliseconds. They are listed
+    /// separately, because only the controller knows which of them are set-up jobs that are expected to exit.
     pub(crate) exits: Vec<(u64, Crash)>,
     /// The processes whose logs were trimmed in the middle.
     pub(crate) trimmed: Vec<String>,
@@ -57,9 +59,9 @@ pub(crate) struct Noticed {
 pub(super) struct Crashes {
     /// Substrings that mark a log line as a crash. A leading `^` anchors the pattern to the start of the line.
     pub(super) patterns: Vec<String>,
-    /// Texts that make a log line harmless.
+    /// Substrings that mark a log line as harmless, even if it matches a pattern.
     pub(super) ignore: Vec<String>,
-    /// Texts with which a process announces that it exits on purpose.
+    /// Substrings of the log lines with which a process announces an intentional exit.
     pub(super) exit_messages: Vec<String>,
     logs: BTreeMap<String, Log>,
     /// Crashes not fetched yet. The flag says whether the entry belongs in [`Noticed::exits`].
@@ -70,9 +72,9 @@ pub(super) struct Crashes {
 
 struct Log {
     file: File,
-    /// Where the output of the process that was started last begins.
+    /// The offset in the log at which the output of the most recently started process begins.
     start: u64,
-    /// The session that this process leads.
+    /// The id of the session that the most recently started process leads.
     session: i32,
     searched: u64,
     /// The length of the log at the last check.
@@ -83,7 +85,7 @@ struct Log {
     is_trimmed: bool,
 }
 
-/// Why processes end at the moment, as far as the agent knows.
+/// The reason why processes are currently exiting, as far as the agent knows.
 #[derive(Clone, Copy)]
 pub(super) enum Cause {
     /// The agent is not stopping the processes, so they exit by themselves.
@@ -94,7 +96,7 @@ pub(super) enum Cause {
 
 /// A process exit that the agent did not request.
 pub(super) struct Exit {
-    /// `None` for an orphan, such as a server that has put itself into the background.
+    /// The process's name. `None` for an orphan, such as a server that has daemonized.
     pub(super) name: Option<String>,
     pub(super) session: i32,
     pub(super) status: ExitStatus,
@@ -170,12 +172,13 @@ impl Crashes {
     /// Records the end of a process.
     pub(super) fn ended(&mut self, exit: &Exit) {
         let Exit { status, is_last, .. } = *exit;
-        // Servers leave helper processes behind, and these may exit at any time.
+        // Ignore most exits of orphans: servers leave helper processes behind, and these may exit at any time.
         if exit.name.is_none() && !is_fatal(status) && (!is_last || self.has_ended) {
             return;
         }
         self.tend();
-        // An orphan writes to the log of its session or, if it has left that, probably to the newest one.
+        // Find the process's log. For an orphan, that is its session's log or, if it has left the session, probably the
+        // most recently modified log.
         let likelihood = |(name, log): &(&String, &Log)| {
             let modified = log.file.metadata().and_then(|metadata| metadata.modified()).ok();
             (exit.name.as_ref() == Some(*name), log.session == exit.session, modified)
@@ -191,7 +194,7 @@ impl Crashes {
         let signal =
             |number| Signal::try_from(number).map_or(format!("signal {number}"), |it| it.to_string());
         (crash.signal, crash.exit_code) = (status.signal().map(signal), status.code());
-        // A program that stops on purpose exits or aborts.
+        // Only a normal exit or SIGABRT can be intentional.
         let may_be_meant = status.signal().is_none_or(|signal| signal == Signal::SIGABRT as i32);
         let message =
             log.exit_message.as_ref().filter(|(at, _)| may_be_meant && at.elapsed() < MESSAGE_WITHIN);
@@ -242,7 +245,7 @@ fn first_match(text: &[u8], patterns: &[String], ignore: &[String]) -> Option<us
     if text.is_empty() { None } else { patterns.iter().filter_map(first).min() }
 }
 
-/// The first lines of a text that are not blank.
+/// The first non-blank lines of a text, for quoting in a crash report.
 fn quoted(text: &[u8]) -> Vec<String> {
     let lines = text.split(|&byte| byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
     lines.take(LINES).map(|line| shortened(&String::from_utf8_lossy(line))).collect()

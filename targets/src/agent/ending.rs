@@ -37,7 +37,8 @@ impl Node {
             let name = self.spawned.remove(&entry.pid);
             name.iter().for_each(|name| eprintln!("{name} (pid {}) ended: {status}", entry.pid));
             let is_crash = match cause {
-                // A process may notice that another was killed, and give up before its own signal arrives.
+                // No exit counts as a crash during a kill: a process may notice that another one was killed, and exit
+                // before its own SIGKILL arrives.
                 Cause::Killed => false,
                 Cause::Terminated => is_fatal(status),
                 Cause::Itself => true,

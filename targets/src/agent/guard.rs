@@ -28,8 +28,8 @@ use crate::isolation::mounts;
 use crate::sys;
 use crate::unavailable::Unavailable;
 
-/// The abstract socket name that the agent and its guard hold as a lock, so that a network has one agent at a time.
-/// Abstract socket names are scoped to the network namespace.
+/// The abstract socket name that the agent and its guard hold as a lock, so that only one agent at a time runs in a
+/// network namespace. Abstract socket names are scoped to that namespace.
 const CLAIM: &[u8] = b"squall-agent";
 /// How long to wait for a previous agent that is still shutting down, for example after its controller was killed.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(20);
@@ -55,7 +55,7 @@ impl Guard {
     /// Forks this single-threaded process into guard, executor and agent. Returns only in the agent.
     pub(super) fn enter(&self, faults: &mut [Box<dyn NodeFault>], service: Option<&Adopted>) -> Result<()> {
         let claim = claim(service)?;
-        // An earlier agent may have been killed together with its guard and executor, without a reboot since.
+        // Remove leftover faults: an earlier agent may have been killed together with its guard and executor.
         sweep(faults);
         // An adopted system's processes would not be visible from a new pid namespace.
         let namespaces = service.is_none() && may_make_namespaces()?;
@@ -95,7 +95,8 @@ impl Guard {
             exit(code);
         }
         drop(guard_lives);
-        // The agent holds both for its whole life, so that no other agent starts before this one has healed its faults.
+        // The agent keeps the lock and the executor's pipe open until it exits, so that no other agent starts before
+        // this one has healed its faults.
         std::mem::forget((claim, agent_lives));
         prctl::set_pdeathsig(Signal::SIGKILL)?;
         let mut ends = [PollFd::new(lifeline.as_fd(), PollFlags::empty())];
@@ -122,7 +123,8 @@ impl Guard {
         exit(0)
     }
 
-    /// Tries to remove the directory for a while, since processes that write there may still be ending.
+    /// Cleans up after the agent. Removing the scratch directory is retried, since processes that write there
+    /// may still be exiting.
     fn clean(&self, faults: &mut [Box<dyn NodeFault>], service: Option<&Adopted>) {
         sweep(faults);
         if let Some(service) = service {
@@ -187,7 +189,8 @@ fn claim(service: Option<&Adopted>) -> Result<UnixListener> {
     }
 }
 
-/// Tries to create the namespaces in a child process, because a partial success would be worse than none.
+/// Tests whether the namespaces can be created. A child process makes the attempt, because a partial success in this
+/// process could not be undone.
 fn may_make_namespaces() -> Result<bool> {
     if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
         return Ok(waitpid(child, None)? == WaitStatus::Exited(child, 0));
@@ -210,7 +213,7 @@ fn own_mounts() -> Result<()> {
     mounts::proc()
 }
 
-/// Without a pid namespace, kills the orphans that the agent left, even stopped ones. Spares `but` and its children.
+/// Kills the orphans that an agent without a pid namespace has left, even stopped ones. Spares `but` and its children.
 fn end_offspring(but: Pid) {
     let deadline = Instant::now() + END_TIMEOUT;
     loop {

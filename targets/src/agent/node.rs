@@ -30,9 +30,9 @@ use crate::images::paths::remove;
 pub(super) struct Node {
     name: String,
     data: PathBuf,
-    /// Held open, since a node's own mounts may hide its path.
+    /// The log folder. It is held open, because the node's own mounts may hide its path.
     logs: File,
-    /// `None` for a local node, whose logs the controller stamps.
+    /// Records the times of log lines. `None` for a local node, where the controller does that.
     stamps: Option<LogStamps>,
     /// Names of the processes that were spawned and have not been reaped.
     pub(super) spawned: BTreeMap<i32, String>,
@@ -44,7 +44,7 @@ pub(super) struct Node {
     faults: Vec<Box<dyn NodeFault>>,
     /// System calls of the target that faults answer.
     calls: Calls,
-    /// The same calls plus the calls that are crash points. Used for processes that faults do not spare.
+    /// The calls in `calls` plus those that are crash points. Used for every process that is not exempt from faults.
     observed_calls: Calls,
     /// `None` unless the run records crash points.
     points: Option<Arc<Points>>,
@@ -113,7 +113,7 @@ impl Node {
     }
 
     pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
-        // The controller asks for crashes and points often, and the main loop has just reaped.
+        // Skip reaping for the frequent polls for crashes and crash points: the main loop has just reaped.
         if !matches!(message, Message::Crashes | Message::Points(_)) {
             self.reap(Cause::Itself);
         }
@@ -194,7 +194,7 @@ impl Node {
             Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn)? }),
             Request::Kill => Ok(Reply::Receipt(self.kill()?)),
             Request::Terminate { grace_ms } => {
-                // A thread cannot handle SIGTERM while its call is held.
+                // Release the calls that wait at crash points, because a thread cannot handle SIGTERM while it waits.
                 self.points.iter().for_each(|points| points.release_all());
                 Ok(Reply::Receipt(self.terminate(Duration::from_millis(grace_ms))?))
             }
@@ -242,7 +242,8 @@ impl Node {
         cores::collect(&self.data, &logs::path_of(&self.logs));
     }
 
-    /// Kills all processes, including the spared ones. An adopted system is restored to its original state instead.
+    /// Kills all processes, including those exempt from faults. An adopted system is restored to its
+    /// original state instead.
     fn end_spared(&mut self) -> Result<()> {
         if adopted::is_there() {
             adopted::restore();
@@ -253,7 +254,7 @@ impl Node {
     }
 
     fn start_adopted(&mut self) -> Result<i32> {
-        // The engine prints only the container's name, which is not output of the system under test.
+        // Starting a container prints only its name, which belongs in the agent's log and not in the system's.
         let output = log(&self.logs, if self.managed.is_some() { "agent" } else { "service" })?;
         let started = adopted::start(output);
         self.managed.as_mut().map(ManagedContainer::follow_restart).transpose()?;

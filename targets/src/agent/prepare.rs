@@ -43,7 +43,7 @@ pub(super) struct Manner {
 }
 
 impl Manner {
-    /// A command for this program, which is looked for in the process's own folder first.
+    /// Builds a command for `program`, which is looked up in the process's configured search path before `PATH`.
     pub(super) fn command(&self, program: &str) -> Command {
         if let Some(root) = &self.root {
             return root.command(program);
@@ -172,7 +172,7 @@ pub(super) fn output(manner: &Manner, spawn: &Spawn, data: &Path, limit: Duratio
     Ok(printed)
 }
 
-/// Kills the process if it does not end in time, and then returns `None`.
+/// Waits for `child` to exit. If it exceeds `limit`, kills it and returns `None`.
 fn wait_within(mut child: Child, limit: Duration) -> Result<Option<ExitStatus>> {
     let began = Instant::now();
     while began.elapsed() <= limit {

@@ -54,8 +54,8 @@ pub(super) fn is_adopted() -> bool {
     ADOPTED.get().is_some()
 }
 
-/// The processes that faults act on: those that were [`started`], without the spared ones, or those of an adopted
-/// system.
+/// The processes that faults act on: the [`started`] processes that are not exempt from faults, or else the processes
+/// of an adopted system.
 pub(super) fn target() -> Vec<Entry> {
     if let Some(roots) = ADOPTED.get() {
         return family(&roots());
@@ -73,7 +73,7 @@ pub(super) fn started() -> Vec<Entry> {
     let ours = if getpid() == Pid::from_raw(1) { None } else { Some(descendants(&all, getpid().as_raw())) };
     let is_ours = |entry: &Entry| match &ours {
         Some(ours) => ours.contains(&entry.pid),
-        // An orphan of a shell must be reaped all the same.
+        // Processes of `squall shell` (session 0) are excluded, except for orphaned zombies, which init must reap.
         None => entry.session != 0 || entry.is_zombie() && entry.parent == 1,
     };
     all.into_iter().filter(|entry| entry.session != own && is_ours(entry)).collect()
@@ -165,7 +165,7 @@ fn all() -> Vec<Entry> {
     table
 }
 
-/// `None` if the process no longer exists.
+/// Reads the table entry of a process. `None` if the process no longer exists.
 fn entry(pid: i32) -> Option<Entry> {
     parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }

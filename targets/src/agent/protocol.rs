@@ -44,7 +44,7 @@ pub struct Setup {
     /// The namespaces that the agent creates and becomes the init of. If `None`, the agent stays in its current ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enter: Option<LocalNode>,
-    /// On a shared machine, the guard that cleans up after the agent.
+    /// On a shared machine, the settings of the guard process that cleans up after the agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
     /// The lease in milliseconds. If no request arrives for this long, the agent considers the controller lost, heals
@@ -69,7 +69,8 @@ pub struct Spawn {
     /// The program and its arguments. The program name `squall` means the agent's own binary. In arguments,
     /// [`DATA_DIR`](crate::cluster::DATA_DIR) is replaced by the node's data directory.
     pub argv: Vec<String>,
-    /// Environment variables in addition to the agent's; [`DATA_DIR`](crate::cluster::DATA_DIR) as in arguments.
+    /// Environment variables in addition to the agent's. [`DATA_DIR`](crate::cluster::DATA_DIR) is replaced
+    /// in their values too.
     #[serde(default)]
     pub env: BTreeMap<String, String>,
 }
@@ -182,10 +183,12 @@ pub enum Message {
     },
     /// Create the files and data that a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
-    /// From now on, start a process in this image. Reply: `Observed`, with a file outside of its volumes, or null.
+    /// From now on, start the named process in this container image. Reply: `Observed`, with the path of a file that
+    /// the process has written outside its volumes, or null.
     #[doc(hidden)]
     Container(Container),
-    /// Run a command in the image of the process of the same name. Reply: `Observed`, with the failure or null.
+    /// Run a health check in the image of the process that has the command's name. Reply: `Observed`, with the reason
+    /// for the failure, or null on success.
     #[doc(hidden)]
     Check {
         /// The command.
@@ -193,8 +196,8 @@ pub enum Message {
         /// Its time limit in milliseconds.
         limit_ms: u64,
     },
-    /// Run a short command with the folders, user and image of the process of the same name. Reply: `Observed`, with
-    /// the command's output.
+    /// Run a short command with the folders, user and image of the process that has the command's name. Reply:
+    /// `Observed`, with the command's output.
     #[doc(hidden)]
     Output {
         /// The command.
@@ -208,7 +211,7 @@ pub enum Message {
         patterns: Vec<String>,
         /// Substrings that mark a line as harmless.
         ignore: Vec<String>,
-        /// Texts with which a process announces that it exits on purpose.
+        /// Substrings of the log lines with which a process announces an intentional exit.
         exit_messages: Vec<String>,
     },
     /// The crashes since the last such request. Reply: `Observed`.

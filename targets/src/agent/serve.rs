@@ -118,7 +118,7 @@ fn serve(
     }
 }
 
-/// How long the main loop may sleep: until the lease runs out, or the logs are to be tended.
+/// How long the main loop may sleep: until the lease expires, or the logs are due to be searched and trimmed.
 fn next_wake(lease: Option<Duration>, heard: Instant, has_logs: bool) -> PollTimeout {
     // Rounded up, so that the lease has expired when the loop wakes.
     let left = lease.map(|lease| lease.saturating_sub(heard.elapsed()) + Duration::from_millis(1));

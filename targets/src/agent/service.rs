@@ -57,7 +57,7 @@ impl Service {
         if fails(Command::new("sh").args(["-n", "-c", command])) {
             return Some("sh cannot parse it".to_owned());
         }
-        // Such a command may fall back on another program or search a different path.
+        // Skip the program check: such a command may fall back on another program or search a different path.
         if command.contains("||") || command.contains("PATH=") {
             return None;
         }

@@ -95,7 +95,8 @@ fn announced(mut line: &UnixStream) -> Result<Option<i32>> {
         match line.read_exact(&mut pid) {
             Ok(()) => return Ok(Some(i32::from_ne_bytes(pid))),
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
-            // Its pid is not known yet, so only a stop signal sent to all processes can have stopped it.
+            // The child may be stopped. Its pid is still unknown, so the cause can only be a stop signal that was sent
+            // to all processes. Resume all helper processes of the agent, which include the child.
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 process_table::wake_helpers();
             }
@@ -115,7 +116,7 @@ fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()
             Stop::Exec => break,
             Stop::Ended => return Ok(()),
             Stop::Signal(signal) => process.go_on(signal)?,
-            // A process in a group-stop stops again when it is detached.
+            // Resuming does not lose a group-stop: the process stops again when it is detached.
             Stop::Interrupt => process.go_on(0)?,
         }
     }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-/// The limit is counted in this many ticks, so that time during which the agent itself was stopped does not count.
+/// The time limit is measured in this many ticks instead of by the clock, so that time during which the agent itself
+/// was stopped does not count.
 const LOOKS: u32 = 60;
 
 /// Detects an operation that takes too long. A hung agent neither reads requests nor notices that its controller is

@@ -10,7 +10,7 @@ use super::NodeHandle;
 use crate::agent::Message;
 use crate::agent::crashes::Noticed;
 
-/// The reports of panics, failed assertions and sanitizers that runtimes print.
+/// Substrings of the log lines with which runtimes report panics, failed assertions and sanitizer errors.
 const PATTERNS: [&str; 26] = [
     // Rust
     "' panicked at ",
@@ -83,7 +83,7 @@ impl NodeHandle {
         now: impl Fn() -> Duration,
     ) -> Result<(Vec<Crash>, Vec<String>)> {
         let Noticed { crashes, mut exits, trimmed } = self.observed("crashes", Message::Crashes).await?;
-        // A process that had ended before the node was ready is a set-up job, and may fail when it is run again.
+        // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
         exits.retain(|(_, exit)| self.wanted().is_standing(&exit.process));
         let placed = |(age_ms, mut crash): (u64, Crash)| {
             crash.node = self.name().to_owned();

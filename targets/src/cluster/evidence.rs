@@ -6,7 +6,7 @@ use super::NodeHandle;
 use crate::agent::logs::stamps::unix_ns;
 use crate::agent::{CopiedData, Message};
 
-/// How often the agent's clock is read. The reading with the shortest round trip counts.
+/// How many times the agent's clock is read to estimate its offset. The reading with the shortest round trip is used.
 const READINGS: usize = 3;
 
 impl NodeHandle {

@@ -1,4 +1,4 @@
-//! Clusters: nodes, each with its agent, in an environment.
+//! A cluster is a set of nodes, each with an agent that acts on it. The nodes are local namespaces or remote machines.
 
 mod crashes;
 mod evidence;
@@ -123,12 +123,13 @@ impl NodeHandle {
         }
     }
 
-    /// Makes a process run in an image from now on. Returns a file that it has written outside of its volumes.
+    /// Makes a process run in a container image from now on. Returns a file that the process has written outside its
+    /// volumes, if there is one.
     pub(crate) async fn prepare_container(&self, container: Container) -> Result<Option<String>> {
         self.observed("container", Message::Container(container)).await
     }
 
-    /// Informs the agent that its adopted system is this container.
+    /// Tells the agent that the already running system that it has adopted is this container.
     pub(crate) async fn manage(&self, container: String) -> Result<()> {
         self.accepted(self.agent.send_message(Message::Manage { container }).await?).map(drop)
     }
@@ -138,7 +139,8 @@ impl NodeHandle {
         self.observed("check", Message::Check { command, limit_ms: limit.as_millis() as u64 }).await
     }
 
-    /// Runs a short command with the settings of the process of the same name. Returns the output if it succeeds.
+    /// Runs a short command with the settings of the process that has the command's name. Returns
+    /// its output on success.
     pub(crate) async fn output(&self, command: Spawn, limit: Duration) -> Result<String> {
         self.observed("output", Message::Output { command, limit_ms: limit.as_millis() as u64 }).await
     }
@@ -155,23 +157,24 @@ impl NodeHandle {
         }
     }
 
-    /// Records that `by` holds the target down on this node. [`bring_up`](crate::interface::bring_up) does not start
-    /// the target until every holder has called [`let_run`](NodeHandle::let_run). Does not stop any process.
+    /// Records that the fault named `by` holds the target down on this node, that is, requires it to stay stopped.
+    /// [`bring_up`](crate::interface::bring_up) does not start the target until every such fault has called
+    /// [`let_run`](NodeHandle::let_run). Does not stop any process.
     pub fn hold_down(&self, by: &str) {
         self.wanted().hold(Some(by));
     }
 
-    /// Releases the hold of `by` on the target. Does not start any process.
+    /// Undoes [`hold_down`](NodeHandle::hold_down) for the fault named `by`. Does not start any process.
     pub fn let_run(&self, by: &str) {
         self.wanted().release(by);
     }
 
-    /// Releases all holds on the target, because all faults are healed or another machine has replaced this one.
+    /// Undoes every [`hold_down`](NodeHandle::hold_down), because all faults are healed or the machine was replaced.
     pub fn let_run_for_all(&self) {
         self.wanted().release_all();
     }
 
-    /// The faults that hold the target down here.
+    /// The names of the faults that require the target to stay down on this node.
     pub fn held_down_by(&self) -> Vec<String> {
         self.wanted().holders()
     }

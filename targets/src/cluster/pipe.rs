@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::AgentLink;
 use crate::agent::{Message, Numbered, Reply, Request};
 
-/// How long an agent may take to answer. Killing may take 10 s.
+/// How long an agent may take to answer. It allows for a kill request, which may wait 10 s for processes to exit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// An agent that has not answered a request for this long counts as hung. Killing may take 20 s.
+/// An agent that has not answered a request for this long counts as hung. A slow kill request may take 20 s.
 const HANGS: Duration = Duration::from_secs(25);
 /// How long a new call waits for a hung agent. It is short because healing makes many calls, each of which would
 /// otherwise wait for the full timeout.
@@ -39,7 +39,7 @@ pub struct PipeLink {
     lines: Mutex<Option<UnboundedSender<Vec<u8>>>>,
     /// The requests that have no reply yet; `None` once the agent is gone.
     waiting: Arc<Mutex<Option<Waiting>>>,
-    /// Returns the reason why the agent is gone.
+    /// A callback that explains why the agent is gone, for error messages.
     epitaph: Box<dyn Fn() -> String + Send + Sync>,
 }
 
@@ -54,8 +54,8 @@ struct Sent {
 }
 
 impl PipeLink {
-    /// Starts the agent of `node` with this command. Its standard error goes where the controller's goes, until the
-    /// agent has its log. Must be called within a tokio runtime.
+    /// Starts the agent of `node` with this command. The agent shares the controller's standard error until it has
+    /// opened its own log. Must be called within a tokio runtime.
     pub fn start(node: impl Into<String>, command: &mut Command) -> Result<PipeLink> {
         let node = node.into();
         let mut child = command
@@ -90,7 +90,8 @@ impl PipeLink {
         }
     }
 
-    /// Fails if the agent stays hung for a short while. A request sent to a hung agent would run at an unexpected time.
+    /// Waits briefly for a hung agent to recover, and fails if it does not. A request sent to a hung agent would
+    /// run at an unexpected time.
     async fn hangs_not(&self) -> Result<()> {
         let began = Instant::now();
         loop {
@@ -189,7 +190,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use super::*;
 
-    /// Each of many calls to an agent that hung waited half a minute: healing took more than five.
+    /// Only the first call to a hung agent waits the full 30 s. Otherwise healing, with its many
+    /// calls, would take minutes.
     #[tokio::test(start_paused = true)]
     async fn one_call_waits_long_for_an_agent_that_hangs_and_the_others_do_not() {
         let folder = tempfile::tempdir().unwrap();

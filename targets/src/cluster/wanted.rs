@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The holder name that is recorded when the caller that killed a node gave no name.
+/// The name recorded as keeping a node down when the caller that killed the node did not identify itself.
 const UNNAMED: &str = "another fault";
 
-/// Whether the target should run on a node, and how. It should, unless a fault holds it down.
+/// Whether the target should run on a node, and with which flags. It should run unless a fault
+/// requires it to stay down.
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
     holders: BTreeSet<String>,
@@ -29,7 +30,7 @@ impl Wanted {
         self.holders.clear();
     }
 
-    /// The names of the faults that hold the node down.
+    /// The names of the faults that require the node to stay down.
     pub(super) fn holders(&self) -> Vec<String> {
         self.holders.iter().cloned().collect()
     }
@@ -42,7 +43,8 @@ impl Wanted {
         self.flags.clone()
     }
 
-    /// Records a started process. This also releases an unnamed hold, which its holder cannot release in any other way.
+    /// Records a started process. If an unnamed caller kept the node down, that ends here: it has no
+    /// other way to undo it.
     pub(super) fn spawned(&mut self, name: String, pid: i32) {
         self.holders.remove(UNNAMED);
         self.spawned.insert(name, pid);

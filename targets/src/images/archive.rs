@@ -66,7 +66,7 @@ impl Descriptor {
 }
 
 impl Archive {
-    /// A compressed archive is decompressed into `scratch`.
+    /// Opens an image's folder or tar file. A compressed tar file is first decompressed into `scratch`.
     pub(super) fn open(path: &Path, scratch: &Path) -> Result<Archive> {
         if path.is_dir() {
             return Ok(Archive::Folder(path.to_owned()));

@@ -49,7 +49,7 @@ fn write(entry: &mut Entry<'_, impl Read>, path: &Path, root: &Path) -> Result<(
     match kind {
         EntryType::Directory => {
             fs::create_dir_all(path)?;
-            // The owner must be able to delete the cache.
+            // Always give the owner full access, so that the image cache can be deleted later.
             fs::set_permissions(path, Permissions::from_mode(entry.header().mode()? & 0o1777 | 0o700))?;
         }
         EntryType::Link => {
@@ -80,7 +80,8 @@ fn remove_lower(folder: &Path, written: &HashSet<PathBuf>) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// `a/` is a folder, `a -> b` a symbolic link, `a => b` a hard link, and `a = text` a file.
+    /// Builds a layer, in which `a/` is a folder, `a -> b` a symbolic link, `a => b` a hard link,
+    /// and `a = text` a file.
     fn layer(entries: &[&str]) -> Vec<u8> {
         let mut layer = tar::Builder::new(Vec::new());
         for entry in entries {

@@ -167,7 +167,7 @@ impl Cache {
         Ok(link.canonicalize()?)
     }
 
-    /// Unpacks an image of an engine's store.
+    /// Exports an image from the store of Docker or Podman, and unpacks it unless it is already cached.
     fn save(&self, engine: Engine, id: &str) -> Result<PathBuf> {
         let place = self.folder.join(id);
         if place.exists() {
@@ -177,7 +177,7 @@ impl Cache {
         let archive = scratch.join("image.tar");
         engine.run(&["save", "--output", &archive.to_string_lossy(), id])?;
         let unpacked = self.unpack_file(&archive)?;
-        // With containerd's store, an image's id is not the digest of its configuration.
+        // With containerd's store, an image's id differs from the digest that names its folder, so link the two.
         if unpacked != place {
             paths::remove(&place)?;
             std::os::unix::fs::symlink(&unpacked, &place)?;
@@ -187,7 +187,7 @@ impl Cache {
     }
 }
 
-/// The user who started squall. Without root, squall runs as user 0 of a namespace.
+/// The uid of the user who started squall. Without root, squall's own uid is 0 inside a user namespace.
 fn outer_uid() -> String {
     let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     match Vec::from_iter(map.split_whitespace()).as_slice() {

@@ -9,7 +9,7 @@ use nix::errno::Errno;
 /// The maximum number of symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;
 
-/// The path without `/`, `.` and `..`.
+/// Makes a path relative, and resolves its `.` and `..` components without accessing the file system.
 pub(crate) fn normalized(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use super::Image;
 use super::paths::resolve;
 
-/// The longest entry point that is read as a script.
+/// The maximum number of bytes that are read from an entry point script.
 const SCRIPT_MAX: u64 = 1 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Image {
         Ok(Account { uid, gid, home: entry.get(5).cloned().unwrap_or_else(|| "/".to_owned()) })
     }
 
-    /// The fields of the line with this name or number; empty if there is none.
+    /// The fields of the line with this name or id in the image's passwd or group file; empty if there is none.
     fn entry(&self, file: &str, wanted: &str) -> Vec<String> {
         let text = resolve(&self.root, file.as_ref()).and_then(fs::read_to_string).unwrap_or_default();
         let mut lines = text.lines().map(|line| Vec::from_iter(line.split(':').map(str::to_owned)));
@@ -59,7 +59,7 @@ impl Image {
     }
 }
 
-/// The arguments that name a user for `gosu`, `su-exec`, `setpriv` or `chroot`.
+/// Finds the users that a script switches to with `gosu`, `su-exec`, `setpriv` or `chroot`.
 fn users_in(script: &str) -> Vec<&str> {
     let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words =

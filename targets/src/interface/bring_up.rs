@@ -12,7 +12,7 @@ pub enum BroughtUp {
     Runs,
     /// The target was started.
     Started,
-    /// The target stays down, because these faults hold it down.
+    /// The target was not started, because these active faults require it to stay down.
     HeldDown(Vec<String>),
 }
 

@@ -1,4 +1,4 @@
-//! The hints that a target gives to a hunt.
+//! The hints that a target gives to `squall hunt`, which tries many faults in search of a bug.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct HuntHints {
-    /// How long a new cluster takes until it answers clients. `None`: the hunt measures it.
+    /// How long a new cluster takes to start answering clients. `None`: the hunt measures it.
     pub start_up: Option<Duration>,
     /// The usual latency of an operation. `None`: the hunt measures it.
     pub latency: Option<Duration>,

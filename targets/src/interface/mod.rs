@@ -24,7 +24,7 @@ use crate::cluster::{Cluster, CrashRules, NodeHandle};
 /// and a restart is another `start`. Features that only some systems have are optional capabilities.
 #[async_trait]
 pub trait Target: Send + Sync {
-    /// The op sets that the target's clients support: see [`squall_workloads::Workload`].
+    /// The op sets (named sets of operations) that the target's clients support: see [`squall_workloads::Workload`].
     fn op_sets(&self) -> &[&str];
 
     /// The guarantee that runs of an op set are checked against: a consistency model from `squall list models`, or a
@@ -78,12 +78,12 @@ pub trait Target: Send + Sync {
         anyhow::bail!("this target can only be tested where squall starts it: its `runs_at` is missing")
     }
 
-    /// Whether clients connect to the node at this position, from 0. At least one node must serve them.
+    /// Whether clients connect to the node at this zero-based position. This must be true for at least one node.
     fn serves_clients(&self, _position: usize) -> bool {
         true
     }
 
-    /// The number of nodes at the end of the list that all faults spare, including partitions and packet faults.
+    /// How many nodes at the end of the node list are exempt from all faults, including partitions and packet faults.
     fn spared_nodes(&self) -> usize {
         0
     }
@@ -98,7 +98,7 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
-    /// Whether clients use these addresses only to discover the real server, as with Redis Sentinel.
+    /// Whether clients connect to the nodes only to discover the real server's address, as with Redis Sentinel.
     fn redirects_clients(&self) -> bool {
         false
     }

@@ -66,8 +66,8 @@ impl TargetOptions {
         }
     }
 
-    /// The values of the secrets. Values shorter than four characters are left out, because they would match
-    /// everywhere.
+    /// The values of the secret options, so that they can be redacted. Values shorter than four characters are left
+    /// out, because they would match too much unrelated text.
     #[doc(hidden)]
     pub fn secrets(&self) -> Vec<String> {
         self.0

@@ -57,7 +57,7 @@ pub fn enter() -> anyhow::Result<Place> {
 
     let (parent, ends_with_parent) = (getppid(), prctl::get_pdeathsig()?);
     namespaces::unshare_cell()?;
-    // The kernel clears the parent-death signal when the credentials change.
+    // Restore the parent-death signal, which the kernel clears when the credentials change.
     prctl::set_pdeathsig(ends_with_parent)?;
     if ends_with_parent.is_some() && getppid() != parent {
         bail!("the process that started this one was killed while the cell was made");
@@ -81,7 +81,7 @@ pub fn enter() -> anyhow::Result<Place> {
 
 /// Whether this process is in a cell.
 pub(crate) fn inside() -> bool {
-    // A supervised controller is a new program in the cell of its supervisor.
+    // In a deterministic run, the supervisor creates the cell and starts the controller in it as a new program.
     INSIDE.load(Ordering::Relaxed) || crate::supervision::is_active()
 }
 
@@ -92,7 +92,7 @@ fn become_init(lifeline: &PipeReader) -> anyhow::Result<()> {
         bail!("the process that waits for the cell was killed while the cell was made");
     }
     setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
-    // A background process group can always write to its terminal only if it ignores SIGTTOU.
+    // The cell is now a background process group, whose writes to the terminal may stop it unless it ignores SIGTTOU.
     sys::ignore(Signal::SIGTTOU)?;
     sys::ignore(Signal::SIGTTIN)?;
     mounts::private()?;

@@ -1,4 +1,5 @@
-//! Linux namespaces for local clusters: the cell around a run, and each node. The controller and the agent share them.
+//! Linux namespaces for local clusters: those that enclose a whole run (the *cell*), and those of each node. Both the
+//! controller and the agent use this module.
 
 pub(crate) mod cell;
 pub(crate) mod mounts;

@@ -1,4 +1,4 @@
-//! The mounts of the cell and of its nodes.
+//! The mounts of the cell (the namespaces that hold a local cluster) and of its nodes.
 
 use std::fs;
 use std::os::fd::AsRawFd;
@@ -15,7 +15,7 @@ use crate::unavailable::Unavailable;
 /// Folders that stay visible under the fresh `/run`, because the user's files may be there.
 const KEPT: [&str; 2] = ["/run/user", "/run/media"];
 
-/// Stays visible to the controller, which reads images from Docker's store. Nodes do not see it.
+/// This socket stays visible to the controller, which reads images from Docker's store. Nodes do not see it.
 const DOCKER_SOCKET: &str = "/run/docker.sock";
 
 /// Keeps every later mount inside this mount namespace.
@@ -84,7 +84,7 @@ pub(crate) fn overlay(lower: &Path, folder: &Path) -> anyhow::Result<()> {
         fs::create_dir_all(folder.join(name))?;
     }
     let at = folder.display();
-    // The options below cannot name a path that has a colon or a comma.
+    // Bind-mount `lower` first, because the overlay options cannot name a path that has a colon or a comma.
     bind(lower, &format!("{at}/lower"))?;
     let options = format!("lowerdir={at}/lower,upperdir={at}/upper,workdir={at}/work");
     let root = folder.join("root");

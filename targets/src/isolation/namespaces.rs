@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn a_namespace_without_rights_is_told_with_a_remedy() {
-        // On Ubuntu 24.04 the answer was "writing /proc/self/setgroups: Permission denied", and nothing to do about it.
+        // On Ubuntu 24.04 the bare error, "writing /proc/self/setgroups: Permission denied", offers no remedy.
         for errno in [Errno::EACCES, Errno::EPERM] {
             let error = unwritten("/proc/self/setgroups", io::Error::from_raw_os_error(errno as i32));
             assert!(error.is::<Unavailable>(), "{errno}: {error:#}");

@@ -59,7 +59,7 @@ impl LocalNode {
 
     fn connect(&self, outside: &mut Rtnl) -> anyhow::Result<()> {
         let here = File::open("/proc/self/ns/net").context("opening the network namespace")?;
-        // Each of these probes would be flooded to all other nodes.
+        // Turn off duplicate address detection and router solicitation: their packets would flood all other nodes.
         for key in ["accept_dad", "router_solicitations"] {
             neighbours::set_ipv6_default(key, "0");
         }

@@ -12,7 +12,7 @@ use crate::sys;
 const HEADER: usize = 16;
 /// From linux/veth.h.
 const VETH_INFO_PEER: u16 = 1;
-/// From linux/if_link.h. Without a querier on the network, snooping can hold back neighbour discovery.
+/// From linux/if_link.h. Multicast snooping can block IPv6 neighbour discovery if the network has no querier.
 const IFLA_BR_MCAST_SNOOPING: u16 = 23;
 /// From linux/if_link.h.
 const IFLA_BRPORT_ISOLATED: u16 = 33;

@@ -13,7 +13,7 @@ pub(super) fn with_nearest(error: &toml::de::Error) -> anyhow::Error {
     }
 }
 
-/// The nearest name in ``unknown field `a`, expected one of `b`, `c` ``.
+/// Finds the valid name closest to the unknown one in a message like ``unknown field `a`, expected one of `b`, `c` ``.
 fn nearest(message: &str) -> Option<String> {
     let (_, message) = message.split_once("unknown ")?;
     let mut quoted = message.split('`').skip(1).step_by(2);

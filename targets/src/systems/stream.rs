@@ -30,10 +30,12 @@ impl AsyncRead for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_read(waker, buffer),
             Stream::Encrypted(stream) => {
-                // Clients do not flush, and rustls keeps the end of a request while the socket is full.
+                // Flush before reading: clients never flush, and rustls buffers the rest of a request
+                // while the socket is full.
                 let _ = Pin::new(&mut *stream).poll_flush(waker);
                 match Pin::new(stream).poll_read(waker, buffer) {
-                    // A server that is killed sends no `close_notify`. Every protocol here frames its own messages.
+                    // Treat a missing `close_notify` as a normal end of input, because a killed server sends none.
+                    // Truncation is still detected, since every protocol here frames its own messages.
                     Poll::Ready(Err(error)) if error.kind() == ErrorKind::UnexpectedEof => {
                         Poll::Ready(Ok(()))
                     }

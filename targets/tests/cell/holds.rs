@@ -40,7 +40,8 @@ impl Flags for Pair {
         &[]
     }
 
-    /// One process of the pair ends when there is a file `enough`, and a third one at once.
+    /// Starts `db`, which keeps running, `proxy`, which exits once the file `enough` exists, and `setup`,
+    /// which exits at once.
     async fn start_with(&self, _: &Cluster, node: &NodeHandle, flags: &[String]) -> Result<()> {
         node.spawn(sh("db", &format!("exec sleep 1000{}", flags.concat()))).await?;
         node.spawn(sh("proxy", "until [ -e enough ]; do sleep 0.05; done; rm enough")).await?;
@@ -59,7 +60,7 @@ pub(crate) async fn scenario(logs: &Path) -> Result<()> {
     node.is_well().await?;
     ensure!(up().await? == BroughtUp::Runs);
 
-    // A proxy that ended by itself was nobody's to start, since the database ran.
+    // If only the proxy exits, `bring_up` must restart the target even though the database is still running.
     node.spawn(sh("end", "touch enough")).await?;
     wait_for_pids(node, 1).await?;
     ensure!(up().await? == BroughtUp::Started);

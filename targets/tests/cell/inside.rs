@@ -18,7 +18,7 @@ use squall_targets::{Cluster, NodeHandle, Unavailable};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-/// Enters the cell and plays a scenario there.
+/// Enters the cell and runs the named scenario there.
 pub(crate) fn controller(scenario: &str, logs: &str) -> ExitCode {
     let played = match local::enter() {
         Ok(Place::Outside { code }) => return ExitCode::from(code as u8),
@@ -73,7 +73,7 @@ async fn bring_up(logs: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Starts three nodes with a process each, says so, and stays.
+/// Starts three nodes with a process each, prints `up`, and then waits forever.
 async fn hold(logs: &Path) -> Result<()> {
     let cluster = LocalCluster::start(3, logs, &[]).await?;
     for node in &cluster.nodes {
@@ -84,7 +84,7 @@ async fn hold(logs: &Path) -> Result<()> {
     pending().await
 }
 
-/// Exits with the number of SIGINTs that came, soon after the first.
+/// Counts SIGINTs until none has arrived for 200 ms after the first, and exits with 40 plus the count.
 async fn count_interrupts() -> Result<()> {
     let mut interrupts = signal(SignalKind::interrupt())?;
     println!("up");
@@ -205,7 +205,7 @@ async fn faults(logs: &Path) -> Result<()> {
         let healed = node.heal("toy").await?.evidence;
         ensure!(healed == "helper alive: true, ended by signal: 9 (SIGKILL)", "{healed}");
         ensure!(!node.heal("toy").await?.confirmed);
-        // A helper's status is the fault's to collect, even while others are reaped.
+        // The agent must leave a helper's exit status for the fault to collect, even while it reaps other processes.
         node.inject("toy", json!({"seconds": "0"})).await?;
         node.spawn(sh("short", "exec sleep 0.1")).await?;
         wait_for_pids(node, 0).await?;
@@ -228,7 +228,7 @@ fn commands() -> Result<Vec<String>> {
 
 async fn agent_death(logs: &Path) -> Result<()> {
     let cluster = LocalCluster::start(2, logs, &[]).await?;
-    // As PID 1 an agent is safe from its own node, but not from the cell.
+    // Kill the agents from the cell: as PID 1, an agent cannot be killed from inside its own node.
     for entry in fs::read_dir("/proc")?.flatten() {
         let Ok(status) = fs::read_to_string(entry.path().join("status")) else { continue };
         let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
@@ -246,7 +246,8 @@ async fn agent_death(logs: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The kernel's default limit of 1,024 neighbour entries is for all namespaces together, and spares permanent ones.
+/// Starts 100 nodes. This needs permanent neighbour entries, which are exempt from the kernel's default limit of 1,024
+/// entries for all namespaces together.
 async fn hundred(logs: &Path) -> Result<()> {
     let cluster = LocalCluster::start(100, logs, &[]).await?;
     ensure!(cluster.names().into_iter().eq((1..=100).map(|n| format!("n{n}"))), "{:?}", cluster.names());

@@ -1,7 +1,7 @@
 //! Tests of the real cell: clusters in namespaces, with and without root.
 //!
-//! A binary of its own, since the cell must be entered before there are threads. It is also the program that runs
-//! inside: as controller, as agent, and as the target's processes.
+//! These tests have their own `main`, because the cell must be entered before any thread starts. The same binary also
+//! runs inside the cell: as the controller, as the agent, and as the target's processes.
 
 mod holds;
 mod inside;
@@ -19,7 +19,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = env::args().collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let done = match args.as_slice() {
-        // As the agent and the nodes' processes are called, which no test runner does.
+        // The agent and the nodes' processes are started with `squall` as `argv[0]`, which no test runner does.
         ["squall", agent::COMMAND] => {
             agent::run(vec![Box::new(toy::Fault::default()), Box::new(signals::AtStart::default())])
         }

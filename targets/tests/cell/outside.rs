@@ -1,4 +1,4 @@
-//! The tests: scenarios played in a cell, watched from outside it.
+//! The tests. Each runs a scenario in a cell (the namespaces of a local cluster) and checks the result from outside.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -53,7 +53,7 @@ pub(crate) fn run_all() -> ExitCode {
     })
 }
 
-/// A place for one test: a directory, a token by which its processes are known, and a user.
+/// The fixture of one test: a directory, a user, and an environment token that identifies the test's processes.
 struct Stage {
     root: bool,
     directory: tempfile::TempDir,
@@ -61,7 +61,7 @@ struct Stage {
     before: Host,
 }
 
-/// The host's resources, among which a cell might leave something behind.
+/// A snapshot of the host's network interfaces and mounts, for detecting any that a cell leaves behind.
 struct Host {
     interfaces: BTreeSet<String>,
     mounts: BTreeSet<String>,
@@ -73,14 +73,14 @@ impl Host {
             .flatten()
             .map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mounts = fs::read_to_string("/proc/self/mountinfo")?;
-        // Other tests run containers meanwhile.
+        // Ignore the interfaces and mounts of containers, which other tests may be running concurrently.
         let names = names.filter(|name| !name.starts_with("veth") && !name.starts_with("br-"));
         let mounts =
             mounts.lines().filter(|line| !line.contains("/docker/") && !line.contains("/containers/"));
         Ok(Host { interfaces: names.collect(), mounts: mounts.map(str::to_owned).collect() })
     }
 
-    /// The interfaces and mounts that the machine has now and did not have then.
+    /// The interfaces and mounts that have appeared since this snapshot was taken.
     fn added(&self) -> Result<Vec<String>> {
         let now = Host::look()?;
         Ok(now
@@ -97,7 +97,7 @@ impl Stage {
         let directory = tempfile::Builder::new().prefix("cell-test-").tempdir()?;
         let own = std::env::current_exe()?;
         let program = directory.path().join("squall-cell-test");
-        // The original may lie where an unprivileged user cannot reach it.
+        // Link or copy the test binary, because an unprivileged user may not have access to its original path.
         if fs::hard_link(&own, &program).is_err() {
             fs::copy(&own, &program)?;
         }
@@ -117,7 +117,7 @@ impl Stage {
         self.prepare(Command::new(&self.program), args)
     }
 
-    /// The user, environment and pipes of a test's process.
+    /// Sets the arguments, user, environment and pipes of a test's process.
     fn prepare(&self, mut command: Command, args: &[&str]) -> Command {
         command.args(args).env(TOKEN, self.token()).env("TMPDIR", self.path("tmp"));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -131,7 +131,7 @@ impl Stage {
         self.command(&["--controller", scenario, &self.path("logs")])
     }
 
-    /// The controller, run by another command.
+    /// A command that runs the controller under a wrapper such as `nohup`.
     fn controller_under(&self, wrapper: &[&str], scenario: &str) -> Command {
         let mut command = Command::new(wrapper[0]);
         command.args(&wrapper[1..]).arg(&self.program);
@@ -142,7 +142,7 @@ impl Stage {
         self.directory.path().join(name).display().to_string()
     }
 
-    /// The processes of this test that live, by the token in their environment.
+    /// The live processes of this test, identified by the token in their environment.
     fn processes(&self) -> Result<Vec<String>> {
         let token = format!("{TOKEN}={}", self.token());
         let mut found = Vec::new();
@@ -155,9 +155,9 @@ impl Stage {
         Ok(found)
     }
 
-    /// Waits until no process of the test lives, then looks at what else could be left.
+    /// Waits until all processes of the test have exited, and checks that no interfaces, mounts or files are left.
     fn nothing_is_left(&self) -> Result<()> {
-        // Other tests make and remove interfaces and mounts of their own in the meantime.
+        // Only interfaces and mounts that persist count, because concurrent tests create and remove their own.
         let mut added = self.before.added()?;
         for _ in 0..6000 {
             let present = self.before.added()?;
@@ -206,7 +206,7 @@ fn the_exit_code_comes_through(stage: &Stage) -> Result<()> {
     stage.nothing_is_left()
 }
 
-/// Starts the scenario that stays, and waits until its cluster is up.
+/// Starts a scenario that runs until it gets a signal, and waits until it prints `up`.
 fn hold(command: &mut Command) -> Result<Child> {
     let mut child = command.spawn()?;
     let mut line = String::new();
@@ -233,7 +233,7 @@ fn a_signal_ends_everything(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// A terminal sends SIGINT to its whole foreground process group.
+/// A terminal sends SIGINT to its whole foreground process group, but the controller must receive it only once.
 fn a_ctrl_c_comes_once(stage: &Stage) -> Result<()> {
     let child = hold(stage.controller("count-interrupts").process_group(0))?;
     killpg(Pid::from_raw(child.id() as i32), Signal::SIGINT)?;
@@ -253,7 +253,8 @@ fn send(child: &Child, signal: Signal) -> Result<()> {
     Ok(kill(Pid::from_raw(child.id() as i32), signal)?)
 }
 
-/// Kills the keeper while the cluster comes up and while it runs, at moments spread by the golden ratio.
+/// Kills the outermost process (the keeper) at different moments while the cluster starts and while it runs. Multiples
+/// of the golden ratio spread the moments evenly.
 fn nothing_survives_a_sigkill_at_any_moment(stage: &Stage) -> Result<()> {
     const SPREAD: Duration = Duration::from_millis(250);
     let mut came_up = 0;
@@ -264,7 +265,7 @@ fn nothing_survives_a_sigkill_at_any_moment(stage: &Stage) -> Result<()> {
         let status = child.wait()?;
         ensure!(status.signal() == Some(Signal::SIGKILL as i32), "{status}");
         stage.nothing_is_left().with_context(|| format!("round {round}"))?;
-        // Only now: what survived would hold the pipe open.
+        // Read the output only after that check, because a surviving process would hold the pipe open.
         came_up += u32::from(std::io::read_to_string(child.stdout.context("its output")?)? == "up\n");
     }
     let mut child = hold(&mut stage.controller("hold"))?;
@@ -273,20 +274,20 @@ fn nothing_survives_a_sigkill_at_any_moment(stage: &Stage) -> Result<()> {
     stage.nothing_is_left().with_context(|| format!("once up, after {came_up} others"))
 }
 
-/// In a user namespace that may have no further namespaces.
+/// Runs squall in a user namespace whose limits forbid creating further user and network namespaces.
 fn forbidden_namespaces_are_exit_code_3(stage: &Stage) -> Result<()> {
     let script = "echo 0 > /proc/sys/user/max_net_namespaces && echo 0 > /proc/sys/user/max_user_namespaces \
         && exec \"$@\"";
     unavailable_after(stage, script, "sudo sysctl user.max_user_namespaces=")
 }
 
-/// As container engines hide parts of /proc, which keeps a user namespace from mounting its own.
+/// Hides a part of `/proc`, as container engines do. A nested user namespace then cannot mount its own `/proc`.
 fn a_masked_proc_is_exit_code_3(stage: &Stage) -> Result<()> {
     let script = "mount -t tmpfs none /proc/sys && exec unshare --user --map-root-user --mount \"$@\"";
     unavailable_after(stage, script, "systempaths=unconfined")
 }
 
-/// In a user namespace prepared by `script`, the cell cannot be made, and the error says what to do.
+/// Checks that squall cannot create the cell in a user namespace prepared by `script`, and that it prints `remedy`.
 fn unavailable_after(stage: &Stage, script: &str, remedy: &str) -> Result<()> {
     let wrapper = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c", script, "sh"];
     let output = stage.controller_under(&wrapper, "exit-7").output()?;

@@ -1,4 +1,4 @@
-//! The reference key-value store on real nodes, through the target.
+//! Tests the reference key-value store on real local nodes, through the `Target` trait.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +17,7 @@ enum Cli {
     Refkv(squall_refkv::Options),
 }
 
-/// The server, as the `squall` binary runs it.
+/// Runs the reference KV server, as `squall refkv` does.
 pub(crate) fn serve() -> Result<()> {
     let Cli::Refkv(args) = Cli::parse();
     squall_refkv::run(args)
@@ -67,7 +67,8 @@ async fn lose_the_leader(refkv: &dyn Target, cluster: &Cluster) -> Result<()> {
     let write = client.invoke(&Op::new("write").value(json!([1, 6]))).await?;
     ensure!(write.kind == Type::Fail, "nobody listens, yet {write:?}");
     let mut tries = 0;
-    // The others call themselves healthy until they miss the leader.
+    // Poll for a new leader, because the other nodes report themselves healthy until they notice
+    // that the leader is gone.
     while primaries.primaries(cluster).await.is_empty() {
         tries += 1;
         ensure!(tries < 3000, "nobody takes over from {old}");

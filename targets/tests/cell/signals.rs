@@ -25,9 +25,9 @@ const KIND: &str = "signal-at-start";
 /// The real-time signals have no names in `nix`.
 const REAL_TIME: i32 = 40;
 
-/// Sends a signal to each process that is started, exactly between its fork and its exec: the first `execve` of the
-/// search through PATH waits for an answer, which is that there is no such file, and the signal comes before the
-/// second.
+/// A fault that signals the next started process between its fork and its exec. It intercepts the first
+/// `execve` of the search through `PATH`, sends the signal, and fails the call with ENOENT. The signal thus
+/// arrives before the second `execve`.
 #[derive(Default)]
 pub(crate) struct AtStart {
     sender: Option<Arc<Sender>>,
@@ -90,8 +90,8 @@ impl NodeFault for AtStart {
     }
 }
 
-/// One run in four hundred hung for ever: a fault's thread stopped a process that was traced and had no program yet,
-/// the agent waited for the program, and only the agent could have let it go on.
+/// A signal between fork and exec must not hang the agent. The risk is a deadlock: a fault stops a traced process
+/// before its exec, and the agent waits for that exec although only the agent can resume the process.
 pub(crate) async fn scenario(logs: &Path) -> Result<()> {
     let cluster = LocalCluster::start(1, logs, &[KIND.to_owned()]).await?;
     for traces in [true, false] {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use squall_targets::Receipt;
 use squall_targets::agent::NodeFault;
 
-/// Serves this host's name to all who connect, after writing a file into the data directory.
+/// Writes a file into the data directory, and then sends this host's name to every client that connects.
 pub(crate) fn listen(port: &str) -> Result<()> {
     fs::write(format!("{}/listening", env::var("SQUALL_DATA")?), port)?;
     fs::write("/tmp/mine", port)?;
@@ -45,7 +45,7 @@ fn connect(name: &str) -> Result<TcpStream> {
     bail!("nobody listens at {name}")
 }
 
-/// A process with a child, a grandchild whose parent is gone, and a zombie-to-be: all in different sessions.
+/// Creates descendants that are hard to kill and reap: a child, and orphans that run in other sessions.
 pub(crate) fn breed() -> Result<()> {
     let mut shell = Command::new("sh");
     shell
@@ -57,7 +57,7 @@ pub(crate) fn breed() -> Result<()> {
     Ok(())
 }
 
-/// Holds a helper process while injected, and counts.
+/// A toy fault that runs a helper process while it is injected, and reports the number of the target's processes.
 #[derive(Default)]
 pub(crate) struct Fault {
     helper: Option<Child>,

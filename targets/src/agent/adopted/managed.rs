@@ -1,4 +1,4 @@
-//! An adopted system that is a container: its engine kills it and provides its log.
+//! An adopted (already running) system that is a container. Docker or Podman kills it and provides its log.
 
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
@@ -15,7 +15,7 @@ pub(in crate::agent) struct ManagedContainer {
     engine: Engine,
     name: String,
     log: File,
-    /// Copies the container's output to `log`, until the container ends.
+    /// The child process that copies the container's output to `log` until the container exits.
     follower: Option<Child>,
 }
 
@@ -27,7 +27,7 @@ impl ManagedContainer {
         Ok(container)
     }
 
-    /// Copies the output since the container's last start.
+    /// Resumes copying the container's output to the log after a restart, from the time of that restart.
     pub(in crate::agent) fn follow_restart(&mut self) -> Result<()> {
         let format = "{{json .State.StartedAt}}";
         let started = self.engine.run(&["container", "inspect", "--format", format, "--", &self.name])?;
@@ -44,7 +44,7 @@ impl ManagedContainer {
         Ok(())
     }
 
-    /// The engine does not apply the restart policy to a container that it has killed itself.
+    /// Kills the container through its engine, which then does not apply the container's restart policy.
     pub(in crate::agent) fn kill(&self) -> Result<()> {
         self.engine.run(&["kill", "--", &self.name]).map(drop)
     }

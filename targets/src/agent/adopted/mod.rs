@@ -28,7 +28,8 @@ use crate::unavailable::Unavailable;
 /// A placeholder pid in replies to `pids`, for a node whose processes are not monitored.
 pub(crate) const UNWATCHED: i32 = 0;
 
-/// How long the pids are cached while one of them is alive, and while none is. The command that lists them may be slow.
+/// How long the system's pids are cached, since the command that lists them may be slow. The first duration applies
+/// while one of the processes is alive, and the second while none is.
 const KNOWN_FOR: [Duration; 2] = [Duration::from_secs(2), Duration::from_millis(250)];
 /// The time limit for starting the system. It is below the controller's timeout of 30 s.
 const START_MAX: Duration = Duration::from_secs(25);
@@ -57,7 +58,7 @@ impl Adopted {
         Adopted { service, down: data.with_file_name("service-is-down"), pids: Vec::new(), looked: None }
     }
 
-    /// From now on the target's processes are those of this system.
+    /// Adopts this system: from now on, faults act on its processes.
     pub(super) fn adopt(&self) {
         *adopted() = Some(self.clone());
         process_table::act_on(|| adopted().as_mut().map(Adopted::look).unwrap_or_default());

@@ -1,4 +1,5 @@
-//! The thread that observes calls in a deterministic run, where the supervisor intercepts them and forwards them here.
+//! The thread that observes system calls in a deterministic run. In such a run the supervisor process intercepts the
+//! calls and forwards them to the agent.
 
 use std::sync::Arc;
 use std::thread;

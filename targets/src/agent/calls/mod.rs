@@ -38,7 +38,7 @@ pub struct Call<'a> {
     /// The thread that made it.
     pub thread: i32,
     id: u64,
-    /// `None` in a deterministic run, in which nothing else runs while a call is observed.
+    /// The seccomp listener. `None` in a deterministic run, where nothing else runs while a call is observed.
     listener: Option<BorrowedFd<'a>>,
 }
 
@@ -103,7 +103,7 @@ pub trait Answers: Send + Sync {
     fn answer(&self, call: &Call<'_>) -> Answer;
 }
 
-/// Blocks for as long as a call is held.
+/// A closure that delays an intercepted call: the call continues when the closure returns.
 pub(super) type Wait = Box<dyn FnOnce() + Send>;
 
 /// Sees calls before they are answered, and may hold them.
@@ -115,7 +115,7 @@ pub(super) trait Observer: Send + Sync {
     fn observe(&self, call: &Call<'_>) -> Option<Wait>;
 }
 
-/// The receivers of calls.
+/// The handlers and the observer to which intercepted calls are dispatched.
 #[derive(Default)]
 struct Table {
     /// The handlers, by system call number.
@@ -195,7 +195,7 @@ impl Calls {
     }
 }
 
-/// The handler for that check. It answers with an error that the kernel would never return for the test call.
+/// The handler for [`Calls::probe`]. It answers with an error that the kernel would never return for the test call.
 struct Rehearsal;
 
 impl Rehearsal {
@@ -226,7 +226,7 @@ mod tests {
 
     use super::*;
 
-    /// A number of its own for the nice value, and fsyncs that are late.
+    /// A test handler that reports a fake nice value of 7 and delays each fsync.
     #[derive(Default)]
     struct Odd(AtomicU64);
 
@@ -239,7 +239,7 @@ mod tests {
         fn answer(&self, call: &Call<'_>) -> Answer {
             self.0.fetch_add(1, Ordering::Relaxed);
             match call.number {
-                // As the kernel returns it: 20 less the nice value.
+                // The raw system call returns 20 minus the nice value.
                 libc::SYS_getpriority => Answer::Return(20 - 7),
                 _ => Answer::PassAfter(Box::new(|| sleep(Duration::from_millis(200)))),
             }
@@ -301,7 +301,7 @@ mod tests {
         assert_eq!(error, format!("two faults answer system call {}", libc::SYS_fsync));
     }
 
-    /// The thread for one call could not be started, and from then on all calls of the target failed.
+    /// If no thread can be started to delay a call, that call continues at once, and later calls are still answered.
     #[test]
     fn a_call_for_which_there_is_no_thread_passes_and_others_are_answered() {
         const ALONE: &str = "SQUALL_TEST_NO_THREADS";
@@ -325,12 +325,12 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", "nice; read go; ulimit -v unlimited; sync file && nice"]).current_dir(&folder);
         calls.watch(command.stdin(Stdio::piped()).stdout(Stdio::piped())).unwrap();
-        // The thread that answers has begun: it needs room too.
+        // Wait for the first answer, so that the answering thread has started before memory is limited.
         let mut child = command.spawn().unwrap();
         let mut first = [0; 2];
         child.stdout.as_mut().unwrap().read_exact(&mut first).unwrap();
         assert_eq!(&first, b"7\n");
-        // No room for the stack of another thread.
+        // Limit the address space, so that the stack of another thread cannot be allocated.
         let status = std::fs::read_to_string("/proc/self/status").unwrap();
         let has = status.lines().find_map(|line| line.strip_prefix("VmSize:")).unwrap();
         let has: u64 = has.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10;

@@ -1,4 +1,4 @@
-//! The thread that answers the calls of one process and of its children.
+//! The thread that answers the intercepted system calls of one process and of its children.
 
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::sync::Arc;

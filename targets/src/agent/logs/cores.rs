@@ -35,8 +35,8 @@ pub(in crate::agent) fn allow() {
     }
 }
 
-/// After a crash, takes the dumps out of the data directory, where they would change what the target and file faults
-/// find. The first one becomes `core` in the log folder.
+/// After a crash, removes core dumps from the data directory, where the target and the file faults would otherwise see
+/// them. The first dump is kept as `core` in the log folder.
 pub(in crate::agent) fn collect(data: &Path, logs: &Path) {
     let Some(prefix) = prefix() else { return };
     for entry in fs::read_dir(data).into_iter().flatten().flatten() {

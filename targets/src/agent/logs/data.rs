@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-/// Blocks of this size that hold only zeros become holes in the copy, and do not count. Servers preallocate their logs.
+/// All-zero blocks of this size become holes in the copy and do not count towards the size limit, because servers
+/// preallocate their logs.
 const BLOCK: usize = 4096;
 const CHUNK: u64 = 1 << 20;
 

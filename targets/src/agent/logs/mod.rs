@@ -17,12 +17,12 @@ const LOG_MAX: u64 = 64 << 20;
 /// The number of bytes that a trimmed log keeps at its beginning, and again at its end.
 const KEPT: u64 = 8 << 20;
 
-/// The variable in which the relay of a Maelstrom node finds the log folder.
+/// The environment variable that passes the path of the log folder to the relay process of a Maelstrom node.
 pub(crate) const FOLDER_VARIABLE: &str = "SQUALL_LOGS";
 
 /// A path to the open log folder, for this process and its children. The node's own mounts may hide its real path.
 pub(super) fn path_of(directory: &File) -> PathBuf {
-    // `/proc` may belong to another pid namespace than this process.
+    // Ask `/proc/self` for the pid, because `/proc` may belong to a different pid namespace than this process.
     let own = std::fs::read_link("/proc/self").unwrap_or_else(|_| "self".into());
     format!("/proc/{}/fd/{}", own.display(), directory.as_raw_fd()).into()
 }
@@ -44,8 +44,8 @@ pub(crate) fn reopen(log: &File) -> std::io::Result<File> {
     OpenOptions::new().read(true).write(true).open(format!("/proc/self/fd/{}", log.as_raw_fd()))
 }
 
-/// Cuts the middle out of a log that is too large, and returns by how much it has shrunk. Its writers must append.
-/// Lines that they write at this very moment are lost too.
+/// Cuts the middle out of a log that is too large, and returns the number of bytes removed. Writers must have opened
+/// the log in append mode. Lines that they write during the cut are lost too.
 pub(crate) fn trim(log: &File) -> Option<u64> {
     let length = log.metadata().ok()?.len();
     if length <= LOG_MAX {

@@ -15,16 +15,16 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
-/// The record of a Maelstrom node's messages, which is stamped like a log.
+/// The file that records the messages of a Maelstrom node. Its lines get timestamps like those of a log.
 pub(crate) const MESSAGES: &str = "messages.tsv";
 
-/// The pause after a stamp. Lines that are written during the pause get the time of its end.
+/// The pause after each round of timestamps. Lines that are written during the pause get the time at which it ends.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// The pause grows by a millisecond after this many rounds, so that the stamps of a long run stay small.
+/// The pause grows by a millisecond after this many rounds, so that the `.times` files of a long run stay small.
 const ROUNDS_PER_MS: u64 = 100_000;
 
-/// How often the logs are looked at where inotify is not available.
+/// The interval at which the logs are polled if inotify is not available.
 const POLL_EVERY_MS: u8 = 20;
 
 /// The wall time in nanoseconds since 1970.
@@ -32,7 +32,7 @@ pub(crate) fn unix_ns() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as i64
 }
 
-/// Stamps the logs in some folders until it is dropped. Shared with `squall`; not a stable interface.
+/// Records timestamps for the logs in some folders until it is dropped. Shared with `squall`; not a stable interface.
 #[doc(hidden)]
 pub struct LogStamps(Option<(UnixStream, JoinHandle<()>)>);
 
@@ -64,7 +64,7 @@ struct Watch {
 }
 
 impl Watch {
-    /// `None` if the user's limits on inotify are reached.
+    /// Watches the folders with inotify. `None` if the user's inotify limits are reached.
     fn of(folders: &[PathBuf]) -> Option<Watch> {
         let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK).ok()?;
         let watch = |folder: &PathBuf| {
@@ -90,7 +90,7 @@ struct Stamper {
     watch: Option<Watch>,
     /// A reference instant and its timestamp.
     clock: (Instant, i64),
-    /// The file of stamps of each log, and the length in its last stamp.
+    /// For each log: its `.times` file, and the log's length at the last timestamp.
     logs: HashMap<PathBuf, (File, u64)>,
 }
 
@@ -109,7 +109,7 @@ impl Stamper {
                 return self.stamp_all();
             }
             match self.watch.as_ref().map(Watch::written) {
-                // Writing a stamp is an event too.
+                // No log has changed: writing to a `.times` file causes an inotify event too.
                 Some(Some(logs)) if logs.is_empty() => continue,
                 Some(Some(logs)) => logs.into_iter().for_each(|log| drop(self.stamp(log))),
                 _ => self.stamp_all(),
@@ -125,7 +125,7 @@ impl Stamper {
         logs.into_iter().for_each(|log| drop(self.stamp(log)));
     }
 
-    /// Callers ignore a failure: the lines then get the time of a later stamp, or none.
+    /// Records the time and the log's new length. Callers ignore a failure: the lines then get a later time, or none.
     fn stamp(&mut self, log: PathBuf) -> std::io::Result<()> {
         let length = fs::metadata(&log)?.len();
         let now_ns = self.clock.1 + self.clock.0.elapsed().as_nanos() as i64;

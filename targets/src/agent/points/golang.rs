@@ -12,7 +12,7 @@ enum Layout {
     Go1_18,
 }
 
-/// The 32-bit fields of a function's record, after its entry address.
+/// The indexes of the 32-bit fields that follow the entry address in a function's record.
 const NAME: usize = 0;
 const FRAME_SIZES: usize = 3;
 const FILES: usize = 4;
@@ -98,8 +98,8 @@ impl GoTable {
         Some(GoFrame { name, line: line(), size: value(FRAME_SIZES).map(u64::from) })
     }
 
-    /// Looks up an offset within a function in a table of pairs: the change of the value, and the length of the code
-    /// that has the new value.
+    /// Looks up the value for a code offset within a function in one of Go's pc-value tables. Each entry is a pair of
+    /// varints: the change of the value, and the length of the code that has the new value.
     fn value(&self, table: usize, offset: u64) -> Option<u32> {
         let mut bytes = self.bytes.get(self.values + table..).filter(|_| table != 0)?.iter();
         let mut varint = || {
@@ -123,7 +123,7 @@ impl GoTable {
     }
 }
 
-/// The layout of a table for x86-64.
+/// Determines a table's layout from its header. Only tables for x86-64 are recognized.
 fn layout(table: &[u8]) -> Option<Layout> {
     match table.get(..8)? {
         [0xfb, 0xff, 0xff, 0xff, 0, 0, 1, 8] => Some(Layout::Go1_2),
@@ -133,7 +133,7 @@ fn layout(table: &[u8]) -> Option<Layout> {
     }
 }
 
-/// The table of a position-independent program, which the system linker has merged into another section.
+/// Finds the function table of a position-independent program, where the system linker merges it into another section.
 fn merged_table(elf: &Elf) -> Option<Vec<u8>> {
     elf.section_address(".go.buildinfo").or(elf.section_address(".note.go.buildid"))?;
     let mut section = elf.section(".data.rel.ro")?;

@@ -1,4 +1,4 @@
-//! Armed points, and the calls that are held at them.
+//! The crash points that the controller has armed, and the system calls that are held (kept blocked) at them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,17 +14,17 @@ use super::request::{Arm, Point};
 use super::site::Site;
 use crate::agent::calls::Wait;
 
-/// A call that the controller does not claim within this time continues. The controller may be busy with a fault that
-/// waits for this very node.
+/// A held call continues if the controller does not claim it within this time. The controller may be busy with another
+/// fault that waits for this very node, which would otherwise deadlock.
 const UNCLAIMED_MAX: Duration = Duration::from_secs(2);
 
 /// A claimed call continues after this time if its release never comes.
 const CLAIMED_MAX: Duration = Duration::from_secs(30);
 
-/// No run lasts this long, and adding it to a time cannot overflow.
+/// The upper limit on how long a call is held. No run lasts this long, and adding it to an `Instant` cannot overflow.
 const HOLD_MAX: Duration = Duration::from_secs(1 << 30);
 
-/// How often the process of a held call is checked for a stop signal or its end.
+/// How often to check whether the process of a held call has received a stop signal or has exited.
 const CHECK_EVERY: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
@@ -106,7 +106,7 @@ impl Holds {
         Some(Box::new(move || waiter.wait()))
     }
 
-    /// Keeps the call of this arm waiting, and returns its point. `None` if the call no longer waits.
+    /// Keeps the call that is held for this arm id waiting, and returns its point. `None` if the call no longer waits.
     pub(super) fn claim(&self, arm: u64) -> Option<Point> {
         let mut state = locked(&self.state);
         let held = state.held.get_mut(&arm).filter(|held| can_wait(held.thread))?;
@@ -171,7 +171,7 @@ fn can_wait(thread: i32) -> bool {
     {
         return false;
     }
-    // Another thread may have taken the signal. Then all other threads are stopped.
+    // SIGSTOP is no longer pending if another thread has received it. In that case all other threads are stopped.
     let threads = fs::read_dir(format!("/proc/{thread}/task")).into_iter().flatten().flatten();
     let other = threads.filter_map(|entry| entry.file_name().into_string().ok()).find(|other| *other != name);
     !other.is_some_and(|other| field(&status(&other), "State:").starts_with('T'))

@@ -7,13 +7,13 @@ use anyhow::{Context as _, Error, Result, ensure};
 use squall_history::Unknown;
 use squall_history::text::glob;
 
-/// The kinds of system call.
+/// The kinds of system call that can be crash points.
 const CALLS: [&str; 8] = ["write", "fsync", "rename", "unlink", "create", "truncate", "mkdir", "send"];
 
 /// Longer path components are truncated to this length.
 const COMPONENT_MAX: usize = 48;
 
-/// The key of a point. It has the last two components of the path, and the 24 bits of the stack's hash.
+/// The key that identifies a crash point: the call, the last two path components, and the 24-bit stack hash, if any.
 pub(super) fn key(call: &str, file: &str, hash: Option<u32>) -> String {
     match hash {
         Some(hash) => format!("{call}:{}:{hash:06x}", tail(file)),
@@ -25,7 +25,7 @@ fn tail(file: &str) -> &str {
     file.rmatch_indices('/').nth(1).map_or(file, |(at, _)| &file[at + 1..])
 }
 
-/// A relative path with `N` for its numbers and random parts, and `_` for characters that are hard to type.
+/// Normalizes a relative path: numbers and random parts become `N`, and characters that are hard to type become `_`.
 pub(super) fn normalized(path: &str) -> String {
     path.split('/').map(component).collect::<Vec<_>>().join("/")
 }
@@ -73,7 +73,7 @@ fn is_random(word: &str) -> bool {
     let follows = |first: fn(&u8) -> bool, second: fn(&u8) -> bool| {
         bytes.windows(2).any(|pair| first(&pair[0]) && second(&pair[1]))
     };
-    // The lowercase runs in a camel-case name are longer than this.
+    // Runs of one or two lowercase letters suggest a random name: the words of a camel-case name are longer.
     let has_short_run = word.split(|c: char| !c.is_ascii_lowercase()).any(|run| matches!(run.len(), 1 | 2));
     let has_adjacent_capitals = bytes.len() <= 10 && follows(u8::is_ascii_uppercase, u8::is_ascii_uppercase);
     let has_mixed_case =
@@ -82,7 +82,7 @@ fn is_random(word: &str) -> bool {
     bytes.len() >= 6 && (follows(u8::is_ascii_digit, u8::is_ascii_alphabetic) || has_random_case)
 }
 
-/// Selects a call: `CALL[:FILE[:HASH]][#N]`. Each key is a pattern.
+/// A pattern that selects a system call: `CALL[:FILE[:HASH]][#N]`. The key of any crash point is a valid pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     call: &'static str,
@@ -93,12 +93,13 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// The number of the matching call on a node that the pattern selects, counting from 1.
+    /// The `N` of `#N`: the pattern selects the Nth matching call on a node, counting from 1.
     pub fn nth(&self) -> u64 {
         self.nth
     }
 
-    /// `file` must be normalized. A pattern may contain `*`, and a pattern without a hash may omit leading directories.
+    /// Whether a call matches the pattern. `file` must be normalized. A pattern may contain `*`, and a pattern without
+    /// a hash may omit leading directories.
     pub(super) fn matches(&self, call: &str, file: &str, hash: Option<u32>) -> bool {
         let Some(patterns) = &self.file else { return call == self.call };
         if call != self.call {

@@ -1,7 +1,8 @@
 //! Crash points: the places at which the target writes, syncs, renames, deletes or sends.
 //!
-//! The agent sees each such system call before the kernel executes it ([`calls`](super::calls)). It counts the call
-//! under its point, and holds the call unanswered if the controller has armed that point.
+//! The agent sees each such system call before the kernel executes it ([`calls`](super::calls)), and counts how often
+//! each point is reached. If the controller has *armed* a point, the agent *holds* the call: it leaves the calling
+//! thread blocked, so that a fault can be injected at that exact place.
 
 mod elf;
 mod golang;
@@ -39,7 +40,8 @@ const STACKS_MAX: usize = 100;
 
 /// The crash points of one node.
 pub(super) struct Points {
-    /// Only the threads that answer calls take this lock. They read the target's files under it, which can block.
+    /// The caches for decoding calls and unwinding stacks. Only the threads that answer calls take this lock, because
+    /// they read the target's files while holding it, which can block.
     inspection: Mutex<(Sites, Stacks)>,
     counts: Mutex<Counts>,
     holds: Arc<Holds>,
@@ -49,7 +51,7 @@ pub(super) struct Points {
 struct Counts {
     stage: Stage,
     by_key: HashMap<String, PointCount>,
-    /// The number of stacks of each call and file.
+    /// The number of distinct stacks recorded for each pair of call and file.
     stacks: HashMap<String, usize>,
 }
 

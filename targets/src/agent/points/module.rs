@@ -15,10 +15,10 @@ use super::golang::GoTable;
 /// Longer function names are cut.
 const NAME_MAX: usize = 160;
 
-/// The stack adjustment of a function is looked for in this many of its first bytes.
+/// This many bytes at the start of a function are searched for the instructions that allocate its stack frame.
 const PROLOGUE: u64 = 64;
 
-/// Go functions below which the stack of a goroutine ends.
+/// The Go functions at which unwinding stops, because they are the outermost frames of a goroutine's stack.
 const GO_ROOTS: [&str; 5] =
     ["runtime.goexit", "runtime.mstart", "runtime.asmcgocall", "runtime.systemstack", "runtime.mcall"];
 
@@ -45,7 +45,7 @@ pub(super) struct Unwind {
     pub(super) saved_frame_pointer: Option<i64>,
 }
 
-/// The caller's stack pointer.
+/// The rule for computing the caller's stack pointer.
 #[derive(Clone, Copy)]
 pub(super) enum Caller {
     /// This many bytes above the stack pointer.
@@ -58,7 +58,7 @@ pub(super) struct Module {
     name: String,
     elf: Elf,
     go: Option<GoTable>,
-    /// Read when the first frame outside of Go code needs it.
+    /// The data for unwinding non-Go code. It is loaded when the first such frame needs it.
     native: Option<Native>,
     /// Cached frames, by file offset.
     frames: HashMap<u64, Option<Arc<Frame>>>,
@@ -109,7 +109,7 @@ impl Module {
             .size
             .filter(|_| !is_root)
             .map(|size| Unwind { caller: Caller::AboveStackPointer(size + 8), saved_frame_pointer: None });
-        // The import path is left out. Type arguments may have slashes too.
+        // Strip the import path from the name. Slashes in type arguments, after `[`, are not part of that path.
         let path = frame.name.split('[').next().and_then(|name| name.rfind('/')).map_or(0, |at| at + 1);
         let line = frame.line.map(|line| format!(" ({line})")).unwrap_or_default();
         Some(Frame { address, name: format!("{}{line}", &frame.name[path..]), is_wrapper, unwind })
@@ -170,14 +170,15 @@ impl Native {
     }
 }
 
-/// The bytes that a prologue reserves with `sub $N, %rsp`. Protection against stack clashes reserves page by page.
+/// The number of bytes that a prologue reserves with `sub $N, %rsp`. The instructions are summed, because stack clash
+/// protection reserves one page at a time.
 fn locals(code: &[u8]) -> u64 {
     let mut total = 0;
     for at in 0..code.len() {
         let size = match code[at..] {
             [0x48, 0x83, 0xec, size @ ..0x80, ..] => u64::from(size),
             [0x48, 0x81, 0xec, ..] => number(code, at + 3, 4).unwrap_or_default(),
-            // Compilers write `add $-128, %rsp`, because that is shorter.
+            // Compilers write `add $-128, %rsp` instead of `sub $128, %rsp`, because its encoding is shorter.
             [0x48, 0x83, 0xc4, 0x80, ..] => 128,
             _ => continue,
         };

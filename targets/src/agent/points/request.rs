@@ -25,7 +25,7 @@ pub enum PointsRequest {
         /// The delay, in milliseconds.
         after_ms: u64,
     },
-    /// The node answers clients again after a restart.
+    /// Tells the agent that the node answers clients again after a restart.
     Ready,
     /// Releases all calls, and ignores armed points from now on.
     Disarm,
@@ -33,7 +33,7 @@ pub enum PointsRequest {
     List,
 }
 
-/// An armed point. It holds one call.
+/// An armed crash point: the agent holds (blocks) one system call that matches it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arm {
     /// Unique within a run.
@@ -71,7 +71,7 @@ pub struct PointCount {
     pub point: Point,
     /// Calls before the clients began.
     pub at_startup: u64,
-    /// Calls after that, except during restarts.
+    /// Calls after the clients began, except during restarts.
     pub while_running: u64,
     /// Calls between a restart and the node's first answer.
     pub at_restart: u64,

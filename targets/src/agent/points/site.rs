@@ -63,7 +63,7 @@ const CALLS: &[(i64, &str, Operand)] = &[
     (libc::SYS_mkdirat, "mkdir", Operand::At(0)),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_renameat, "rename", Operand::At(2)),
-    // The C library of some targets has no name for renameat.
+    // 38 is `renameat`, for which `libc` has no constant on some architectures.
     #[cfg(target_arch = "aarch64")]
     (38, "rename", Operand::At(2)),
     #[cfg(target_arch = "x86_64")]
@@ -110,9 +110,9 @@ pub fn watched() -> Vec<Watched> {
 
 pub(super) struct Sites {
     data: PathBuf,
-    /// For each volume's path in an image, its folder in the data directory.
+    /// Maps each volume's path inside a container image to its folder in the data directory.
     pub(super) volumes: BTreeMap<PathBuf, PathBuf>,
-    /// The normalized name of each path and socket that was seen; `None` if it has no points.
+    /// The normalized name of each path and socket seen so far; `None` if calls on it are not crash points.
     names: HashMap<OsString, Option<Arc<str>>>,
 }
 
@@ -121,7 +121,7 @@ impl Sites {
         Sites { data, volumes: BTreeMap::new(), names: HashMap::new() }
     }
 
-    /// `None` unless the call acts on the data directory or on an internet socket.
+    /// Decodes a call. `None` unless the call acts on the data directory or on an internet socket.
     pub(super) fn of(&mut self, call: &Call<'_>) -> Option<Site> {
         let &(_, mut kind, operand) = CALLS.iter().find(|(number, ..)| *number == call.number)?;
         let path = match operand {

@@ -23,10 +23,10 @@ const STEPS_MAX: usize = 64;
 const CHUNK: usize = 4096;
 const STACK_MAX: usize = 1 << 20;
 
-/// How many bytes above its lowest possible address a return address is searched for.
+/// The maximum number of stack bytes that are scanned for a return address.
 const SCAN_MAX: u64 = 64 << 10;
 
-/// Each cached thread takes two descriptors. The cache is emptied at this size.
+/// The thread cache is emptied at this size, because each entry holds two file descriptors.
 const THREADS_MAX: usize = 128;
 
 /// Programs whose native stack does not show which code of the target runs.
@@ -51,7 +51,7 @@ impl Stack {
         Stack { hash: (!frames.is_empty()).then_some((hash >> 40) as u32), frames }
     }
 
-    /// 24 bits that depend only on the link-time addresses of the frames.
+    /// A 24-bit hash of the stack, which depends only on the link-time addresses of the frames.
     pub(super) fn hash(&self) -> Option<u32> {
         self.hash
     }
@@ -68,13 +68,14 @@ pub(super) struct Stacks {
     modules: Modules,
 }
 
-/// Keyed by device and inode, so that entries stay valid when the target restarts. `None` if the file cannot be read.
+/// The cache of executables and libraries, keyed by device and inode so that it stays valid when the target restarts.
+/// An entry is `None` if its file cannot be read.
 type Modules = HashMap<String, Option<Module>>;
 
 struct Thread {
     id: i32,
     syscall: File,
-    /// Reads nothing once the process has ended or executed another program.
+    /// The process's memory. Reads return no bytes once the process has exited or executed another program.
     memory: File,
     is_interpreter: bool,
     mappings: Vec<Mapping>,
@@ -98,7 +99,7 @@ struct Memory {
 }
 
 impl Stacks {
-    /// `None` if the thread no longer waits in its call.
+    /// Unwinds the stack of `thread`. `None` if the thread no longer waits in its system call.
     pub(super) fn of(&mut self, thread: i32) -> Option<Stack> {
         if let Some(stack) = self.threads.get_mut(&thread).and_then(|it| it.stack(&mut self.modules)) {
             return Some(stack);
@@ -130,7 +131,7 @@ impl Thread {
     /// The stack pointer and the program counter.
     fn registers(&self) -> Option<(u64, u64)> {
         let mut bytes = [0; 256];
-        // The notification can arrive before the thread has gone to sleep. Until then the file says `running`.
+        // The seccomp notification can arrive before the thread sleeps. Until then `/proc/TID/syscall` says `running`.
         for attempt in 0..2000 {
             let length = self.syscall.read_at(&mut bytes, 0).ok()?;
             if bytes[0] != b'r' {
@@ -144,10 +145,11 @@ impl Thread {
         None
     }
 
-    /// `None` if this entry is stale, or the thread no longer waits.
+    /// Unwinds the thread's stack. `None` if this cache entry is stale, or the thread no longer waits in its call.
     fn stack(&mut self, modules: &mut Modules) -> Option<Stack> {
         if self.is_interpreter {
-            // A shell may have executed the server since. A live address space gives an error at address 0.
+            // The entry is stale if the interpreter, such as a shell, has since executed the server. A read at address
+            // 0 fails in a live address space, but returns no bytes after an exec.
             return self.memory.read_at(&mut [0], 0).is_err().then(Stack::default);
         }
         let (mut pointer, mut counter) = self.registers()?;
@@ -178,8 +180,9 @@ impl Thread {
         Some(Stack::new(frames))
     }
 
-    /// Finds the caller's stack pointer when the frame pointer is needed and no inner frame has saved it: the first
-    /// return address from `least` on. That is `least` itself unless the function has grown its frame.
+    /// Finds the caller's stack pointer when the unwind rule needs the frame pointer and no inner frame has saved it.
+    /// Scans upwards from `least` for the first slot that is preceded by a return address. The result is `least` itself
+    /// unless the function has grown its frame.
     fn scan(&self, least: u64, memory: &mut Memory, modules: &mut Modules) -> Option<u64> {
         for caller in (least..least.saturating_add(SCAN_MAX)).step_by(8) {
             let word = memory.word(&self.memory, caller - 8)?;
@@ -208,7 +211,7 @@ impl Thread {
     fn locate<'a>(&self, address: u64, modules: &'a mut Modules) -> Option<(&'a mut Module, u64)> {
         let mapping = self.mappings.iter().find(|mapping| mapping.range.contains(&address))?;
         let module = modules.entry(mapping.id.clone()).or_insert_with(|| {
-            // The node's mounts may hide the program, and a program may have been deleted.
+            // Open the executable through `/proc`, because its path may be hidden by the node's mounts, or deleted.
             let program = format!("/proc/{}/exe", self.id);
             let is_program = fs::read_link(&program).is_ok_and(|path| path.as_os_str() == &*mapping.path);
             let path = if is_program { program } else { format!("/proc/{}/root{}", self.id, mapping.path) };

@@ -1,4 +1,4 @@
-//! The ports of the cell's bridge, for the switch that forwards between them in user space.
+//! The ports of the local cluster's bridge. The user-space switch needs them to forward packets between nodes.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -35,7 +35,7 @@ impl Port {
         Ok((1..=NODES_MAX as u8).map_while(port).collect())
     }
 
-    /// Stops or resumes the bridge's forwarding between these ports. The controller reaches them either way.
+    /// Stops or resumes the bridge's forwarding between these ports. The controller can reach the nodes in both cases.
     pub fn isolate(ports: &[Port], isolated: bool) -> io::Result<()> {
         let mut links = Rtnl::open()?;
         ports.iter().try_for_each(|port| links.isolate(&port.name, isolated))

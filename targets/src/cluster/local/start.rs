@@ -96,7 +96,8 @@ fn build_bridge(hosts: &str) -> Result<()> {
     let mac = neighbours::mac(CONTROLLER_IP.into());
     neighbours::set_ipv6_default("disable_ipv6", "0");
     links.add_bridge(BRIDGE, mac).map_err(no_virtual_network)?;
-    // The ports need no addresses, and would take neighbour entries for their multicast groups.
+    // Disable IPv6 on the bridge's ports: they need no addresses, and their multicast groups would use up
+    // neighbour table entries.
     neighbours::set_ipv6_default("disable_ipv6", "1");
     let mut address = || {
         links.add_address(BRIDGE, CONTROLLER_IP.into(), 24)?;

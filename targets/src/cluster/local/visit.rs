@@ -60,8 +60,8 @@ pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &
     Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
 }
 
-/// Whether the node's init has exited, or was killed and has not run since. It stays in `/proc` until its last process
-/// was reaped.
+/// Whether the node's init has exited or has a SIGKILL pending. The init stays in `/proc` until the last process of its
+/// pid namespace has been reaped.
 fn init_is_ending() -> bool {
     let status = fs::read_to_string("/proc/1/status").unwrap_or_default();
     let pending = status.lines().find_map(|line| line.strip_prefix("ShdPnd:")).unwrap_or_default();

@@ -7,7 +7,7 @@ use squall_history::shell_quoted;
 use super::SshAddress;
 use crate::cluster::Unavailable;
 
-/// Explains why ssh, or the command of `--via`, failed. `ssh` is the command that logs in by hand.
+/// Explains why ssh, or the command of `--via`, failed. `ssh` is the command that a user would type to log in.
 pub(super) fn of_ssh(
     node: &str,
     address: &SshAddress,
@@ -164,7 +164,7 @@ mod tests {
         assert!(ssh("root@db1: Permission denied (publickey).").contains("BatchMode"));
         assert!(ssh("ssh: connect to host db1 port 2222: Connection refused").contains("HOST:PORT"));
         assert!(ssh("Permissions 0644 for '/key' are too open.").contains("chmod 600"));
-        // A remedy that leaves out how the node is reached leads elsewhere.
+        // The suggested command must include the user's ssh options, or it would test a different connection.
         assert!(ssh("Connection timed out").contains("`ssh -F 'my config' -p 2222 root@db1` works"));
         assert!(ssh("REMOTE HOST IDENTIFICATION HAS CHANGED!").contains("-R '[db1]:2222'"));
         let on = |line: &str| of_command("n1", &address, "copying", &[line.to_owned()]).remedy;

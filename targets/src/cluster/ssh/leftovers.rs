@@ -1,4 +1,4 @@
-//! Finds and removes the leftovers on a node after a run was killed together with its guards.
+//! Finds and removes leftovers on a node after a run was killed together with the guard processes that clean up.
 
 use std::process::Stdio;
 use std::sync::Arc;

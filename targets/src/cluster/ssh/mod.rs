@@ -123,8 +123,8 @@ pub struct SshCluster;
 
 impl SshCluster {
     /// Starts an agent on each node, for a run with this id. When the cluster is closed, logs are fetched to
-    /// `<log_dir>/<node>/`. There is no switch: each node drops what it receives. The faults of the kinds in `prepare`
-    /// are prepared on every node: see [`Setup`].
+    /// `<log_dir>/<node>/`. The cluster has no switch, so in a partition each node drops incoming packets itself. The
+    /// faults of the kinds in `prepare` are prepared on every node: see [`Setup`].
     ///
     /// # Errors
     /// [`Unavailable`], which names the unusable node, the reason and a remedy. Agents that have started are shut down.
@@ -139,7 +139,7 @@ impl SshCluster {
 }
 
 impl Access {
-    /// The access to only the node at index `at`, which keeps its name.
+    /// A copy that covers only the node at index `at`. The node keeps its name.
     pub fn only(&self, at: usize) -> Access {
         Access { ssh: self.ssh.only(at), ..self.clone() }
     }

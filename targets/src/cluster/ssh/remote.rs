@@ -17,7 +17,7 @@ use super::said::Said;
 use super::{Access, SshAddress, SshOptions, diagnosis};
 use crate::cluster::Unavailable;
 
-/// How long a node may take to answer at all, ssh's own time-out for connecting included.
+/// How long to wait for a node's first output, including the time that ssh takes to connect.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the remaining error output of a command that has exited.
 const SAID_TIMEOUT: Duration = Duration::from_secs(1);
@@ -101,7 +101,7 @@ impl Remote {
             .replace("{id}", self.name.trim_start_matches('n'))
     }
 
-    /// Removes the programs that were copied there, and their folder if nothing else is in it.
+    /// Removes the squall binaries that were copied to the node, and their folder if nothing else is in it.
     pub(super) async fn remove_programs(&self) {
         let place = shell_quoted(&self.place().to_string_lossy());
         let script = format!(
@@ -182,7 +182,8 @@ impl Remote {
             "ServerAliveInterval=5",
             "ServerAliveCountMax=3",
             "ClearAllForwardings=yes",
-            // A connection shared with the user's sessions would end with them, and would ignore our options.
+            // Do not share a connection with the user's own ssh sessions: it would end with them,
+            // and ignore our options.
             "ControlMaster=no",
             "ControlPath=none",
             "RemoteCommand=none",
@@ -249,7 +250,7 @@ fn for_any_shell(script: &str) -> String {
 /// The program that is copied to the nodes.
 pub(super) struct Binary {
     path: PathBuf,
-    /// In hexadecimal.
+    /// The binary's SHA-256 hash, in hexadecimal.
     pub(super) sha256: String,
 }
 

@@ -146,7 +146,7 @@ impl Connection {
         Ok(match answer {
             ACK => Completion::ok(),
             RETURN => {
-                // A returned message is still confirmed.
+                // The broker also sends a publisher confirm for a returned message, so consume it.
                 self.await_one(&[ACK, NACK]).await?;
                 Completion::fail("there is no such queue")
             }
@@ -242,7 +242,7 @@ impl Protocol for RabbitMq {
         }
     }
 
-    /// A message that the client did not receive is redelivered.
+    /// A dequeue or acquire whose response is lost has no effect, because the broker redelivers the message.
     fn needs_answer(&self, op: &Op) -> bool {
         op.f == "dequeue" || op.f == "acquire"
     }

@@ -93,7 +93,7 @@ impl<P: Protocol> Client for Connecting<P> {
         protocol.set_up(self.connection().await?).await
     }
 
-    /// A system may accept connections a moment before it serves them.
+    /// Retries connecting until `TIMEOUT`, because a system may accept connections a moment before it serves them.
     async fn ready(&mut self) -> Result<()> {
         let deadline = Instant::now() + TIMEOUT;
         let mut last = None;

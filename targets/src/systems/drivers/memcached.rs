@@ -93,7 +93,8 @@ impl Protocol for Memcached {
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));
         let login = &self.0.login;
-        // Authentication is a `set` command. A server without authentication would store it, including the password.
+        // Log in only if the server rejects `version`. A login is a `set` command, so a server without authentication
+        // would store the password as data.
         if login.password.is_some() && connection.say("version\r\n").await?.starts_with("CLIENT_ERROR") {
             let who = format!("{} {}", login.user_or("squall"), login.password());
             let said = connection.say(&format!("set login 0 0 {}\r\n{who}\r\n", who.len())).await?;
@@ -102,8 +103,8 @@ impl Protocol for Memcached {
         Ok(connection)
     }
 
-    /// The server's key listing may miss keys that move during the scan, so it is repeated until no key of the run is
-    /// left.
+    /// Deletes the run's keys. The server's listing may miss keys that move during the scan, so this repeats until no
+    /// key of the run is left.
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {
         for _ in 0..LISTS_MAX {
             let mut line = connection.say("lru_crawler metadump all\r\n").await?;

@@ -102,7 +102,7 @@ pub(super) struct Driver {
 
 static ALL: &[Driver] = &[
     Driver { name: "etcd", port: etcd::PORT, op_sets: etcd::OP_SETS, client: etcd::client },
-    // Its op sets are those that the target file declares.
+    // The op sets of this driver are those that the target file declares.
     Driver {
         name: declared::http::NAME,
         port: declared::http::PORT,

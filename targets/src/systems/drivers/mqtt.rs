@@ -165,7 +165,8 @@ impl Protocol for Mqtt {
         Ok(connection)
     }
 
-    /// A broker may acknowledge a message that the user is not allowed to publish, and drop it (MQTT-3.3.5-2).
+    /// Checks that a retained message can be published and read back. A broker may acknowledge a message that the user
+    /// is not allowed to publish, and then drop it (MQTT-3.3.5-2).
     async fn set_up(&self, connection: &mut Connection) -> Result<()> {
         let topic = self.0.key("probe");
         connection.retain(&topic, b"1").await?;

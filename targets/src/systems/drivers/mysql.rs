@@ -304,7 +304,7 @@ impl Protocol for MySql {
     }
 }
 
-/// A Galera node that was ready may refuse statements with error 1047 for a moment, while another node joins.
+/// Runs the SQL set-up with retries: a ready Galera node may briefly return error 1047 while another node joins.
 async fn set_up(session: &mut impl Session, purpose: &Purpose) -> Result<()> {
     for _ in 1..SET_UP_TRIES {
         match sql::set_up(session, purpose).await {

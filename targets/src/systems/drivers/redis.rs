@@ -219,7 +219,7 @@ impl Redis {
                     done.len(),
                     mops.len()
                 );
-                // Redis carries out the other commands of a transaction in which one fails.
+                // The outcome is `info`: when one command of a transaction fails, Redis still executes the others.
                 if let Some(Reply::Error(error)) = done.iter().find(|reply| matches!(reply, Reply::Error(_)))
                 {
                     return Ok(Completion::info(error.as_str()));
@@ -361,7 +361,8 @@ mod tests {
         }
     }
 
-    /// An append that was refused within a transaction passed for done, and was then lost.
+    /// An append that Redis rejects inside a transaction must not be recorded as `ok`, or it would
+    /// look like a lost write.
     #[tokio::test]
     async fn a_refusal_within_a_transaction_is_no_success() {
         let txn = Op::new("txn").value(json!([["append", 1, 5], ["r", 1, null]]));
@@ -374,7 +375,7 @@ mod tests {
         assert_eq!(one_by_one.kind, Type::Info);
     }
 
-    /// On a cluster that outlives runs, the second read what the first had written.
+    /// On a cluster that outlives runs, a later run must not read the keys of an earlier run.
     #[tokio::test]
     async fn each_run_has_keys_of_its_own() {
         let write = Op::new("write").value(json!([1, 2]));

@@ -11,8 +11,8 @@ use crate::cluster::Cluster;
 
 pub(super) const PORT: u16 = 26379;
 
-/// The default of the option `master`. With this default, a Sentinel's only monitored primary is used whatever its
-/// name.
+/// The default of the option `master`. With this default, if a Sentinel monitors only one primary, that primary is
+/// used whatever its name.
 const MASTER: &str = "squall";
 
 /// A connection to the Sentinel of a node.

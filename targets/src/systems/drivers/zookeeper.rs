@@ -47,8 +47,8 @@ const AUTH_NUMBER: i32 = -4;
 const NO_NODE: i32 = -101;
 const BAD_VERSION: i32 = -103;
 const NODE_EXISTS: i32 = -110;
-/// The codes of `KeeperException` after which a request had no effect: these three, BadArguments, NoAuth, NotEmpty,
-/// InvalidACL and NotReadOnly. After any other, such as ConnectionLoss, the outcome is unknown.
+/// The codes of `KeeperException` after which a request had no effect: NoNode, BadVersion, NodeExists, BadArguments,
+/// NoAuth, NotEmpty, InvalidACL and NotReadOnly. After any other, such as ConnectionLoss, the outcome is unknown.
 const DEFINITE: [i32; 8] = [NO_NODE, BAD_VERSION, NODE_EXISTS, -8, -102, -111, -114, -119];
 
 struct Session {

@@ -58,8 +58,8 @@ impl Http {
         Http::with_policy(port, timeout, Policy::default())
     }
 
-    /// A client that returns a redirect like any other answer. A server may redirect after it has applied a request, so
-    /// a refused connection to the new location would prove nothing.
+    /// A client that does not follow redirects. A server may redirect after it has applied a request, so a refused
+    /// connection to the new location would wrongly suggest that the request had no effect.
     pub(super) fn without_redirects(port: u16, timeout: Duration) -> Result<Http> {
         Http::with_policy(port, timeout, Policy::none())
     }
@@ -101,7 +101,7 @@ impl Http {
         url
     }
 
-    /// Calls once and returns the JSON of the answer. The key makes a write idempotent on the server's side.
+    /// Sends one request and returns the JSON response. With an idempotency key, the server applies a write only once.
     pub(super) async fn call(
         &self,
         method: Method,
@@ -145,7 +145,7 @@ impl Http {
         let mut request = self.client.request(method.clone(), url).headers(headers);
         match body {
             Some(body) => request = request.body(body),
-            // Some servers refuse such a request without a length.
+            // Some servers reject a POST or PUT without a body unless it has a `Content-Length`.
             None if ![Method::GET, Method::DELETE].contains(&method) => {
                 request = request.header("Content-Length", 0);
             }
@@ -209,7 +209,7 @@ fn root_cause(error: &dyn Error) -> String {
 #[derive(Deserialize)]
 struct Refusal {
     error: Option<String>,
-    /// etcd 3.6 and later send only this; earlier versions send the same text under both names.
+    /// The error text. etcd 3.6 and later send only this field; earlier versions also send the same text as `error`.
     message: Option<String>,
     /// Whether the failure is definite. Only the reference KV sends this; other servers' errors are indeterminate.
     #[serde(default)]

@@ -188,7 +188,7 @@ impl Network {
         [("init", init)].into_iter().chain(topology).collect()
     }
 
-    /// Sends the next initialization request. If none is left, opens the node to all other traffic.
+    /// Sends the next initialization request. If none is left, tells the relay to deliver all other messages too.
     async fn next_step(
         &self,
         name: &str,
@@ -222,7 +222,7 @@ pub(super) fn request_of(topology: &Value) -> Value {
 mod tests {
     use super::*;
 
-    /// The services had the seed 1 in every run.
+    /// The services' random choices must depend on the run's seed, instead of being the same in every run.
     #[test]
     fn services_follow_the_seed_of_the_run() {
         let reads = |seed: u64| {

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 /// The number of last lines that are shown if no line names a cause.
 const LAST_LINES: usize = 3;
 
-/// A stack trace has at most this many lines in a row that are not indented. Go's has the most: the signal, the
-/// goroutine and the first function. After more of them, the program has gone on and the error was not fatal.
+/// The maximum number of consecutive unindented lines in a stack trace. Go prints the most: the signal, the goroutine
+/// and the first function. Any more mean that the program kept running, so the error was not fatal.
 const UNINDENTED_MAX: usize = 3;
 
 /// The beginnings of fatal errors in Go, Java and .NET.
@@ -17,9 +17,9 @@ const STARTS: [&str; 5] =
 #[derive(Default)]
 pub(super) struct LastLines {
     last: VecDeque<String>,
-    /// The last report of an error, while only a stack trace has followed it.
+    /// The latest line that reports an error. It is cleared if anything other than a stack trace follows it.
     cause: Option<String>,
-    /// The lines in a row that were not indented, since the cause.
+    /// The number of consecutive unindented lines since `cause` or the last indented line.
     unindented: usize,
 }
 
@@ -49,7 +49,7 @@ impl LastLines {
         let last = self.last.back()?;
         Some(match self.cause {
             Some(cause) if cause.ends_with(last) => cause,
-            // The last line is the real cause if the program had survived the error before it.
+            // Show the last line too: if the program survived the reported error, that line is the real cause.
             Some(cause) => format!("{cause} | … | {last}"),
             None => self.last.make_contiguous().join(" | "),
         })

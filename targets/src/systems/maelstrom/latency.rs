@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
 use squall_history::Unknown;
 
-/// The greatest mean: one hour.
+/// The maximum mean latency: one hour.
 const MEAN_MAX_MS: f64 = 3_600_000.0;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

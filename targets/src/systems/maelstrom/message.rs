@@ -7,7 +7,7 @@ use serde_json::Value;
 /// The port on which a node takes messages from other nodes, clients and the controller.
 pub(super) const PORT: u16 = 7700;
 
-/// The controller, as nodes see it: the client that sends `init`.
+/// The id of squall's controller in messages. Nodes see it as the client that sends `init`.
 pub(super) const CONTROLLER: &str = "c0";
 
 /// The address of a node's relay, for control messages that are not meant for the node's program.
@@ -47,7 +47,7 @@ pub(super) struct Envelope {
 }
 
 impl Envelope {
-    /// Whether neither end is a client. Only such messages are delayed and counted; services are servers, too.
+    /// Whether neither end is a client; services count as servers. Only such messages are delayed and counted.
     pub(super) fn is_between_servers(&self) -> bool {
         !self.src.starts_with('c') && !self.dest.starts_with('c')
     }

@@ -140,7 +140,8 @@ impl Target for Maelstrom {
         node.spawn(Spawn::new(NAME, argv)).await.map(drop)
     }
 
-    /// No program gets `init` until all nodes are reachable, because its first messages would otherwise be lost.
+    /// Connects to all nodes before any program gets `init`, because a program's first messages
+    /// would otherwise be lost.
     async fn unite(&self, cluster: &Cluster) -> Result<()> {
         self.network.set_nodes(cluster.nodes.iter().map(|handle| handle.node.clone()).collect());
         let mut reached: Vec<(Node, Line)> = Vec::new();

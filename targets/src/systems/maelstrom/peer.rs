@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
 
-    /// A process that took the place of another missed the first message.
+    /// After the receiver closes its connection, as in a restart, the next message must arrive over a new connection.
     #[tokio::test]
     async fn each_line_reaches_whoever_listens_then() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,8 +1,8 @@
 //! Records the messages that a node sends and receives, for the diagram in the report.
 //!
 //! A line of `messages.tsv` holds the event, the number of the message, its source, its destination and its JSON.
-//! Between two relays a message carries its number after a tab, so that the report can pair sending and receipt.
-//! That file is trimmed when it grows large, so the messages between servers are counted in a separate file.
+//! Between two relays a message carries its number after a tab, so that the report can match each send with its
+//! delivery. `messages.tsv` is trimmed when it grows large, so messages between servers are counted in a separate file.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -18,7 +18,7 @@ const MESSAGE_MAX: usize = 2_000;
 /// The size of the file is checked after this many bytes.
 const CHECK_EVERY: usize = 1 << 20;
 
-/// The file that holds the count in decimal, so that it survives a restart of the node.
+/// The file that stores the number of messages between servers, in decimal, so that it survives a restart of the node.
 const COUNT: &str = "message-count";
 
 pub(super) struct Record {
@@ -28,9 +28,9 @@ pub(super) struct Record {
     unchecked: usize,
     last_number: i64,
     count_file: Option<File>,
-    /// The messages between servers that this node has sent, or has received from a service.
+    /// The number of messages that this node has sent to other servers, or has received from a service.
     pub(super) between_servers: u64,
-    /// The count that is in the file.
+    /// The value of `between_servers` that was last written to the count file.
     stored: u64,
 }
 
@@ -47,7 +47,7 @@ impl Record {
         });
         let text = count_file.as_ref().and_then(|file| std::io::read_to_string(file).ok());
         let stored = text.and_then(|text| text.trim().parse().ok()).unwrap_or(0);
-        // Numbers must not repeat after a restart.
+        // Start from the current time, so that message numbers do not repeat after a restart.
         let last_number = unix_ns() / 1_000;
         Record {
             file,
@@ -60,7 +60,7 @@ impl Record {
         }
     }
 
-    /// Records a message of the program, and returns its number.
+    /// Records a message that the node's program has sent, and returns the message's number.
     pub(super) fn sent(&mut self, src: &str, dest: &str, message: &str, is_lost: bool) -> i64 {
         self.last_number += 1;
         self.push(if is_lost { "lost" } else { "sent" }, &self.last_number.to_string(), [src, dest], message);

@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(stamps, [0, 1, 2]);
     }
 
-    /// A reader may be late, but never goes back, and sees what it wrote itself.
+    /// A read may be stale, but reads are monotonic, and a node sees its own writes.
     #[test]
     fn the_sequential_store_is_late_and_never_goes_back() {
         let mut services = Services::new(1);
@@ -207,7 +207,7 @@ mod tests {
         assert!(stale > 50, "{stale}");
     }
 
-    /// Two replicas take a write each, and one of them is forgotten by all.
+    /// Replicas that accept different writes disagree at first, and eventually converge on one value.
     #[test]
     fn the_last_write_wins_in_the_end() {
         let mut services = Services::new(1);

@@ -43,8 +43,8 @@ const LEADER: &[&str] = &["leader"];
 const HEALTH: &[&str] = &["health"];
 const CLIENT_PORT: u16 = 8080;
 const PEER_PORT: u16 = 7080;
-/// Above the server's own 3 s timeout, so that the server can report what it knows about the outcome. Below the run's 5
-/// s operation timeout, so that the client can record a read without a response as `fail`.
+/// The client's timeout. It is above the server's 3 s timeout, so that the server can report what it knows about the
+/// outcome, and below the run's 5 s operation timeout, so that the client can record an unanswered read as `fail`.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for status requests, which a node answers at once or not at all.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -103,7 +103,7 @@ impl RefKv {
         })
     }
 
-    /// Whether members and leaders can be changed from outside.
+    /// Whether the design is a Raft variant. Only those support membership changes and leadership transfer.
     fn is_raft(&self) -> bool {
         self.design.starts_with("raft")
     }
@@ -130,7 +130,8 @@ impl RefKv {
         argv
     }
 
-    /// Whether the responding nodes agree that `node` is not a member. If started as a member, it could vote illegally.
+    /// Whether the responding nodes agree that `node` is no longer a member. A removed node must not be started as a
+    /// member, because it could then vote.
     async fn was_removed(&self, cluster: &Cluster, node: &NodeHandle) -> bool {
         // Asking all peers for every node that starts would open thousands of connections in a large cluster.
         let may_have_left = self.leavers.lock().unwrap_or_else(PoisonError::into_inner).contains(node.name());
@@ -145,8 +146,8 @@ impl RefKv {
         let sets = answers.iter().filter_map(|(_, answer)| answer["members"].as_object());
         let mut sets = sets.filter(|set| !set.is_empty()).peekable();
         if cluster.nodes.len() > node_names::FEW {
-            // In a large cluster some nodes lag behind or were removed themselves, and still list it. The majority
-            // decides.
+            // In a large cluster some nodes lag behind or were removed themselves, and still list the node as a member.
+            // The majority therefore decides.
             let (with, without): (Vec<_>, Vec<_>) = sets.partition(|set| set.contains_key(node.name()));
             return without.len() > with.len();
         }
@@ -267,7 +268,7 @@ impl Target for RefKv {
         let quick = if self.is_raft() { &QUICK[..] } else { &[] };
         HuntHints {
             latency: Some(Duration::from_millis(20)),
-            // The first of two followers times out after 1.3 times the flag on average, and then needs its votes.
+            // On average the first of two followers times out after 1.3 election timeouts, and must then collect votes.
             failover: Some(Duration::from_millis(election_ms.max(1).into()) * 13 / 8),
             rate: Some(5000.0),
             quick: quick.iter().map(|flag| format!("flag={flag}")).collect(),
@@ -318,8 +319,8 @@ impl Flags for RefKv {
     async fn start_with(&self, cluster: &Cluster, node: &NodeHandle, flags: &[String]) -> Result<()> {
         let join = self.was_removed(cluster, node).await;
         let argv = self.argv(cluster, node.name(), join, flags);
-        // A Rust program that runs out of memory while it prints a backtrace deadlocks, because both take the same
-        // lock. Under a memory limit it would hang instead of crashing.
+        // Disable backtraces: a Rust program that runs out of memory while printing one deadlocks on the backtrace
+        // lock. Under a memory limit the server would then hang instead of crashing.
         let env = [("RUST_BACKTRACE".to_owned(), "0".to_owned())].into();
         node.spawn(Spawn { name: NAME.into(), argv, env }).await?;
         Ok(())
@@ -350,7 +351,8 @@ impl Settling for RefKv {
         Ok(())
     }
 
-    /// Raft needs no quiet period: a single log decides, so no late change can follow.
+    /// With Raft there is no need to wait once the cluster has settled: one log orders all changes,
+    /// so none arrives late.
     fn quiet(&self) -> Duration {
         if self.is_raft() { Duration::ZERO } else { Duration::from_secs(1) }
     }

@@ -41,7 +41,7 @@ const DESIGNS: &[(&str, Served)] = &[
     ),
 ];
 
-/// Transactions over shards.
+/// The op sets and consistency models of the designs that run transactions across shards.
 const SHARDS: &[(&str, &str)] = &[
     ("txn", "strict-serializable"),
     ("txn-register", "strict-serializable"),

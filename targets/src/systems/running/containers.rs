@@ -17,7 +17,7 @@ use crate::agent::{Message, Reply, Request};
 use crate::cluster::{AgentLink, Cluster};
 use crate::engine::Engine;
 
-/// The faults that act in a container's network and name addresses.
+/// The kinds of fault that act in a container's network namespace and have IP addresses in their arguments.
 const ON_NETWORK: [&str; 3] = ["cut", "packets", "regions"];
 
 /// The address used for a stopped container whose own address may have been reassigned. Connections to it fail at once.
@@ -36,13 +36,14 @@ impl std::fmt::Debug for Containers {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// The active network faults by node and kind. Locked while one is sent, so that a healed fault is not re-injected.
+    /// The active network faults by node and kind. The lock is held while a fault is sent to an agent, so that a healed
+    /// fault is not re-injected.
     faults: tokio::sync::Mutex<BTreeMap<(usize, String), Value>>,
 }
 
 #[derive(Default)]
 struct State {
-    /// The followed containers by position.
+    /// The tracked containers, by the position of their node.
     nodes: BTreeMap<usize, Followed>,
     /// Maps each original address to the current one.
     addresses: BTreeMap<IpAddr, IpAddr>,
@@ -63,9 +64,9 @@ struct Followed {
 }
 
 impl State {
-    /// Records that the original address `first` is now `present`. Any container that had `present` is down; it is
-    /// mapped to the address that has become free, so that its rules affect no other container. Returns whether
-    /// anything changed.
+    /// Records that the container with the original address `first` now has the address `present`. Any other container
+    /// that had `present` must be down. It is mapped to the address that has become free, so that fault rules that name
+    /// it affect no running container. Returns whether anything changed.
     fn moved(&mut self, first: IpAddr, present: IpAddr) -> bool {
         let free = self.addresses[&first];
         self.addresses.values_mut().filter(|it| **it == present).for_each(|it| *it = free);
@@ -130,7 +131,8 @@ impl Containers {
         Ok(adopted)
     }
 
-    /// The address at which clients now reach the node that had `first`. A published port does not move.
+    /// The current client address of the node whose original address was `first`. The address of a port that is
+    /// published on the host never changes.
     pub(super) fn address(&self, at: usize, first: IpAddr) -> IpAddr {
         let state = self.state();
         match state.nodes.get(&at).filter(|node| node.first.contains(&first)) {
@@ -140,7 +142,8 @@ impl Containers {
         }
     }
 
-    /// Called before a container starts, since it may get the address of any other that is down.
+    /// Call this before a container starts. It invalidates the addresses of the other stopped containers, because the
+    /// starting container may be given one of them.
     pub(super) fn will_start(&self, at: usize) {
         for (other, node) in &mut self.state().nodes {
             node.has_lost_address |= node.is_down && *other != at;
@@ -151,7 +154,7 @@ impl Containers {
     /// Whether something other than squall has restarted the container since the last check.
     ///
     /// # Errors
-    /// The container is not followed, or its agent has ended.
+    /// If the container is not tracked, or its agent has exited.
     pub(super) async fn look(&self, at: usize) -> Result<bool> {
         let found = self.state().nodes.get(&at).map(|node| (node.agent.clone(), node.starts));
         let (agent, starts) = found.context("it is no container")?;
@@ -167,7 +170,7 @@ impl Containers {
         Ok(was_restarted)
     }
 
-    /// After a restart that squall did not cause, does the same bookkeeping as after its own starts.
+    /// Handles a restart that squall did not cause, with the same bookkeeping as for a start by squall.
     pub(super) async fn follow_restart(&self, at: usize) -> Result<()> {
         self.will_start(at);
         self.has_started(at).await?;
@@ -189,10 +192,10 @@ impl Containers {
         state.nodes.iter().filter(|(_, node)| node.foreign_starts > 0).map(warning).collect()
     }
 
-    /// The address at which clients reach a container of a stack.
+    /// The address at which clients reach a container of a compose stack.
     ///
     /// # Errors
-    /// The container does not run.
+    /// If the container is not running.
     pub fn first_address(container: &str) -> Result<IpAddr> {
         let addresses = Engine::of(container)?.addresses(container)?;
         addresses.first().copied().with_context(|| format!("the container {container} does not run"))

@@ -1,4 +1,5 @@
-//! A client that ends its process when the container of its node has moved to another address.
+//! A client wrapper that reports its node as lost when the node's container has moved to another address. The logical
+//! process in the history then ends.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -35,7 +35,7 @@ const TRY_EVERY: Duration = Duration::from_millis(200);
 /// How often squall checks whether an engine has restarted a container.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
 
-/// The advice for a service of a stack that cannot be a node.
+/// The hint in error messages about a compose service that cannot be used as a node.
 pub(super) const LEAVE_OUT: &str =
     "to leave a service out, list it in x-squall.spared, and the servers in x-squall.clients";
 
@@ -49,7 +49,7 @@ pub struct Running {
     survivors: Mutex<BTreeSet<SocketAddr>>,
     roles: Roles,
     containers: Containers,
-    /// All nodes, known from the first start on.
+    /// All nodes of the cluster. Set by the first call of `start`.
     nodes: OnceLock<Vec<Node>>,
 }
 
@@ -125,7 +125,7 @@ impl Running {
         }
     }
 
-    /// Follows restarts that squall has not caused, until the node's agent has ended.
+    /// Watches a node's container for restarts that squall did not cause, until the node's agent has exited.
     fn watch(&self, at: usize) {
         let (containers, publish) = (self.containers.clone(), self.publisher());
         tokio::spawn(async move {

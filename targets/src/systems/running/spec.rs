@@ -19,7 +19,7 @@ pub struct Spec {
     /// The Kubernetes namespace in which Chaos Mesh injects network faults. `nodes` then lists the pods.
     #[serde(rename = "chaos-mesh")]
     pub chaos_mesh: Option<String>,
-    /// The faults that squall may inject. Without the list `--allow` decides; an empty one forbids all.
+    /// The faults that squall may inject. If the list is absent, `--allow` decides. An empty list forbids all faults.
     pub allow: Option<Vec<String>>,
     /// Whether `clients` are the addresses of proxies, which faults leave alone.
     pub proxy: bool,

@@ -3,13 +3,14 @@
 /// The DER of the object identifier of a common name, without tag and length.
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 
-/// Likewise, the identifiers of the extensions that restrict a certificate's use, and of the purpose `serverAuth`.
+/// The object identifiers of the extensions that restrict a certificate's use, and of the purpose `serverAuth`.
 const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
 const SERVER_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
 
-/// Bits of a key usage: signing certificates; and a digital signature, key encipherment or key agreement.
+/// Key usage masks. `CERT_SIGN` is certificate signing; `HANDSHAKE` is digital signature, key
+/// encipherment or key agreement.
 const CERT_SIGN: u8 = 0x04;
 const HANDSHAKE: u8 = 0xa8;
 
@@ -51,7 +52,8 @@ impl<'a> Certificate<'a> {
         Some(Certificate { signed, algorithm, signature, issuer, subject, validity, public_key, extensions })
     }
 
-    /// Whether the certificate may sign others. A version 1 authority has no extension that says so.
+    /// Whether the certificate may sign others. A version 1 certificate has no extensions to say
+    /// so, and counts as a CA.
     pub(super) fn is_authority(&self) -> bool {
         let is_marked = match self.extension(BASIC_CONSTRAINTS) {
             Some(constraints) => matches!(content(constraints), [0x01, 0x01, 1..=0xff, ..]),

@@ -48,7 +48,7 @@ impl Tls {
             Some((cert, key)) => builder.with_client_cert_resolver(Arc::new(client_identity(cert, key)?)),
             None => builder.with_no_client_auth(),
         };
-        // Sessions are cached by host name, which several nodes may share.
+        // Disable session resumption, because sessions are cached by host name, which several nodes may share.
         config.resumption = Resumption::disabled();
         Ok(Tls(Arc::new(config).into()))
     }

@@ -21,7 +21,7 @@ use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
 
 use super::certificate::{Certificate, sequence};
 
-/// Reports a rejected certificate as [`Error::General`] with the reason.
+/// Verifies server certificates, and reports a rejection as [`Error::General`] with the reason.
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) trusted: Vec<CertificateDer<'static>>,

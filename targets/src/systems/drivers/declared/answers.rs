@@ -14,7 +14,7 @@ pub(super) struct Answer {
 impl Answer {
     pub(super) fn new(status: u16, body: &[u8]) -> Answer {
         let text = || Value::from(String::from_utf8_lossy(body).trim());
-        // As a floating-point number, a long id would lose digits.
+        // Keep a body that parses as a floating-point number as text, because a long numeric id would lose digits.
         let json = serde_json::from_slice::<Value>(body).ok().filter(|json| !json.is_f64());
         Answer { status, body: json.unwrap_or_else(text) }
     }

@@ -64,7 +64,7 @@ impl Request {
         methods.into_iter().zip(paths).filter_map(|(method, path)| Some((method, path.as_deref()?)))
     }
 
-    /// Each body with its content type.
+    /// The body fields that are set, each with its content type.
     fn bodies(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let types = ["application/json", "application/x-www-form-urlencoded", "text/plain"];
         let bodies = [&self.json, &self.form, &self.body];

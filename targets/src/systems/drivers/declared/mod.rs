@@ -82,7 +82,7 @@ const COUNTER: &[Operation] =
 const QUEUE: &[Operation] =
     &[required("enqueue", &["value"], Returns::Nothing), required("dequeue", &[], Returns::Optional)];
 
-/// The tables that a file can have, each named after its op set.
+/// The TOML tables that a target file can declare, each named after its op set, with their operations.
 static TABLES: &[(&str, &[Operation])] = &[
     (
         "register",
@@ -118,7 +118,7 @@ static TABLES: &[(&str, &[Operation])] = &[
     ),
 ];
 
-/// Extra op sets that a table serves if it declares one more operation: op set, table, operation.
+/// Op sets that need only one operation more than an existing table. Each entry is (op set, table, extra operation).
 const EXTENSIONS: [(&str, &str, &str); 2] =
     [("register-delete", "register", "delete"), ("set-remove", "set", "remove")];
 
@@ -132,13 +132,13 @@ fn operations_of(table: &str) -> impl Iterator<Item = &'static Operation> + Clon
     own.unwrap_or_default().iter().chain(&HOOKS)
 }
 
-/// The placeholders that have a value in an operation of a table, besides the options.
+/// The placeholders that the template of this operation may use, in addition to the target's options.
 pub(in crate::systems) fn placeholders(table: &str, operation: &str) -> Vec<&'static str> {
     let found = operations_of(table).find(|known| known.name == operation);
     found.iter().flat_map(|found| found.arguments).copied().chain([RUN]).collect()
 }
 
-/// A request or the statements of one operation.
+/// The template of one operation: an HTTP request or SQL statements, with placeholders.
 pub(super) trait Template {
     /// The texts in which placeholders are replaced.
     fn texts(&self) -> Vec<&str>;
@@ -293,7 +293,8 @@ impl<'a, T: Template> Table<'a, T> {
         options: &'a [(String, String)],
     ) -> Option<Table<'a, T>> {
         let name = table_of(op_set);
-        // Readiness probes belong to no run, and an empty path segment would change the meaning of a URL.
+        // A readiness probe has no run name. Substitute one, because an empty path segment would
+        // change a URL's meaning.
         let run = if run.is_empty() { "probe" } else { run };
         Some(Table { name, templates: tables.get(name)?, run, options })
     }

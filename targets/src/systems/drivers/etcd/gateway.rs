@@ -83,7 +83,7 @@ impl Gateway {
         answer
     }
 
-    /// The key for a name in an operation's value.
+    /// The base64-encoded etcd key for a key that appears in an operation's value.
     pub(super) fn key(&self, name: &Value) -> String {
         encoded(&self.purpose.key_of(name))
     }

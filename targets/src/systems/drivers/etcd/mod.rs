@@ -53,7 +53,7 @@ fn call(purpose: &Purpose, op: &Op) -> Result<(&'static str, Value)> {
             let key = encoded(&purpose.key(format_args!("set/{element}")));
             ("put", json!({"key": key, "value": encoded(&element.to_string())}))
         }
-        // All keys that begin with `squall/set/`: `0` follows `/`.
+        // Read all keys that begin with `squall/set/`. The range ends at `set0`, because `0` follows `/` in ASCII.
         ("read", Value::Null) => {
             let [from, to] = ["set/", "set0"].map(|name| encoded(&purpose.key(name)));
             ("range", json!({"key": from, "range_end": to, "serializable": local}))

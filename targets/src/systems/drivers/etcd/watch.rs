@@ -137,7 +137,7 @@ impl Watcher {
         Ok(())
     }
 
-    /// Takes the changes below the compaction revision from the log.
+    /// Reads the missed changes below the compaction revision from the copies under `watch/log/`.
     async fn read_log(&mut self, gateway: &mut Gateway, compacted: u64) -> Result<()> {
         if compacted <= self.revision + 1 {
             return Ok(());

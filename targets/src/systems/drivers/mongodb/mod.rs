@@ -49,7 +49,7 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(MongoDb(purpose))))
 }
 
-/// Sends a command of a target file. Returns whether it succeeded, and the reply in JSON or the error.
+/// Sends a probe command from a target file. Returns whether it succeeded, and the reply in JSON or the error.
 pub(in crate::systems) async fn probe(
     address: SocketAddr,
     host: &str,
@@ -57,11 +57,11 @@ pub(in crate::systems) async fn probe(
     text: &str,
 ) -> Result<(bool, String)> {
     let command = serde_json::from_str(text).with_context(|| format!("{text} is not JSON"))?;
-    // Parsing sorts the fields, but the first one in the text names the command.
+    // The first field names the command. Take it from the text, because parsing sorts the fields.
     let name = text.split('"').nth(1).unwrap_or_default();
     let mut wire = Wire::open(address, host, login).await?;
     let mut reply = wire.call(name, &command).await?;
-    // The command may be the one that creates the user.
+    // Authenticate only if the server demands it, because this command may be the one that creates the user.
     if reply.code() == Some(UNAUTHORIZED) {
         wire.authenticate(login).await?;
         reply = wire.call(name, &command).await?;
@@ -319,14 +319,14 @@ impl Protocol for MongoDb {
         own.authenticate(&self.0.login).await?;
         let primary = self.find_primary(&mut own).await?;
         let is_outdated = matches!(primary, Primary::Unknown);
-        // The error makes the client move to another node.
+        // Fail if no primary is known and the client needs one. The error makes the client move to another node.
         ensure!(!is_outdated || self.0.option("reads-from") == "any", NO_PRIMARY);
         let random = ring::rand::generate::<[u8; 16]>(&ring::rand::SystemRandom::new());
         let session = bson::binary(4, &random.ok().context("the kernel gives no random bytes")?.expose());
         Ok(Connection { own, primary, session, transactions: 0, is_outdated })
     }
 
-    /// A new primary refuses writes for a moment after its election.
+    /// Creates the collection, with retries, because a new primary refuses writes for a moment after its election.
     async fn set_up(&self, connection: &mut Connection) -> Result<()> {
         let deadline = Instant::now() + TIMEOUT;
         loop {

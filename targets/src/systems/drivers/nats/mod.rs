@@ -41,7 +41,8 @@ const NO_MESSAGE: i64 = 10037;
 const NO_STREAM: i64 = 10059;
 /// The server is not clustered, so a stream cannot have replicas.
 const ONE_SERVER: i64 = 10074;
-/// The second code means that another message, which is not stored yet, has overtaken this one.
+/// The codes for a publish whose expected last sequence number is wrong. 10164 means that a competing message came
+/// first but is not stored yet.
 const WRONG_LAST_SEQUENCE: [i64; 2] = [10071, 10164];
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {

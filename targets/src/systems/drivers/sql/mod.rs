@@ -108,7 +108,8 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
     Ok(())
 }
 
-/// Removes the run's keys, and drops the table if it is then empty. A replica leaves this to its primary.
+/// Removes the run's keys, and drops the table if it is then empty. Returns `false` if the server refuses, as a replica
+/// does: the clean-up is then left to the primary.
 pub(super) async fn clean_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<bool> {
     if let Some(table) = from_file::table(purpose) {
         let statements = from_file::hook(&table, CLEAN)?;
@@ -144,7 +145,7 @@ pub(super) async fn perform<S: Session>(session: &mut S, purpose: &Purpose, op: 
         Err(Failure::Unknown(error)) => Err(error),
         Err(Failure::Refused(why)) => match session.query("ROLLBACK").await {
             Err(Failure::Unknown(error)) => Err(error.context(why)),
-            // The transaction is still open, and in MySQL the next BEGIN would commit it.
+            // The rollback failed, so discard the connection: in MySQL the next BEGIN would commit the transaction.
             Err(Failure::Refused(_)) => {
                 session.discard();
                 Ok(Completion::fail(why))

@@ -247,7 +247,8 @@ impl Client for RefKvClient {
         }
     }
 
-    /// The client keeps its causal token, if the design has one. Otherwise the server keeps the session's state.
+    /// Switches to another node. The session continues: the client keeps its causal token if the design has one, and
+    /// otherwise the server keeps the session's state.
     async fn move_to(&mut self, node: &Node) -> Result<()> {
         self.node = Some(node.clone());
         Ok(())

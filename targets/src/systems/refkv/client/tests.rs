@@ -11,7 +11,7 @@ fn op(f: &'static str, value: Value) -> Op {
     Op::new(f).value(value)
 }
 
-/// The completion of an operation when a server on this port gives this response, and the request sent.
+/// Runs `op` against a server that sends `answer`. Returns the completion and the request that the client sent.
 async fn exchange(op_set: OpSet, op: &Op, answer: &str) -> (Completion, String) {
     exchange_by(|http| RefKvClient::new(op_set, http), op, answer).await
 }
@@ -137,7 +137,7 @@ async fn where_nobody_listens_nothing_was_sent() {
     assert!(completion.error.unwrap().starts_with("connect: Connection refused"));
 }
 
-/// etcd 3.6 sends no `error`, and a wrong password was reported as "400 Bad Request".
+/// etcd 3.6 sends no `error` field. Without `message`, a wrong password would be reported only as "400 Bad Request".
 #[tokio::test]
 async fn the_text_of_an_http_error_is_read_from_error_or_message() {
     for (body, text) in [
