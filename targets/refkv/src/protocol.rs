@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Advice for a log that cannot be used.
+/// The advice in error messages about a write-ahead log that cannot be recovered.
 pub(crate) const REMEDY: &str =
     "Restore the file, or remove this node from the cluster and add a new one under another name";
 

@@ -35,7 +35,7 @@ pub(crate) fn election_delay(timeout_ms: u64, nodes: usize, draw: f64) -> u64 {
     (3.0 * timeout_ms as f64 * (1.0 + draw * (nodes - 1.0)).log(nodes)) as u64
 }
 
-/// How long a node collects inputs after it has sent this many messages, so that its next broadcast serves them all.
+/// How long a node collects inputs after sending `messages` messages, so that one broadcast covers all those inputs.
 pub(crate) fn pause_after(messages: usize, nodes: usize) -> Duration {
     let is_broadcast = is_large(nodes) && messages >= nodes / 2;
     if is_broadcast { PAUSE_PER_MESSAGE * messages.min(nodes) as u32 } else { Duration::ZERO }

@@ -8,9 +8,10 @@ use squall_checkers::Valid;
 use squall_refkv::catalog::{BUGS, Bug, BugKind, Bugs, DESIGNS, Design};
 use std::collections::BTreeSet;
 
-/// Random runs of each correct design; the variable `SEEDS` asks for more, and `ONLY` for some designs or bugs.
+/// The number of random runs of each correct design. The environment variable `SEEDS` overrides it, and `ONLY` selects
+/// designs or bugs by name.
 const SEEDS: u64 = 12;
-/// Each bug must show in one of these.
+/// Each bug must be found within this many seeds.
 const BUG_SEEDS: u64 = 400;
 
 fn is_on_raft(design: &str) -> bool {
@@ -21,7 +22,8 @@ fn designs() -> impl Iterator<Item = &'static Design> {
     DESIGNS.iter().filter(|design| !is_on_raft(design.name))
 }
 
-/// The op sets to try: for designs that serve them all, the four whose histories say most in the least time.
+/// The op sets to test, each with its guarantee. For a design that supports all op sets, only the four that reveal the
+/// most in the least time.
 fn op_sets(design: &'static Design) -> impl Iterator<Item = (&'static str, &'static str)> {
     const STRONG: [&str; 4] = ["register-delete", "set", "txn", "bank"];
     const WEAK: [&str; 8] = [
@@ -52,7 +54,7 @@ fn correct_designs_keep_their_promises() {
         if !is_wanted(design.name) {
             continue;
         }
-        // A sloppy quorum needs nodes beside the replicas.
+        // A sloppy quorum needs spare nodes in addition to the replicas.
         let nodes = if design.name == "quorum-sloppy" { 5 } else { 3 };
         let plan = Plan { design: design.name, op_set, nodes, replicas: 3, bugs: Bugs::default() };
         let mut done = 0;
@@ -67,7 +69,7 @@ fn correct_designs_keep_their_promises() {
     }
 }
 
-/// On a busy machine every round of Paxos timed out, and the next one began.
+/// Regression test: on a busy machine every Paxos round timed out and was restarted, so none finished.
 #[test]
 fn paxos_answers_when_a_round_takes_longer_than_its_first_time_out() {
     let is_served = |bugs| {
@@ -83,7 +85,7 @@ fn paxos_answers_when_a_round_takes_longer_than_its_first_time_out() {
     assert!(!is_served(Bugs::only(BugKind::RoundsNeverBackOff)));
 }
 
-/// The op set of the workload that finds a bug; of two, the one with more operations.
+/// The op set of the workload that finds a bug, with its guarantee. If two fit, the one with more kinds of operation.
 fn op_set_of(bug: &Bug) -> (&'static str, &'static str) {
     let design = DESIGNS.iter().find(|design| design.name == bug.design).unwrap();
     let wanted: &[&str] = match bug.workload {
@@ -94,7 +96,7 @@ fn op_set_of(bug: &Bug) -> (&'static str, &'static str) {
         "exactly-once" | "idempotent-retry" => &["jobs"],
         "herd" => &["cached"],
         "session" => &["register-session"],
-        // The answers do not matter, but there must be some at the end.
+        // Check only that the cluster answers requests at the end, not what it answers.
         "overload" if bug.anomalies.contains(&"still-refused") => return ("register", "answered"),
         "overload" => &["register-delete"],
         other => &[other],

@@ -9,11 +9,11 @@ use sim::stories::STORIES;
 use sim::{Covered, Plan, run};
 use squall_refkv::catalog::{BUGS, Bug, Bugs, LEASE};
 
-/// Random runs of each correct design at night; by day, a fiftieth.
+/// The number of random runs of each correct design in the nightly tests. Ordinary test runs use a fiftieth of it.
 const SEEDS: u64 = 5000;
-/// Each bug must show in one of these.
+/// Each bug must be found within this many seeds.
 const BUG_SEEDS: u64 = 400;
-/// Each story is told so often.
+/// The number of seeds with which each scripted scenario runs.
 const STORY_SEEDS: u64 = 20;
 
 fn plan(seed: u64) -> Plan {
@@ -25,7 +25,7 @@ fn the_correct_design_keeps_every_property() {
     keeps_every_property(plan);
 }
 
-/// With clocks that drift as far as the leases allow.
+/// The clocks drift by up to the bound that the leases assume.
 #[test]
 fn leases_keep_every_property_while_clocks_keep_to_their_bound() {
     keeps_every_property(|seed| Plan { drift_ppm_max: Some(150_000), ..plan(seed) });
@@ -55,7 +55,7 @@ fn keeps_every_property(plan: impl Fn(u64) -> Plan) {
     assert!(total.transfers > 0 && total.committed > 0);
 }
 
-/// The next leader is there long before anyone could have missed the old one, and in the term that follows.
+/// After a transfer, the successor leads the next term well before any election timeout could have expired.
 #[test]
 fn a_leader_hands_over_at_once() {
     for leases in [false, true] {
@@ -65,8 +65,8 @@ fn a_leader_hands_over_at_once() {
     }
 }
 
-/// A node that had missed a removal told its own members when it was asked who they are. So a node that had been
-/// removed was taken for a member, and not added again: it stayed outside, sound as it was.
+/// Regression test: a node that had missed a removal answered membership queries from its own stale log. So a removed
+/// node was mistaken for a member and was never added again, although it was healthy.
 #[test]
 fn a_node_that_missed_a_change_tells_the_members_in_force() {
     let mut removed = 0;
@@ -78,7 +78,7 @@ fn a_node_that_missed_a_change_tells_the_members_in_force() {
     assert!(removed > 0, "n2 never was behind");
 }
 
-/// A fault that waits for one of these lines would wait in vain if the node did not write it.
+/// Fault schedules can wait for these log lines, and would never fire if the node did not write them.
 #[test]
 fn nodes_say_what_happens_to_them() {
     for seed in 0..STORY_SEEDS {
@@ -101,7 +101,7 @@ fn nodes_say_what_happens_to_them() {
     }
 }
 
-/// The first seed in which `bug` shows, and how. A cluster that does not come back may have other reasons.
+/// The first seed that triggers `bug`, and the violation. Ignores liveness violations, which may have other causes.
 fn first_violation(bug: &Bug, inspect: bool) -> Option<(u64, &'static str)> {
     (0..BUG_SEEDS).find_map(|seed| {
         let drift_ppm_max = (bug.design == LEASE).then_some(400_000);
@@ -111,7 +111,7 @@ fn first_violation(bug: &Bug, inspect: bool) -> Option<(u64, &'static str)> {
     })
 }
 
-/// The bugs that need no story.
+/// The Raft bugs that have no scripted scenario, because random runs find them.
 fn left_to_chance() -> impl Iterator<Item = &'static Bug> {
     let of_raft = BUGS.iter().filter(|bug| bug.design.starts_with("raft"));
     of_raft.filter(|bug| STORIES.iter().all(|(kind, ..)| *kind != bug.kind))

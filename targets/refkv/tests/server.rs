@@ -7,7 +7,7 @@ use std::process::Command;
 
 const NULL: Value = Value::Null;
 
-/// This test binary again, as a node (see [`node_process`]).
+/// A command that runs this test binary as a node (see [`node_process`]).
 fn node() -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.env("REFKV_TEST_NODE", "1").args(["--exact", "node_process", "--nocapture", "--"]);
@@ -20,7 +20,7 @@ struct Cli {
     args: squall_refkv::Options,
 }
 
-/// A node, when the other tests start this binary as one.
+/// The entry point of a node process. It does nothing unless another test has started this binary as a node.
 #[test]
 fn node_process() {
     if squall_testkit::is_child("REFKV_TEST_NODE") {
@@ -84,7 +84,7 @@ fn acknowledged_writes_outlive_the_leader_and_then_every_process() {
     for value in 10..30 {
         cluster.until_ok(new, "PUT", &format!("/v1/kv/k{value}"), &json!({"value": value}));
     }
-    // The old leader has missed more than the others still have in their logs: it is given a snapshot.
+    // The others have compacted away entries that the old leader missed, so it must receive a snapshot.
     cluster.restart(old);
     for value in 0..30 {
         let answer = cluster.until_ok(old, "GET", &format!("/v1/kv/k{value}"), &NULL);
@@ -133,7 +133,7 @@ fn members_come_and_go() {
     cluster.until_ok(1, "POST", "/v1/members", &json!({"add": {"id": "n4", "addr": addr}}));
     assert_eq!(cluster.until_ok(fourth, "GET", "/v1/kv/x", &NULL), json!({"value": 1}));
 
-    // The leader goes too: it leads until its removal is committed.
+    // Remove the leader too. It keeps leading until its removal is committed.
     let leader = cluster.leader(None);
     let other = (leader + 1) % 3;
     cluster.until_ok(other, "POST", "/v1/members", &json!({"remove": format!("n{}", leader + 1)}));
@@ -163,7 +163,7 @@ fn without_a_majority_nothing_is_answered_that_is_not_known() {
 
 #[test]
 fn a_request_ends_at_its_own_deadline_on_a_node_that_is_live() {
-    // By itself the server would wait for longer than this client does.
+    // The server's own timeout is far longer than this client waits, so only `Timeout-Ms` can end the request.
     let mut cluster = Cluster::start(node, 3, &["--design", "quorum", "--request-timeout-ms", "600000"]);
     let value = json!({"value": 1});
     cluster.until_ok(0, "PUT", "/v1/kv/x", &value);

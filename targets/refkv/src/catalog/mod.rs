@@ -28,8 +28,8 @@ pub struct Design {
     pub summary: &'static str,
     /// The guarantee a client may rely on, operation by operation.
     pub claims: &'static str,
-    /// The op sets that the design supports, each with the consistency model that it guarantees for that set: a name
-    /// from `squall list models`, or a checker's name if no model applies.
+    /// The op sets (groups of operations, such as `register` or `queue`) that the design supports, each with the
+    /// consistency model that it guarantees: a name from `squall list models`, or a checker's name if no model applies.
     pub promises: &'static [(&'static str, &'static str)],
 }
 
@@ -123,7 +123,7 @@ pub enum BugKind {
     SnapshotSentOnce,
     /// A new leader changes the membership before it has committed an entry of its own term.
     ChangeBeforeOwnTerm,
-    /// A truncated membership change stays in force.
+    /// A membership change stays in force after its log entry is truncated.
     TruncatedChangeStays,
     /// A torn record stays in the write-ahead log.
     TornTailKept,
@@ -149,7 +149,7 @@ pub enum BugKind {
     SplitBrainStays,
     /// A Paxos round continues from any accepted state instead of the one with the highest ballot.
     AnyAcceptedState,
-    /// An acceptor accepts a round though it promised not to.
+    /// An acceptor accepts a round although it has promised to reject rounds that old.
     LateRoundAccepted,
     /// An operation whose round was lost is applied again.
     RoundAppliedAgain,

@@ -59,7 +59,7 @@ const fn design(at: usize) -> Design {
     Design { name, summary, claims }
 }
 
-/// The current catalog row of a bug. This relies on both enums beginning with the same variants.
+/// Looks up a released bug in the current catalog. This relies on both enums beginning with the same variants.
 const fn row(kind: BugKind) -> catalog::Bug {
     let mut at = 0;
     while catalog::BUGS[at].kind as u8 != kind as u8 {

@@ -102,7 +102,7 @@ struct Stored {
     done: VecDeque<(NodeId, u64, Reply)>,
 }
 
-/// How many results a home remembers for a key.
+/// The number of write results that a home remembers per key, for deduplicating retries.
 const DONE_MAX: usize = 64;
 
 /// The leases that the home has granted on a key, each with its expiry time.
@@ -168,7 +168,7 @@ impl<const MODE: usize> Cache<MODE> {
     fn lend(&mut self, core: &mut Core, from: NodeId, id: u64, key: &str) {
         let loans = self.loans.entry(key.to_owned()).or_default();
         if Self::MODE == Mode::Through && !loans.waiting.is_empty() {
-            // A copy of the old value would outlive the write. The reader will retry.
+            // Grant no lease while a write waits: a copy of the old value would outlive it. The reader will retry.
             return;
         }
         if from != core.me() {
@@ -241,7 +241,7 @@ impl<const MODE: usize> Cache<MODE> {
     }
 }
 
-/// The key of a write that a home can run.
+/// The key that a command writes; `None` if the cache designs do not support the command.
 fn key_of(command: &Command) -> Option<String> {
     match command {
         Command::Put { key, .. } | Command::Cas { key, .. } | Command::Delete { key } => Some(key.clone()),

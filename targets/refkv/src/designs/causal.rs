@@ -78,9 +78,9 @@ pub(crate) struct Causal {
     /// For each peer, the number of this node's writes that it has acknowledged, and the number sent to it.
     peers: BTreeMap<NodeId, (u64, u64)>,
     due_ms: u64,
-    /// In a large cluster: the other nodes, each with the time of its next turn.
+    /// In a large cluster: the other nodes, each with the time at which this node next syncs with it.
     turns: VecDeque<(u64, NodeId)>,
-    /// The nodes whose writes came or were applied since their last turn.
+    /// The peers whose writes were received or applied since the last sync with them, and so need an acknowledgement.
     unacknowledged: BTreeSet<NodeId>,
 }
 

@@ -75,7 +75,7 @@ pub(crate) enum Message {
 /// A node.
 #[derive(Debug)]
 pub(crate) struct Crdt {
-    /// `counter/OP-SET/NODE`, `set/KEY/ELEMENT` or `register/KEY`.
+    /// The cells by name: `counter/OP-SET/NODE`, `set/KEY/ELEMENT` or `register/KEY`.
     cells: BTreeMap<String, Cell>,
     gossip: Gossip,
     /// The Lamport clock.

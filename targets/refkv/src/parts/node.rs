@@ -333,7 +333,8 @@ impl Kept {
 mod tests {
     use super::*;
 
-    /// A power failure between the records of one write made the design `causal` lose the write's causes.
+    /// Regression test: a write was persisted as several records, so a power failure between them made the `causal`
+    /// design lose the write's dependencies.
     #[test]
     fn the_values_of_one_step_are_one_record() {
         let setup = Setup {

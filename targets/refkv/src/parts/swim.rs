@@ -14,7 +14,7 @@ use crate::protocol::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Periods until a suspected node is dead.
+/// The number of protocol periods after which a suspected node is declared dead.
 const SUSPICION: u64 = 3;
 /// The number of nodes that are asked to ping a silent one, in a large cluster.
 const HELPERS: usize = 3;
@@ -53,7 +53,7 @@ type Sent = Vec<(NodeId, Message)>;
 #[derive(Debug)]
 pub struct Members {
     news: News,
-    /// The node that was pinged last and has not answered, and whether the others were asked.
+    /// The last pinged node, if it has not answered, and whether other nodes were asked to ping it.
     pinged: Option<(NodeId, bool)>,
     /// When each suspected node was first suspected.
     suspected_ms: BTreeMap<NodeId, u64>,
@@ -66,7 +66,7 @@ impl Members {
     pub fn new(core: &Core) -> Members {
         let incarnation = |node: &NodeId| if node == core.me() { core.setup.boot } else { 0 };
         let news = core.nodes.iter().map(|node| (node.clone(), (incarnation(node), State::Alive)));
-        // The nodes of a large cluster must not all ping the same one.
+        // In a large cluster, start at a position that depends on this node, so that not all ping the same target.
         let turn = if core.is_large() { super::ring::hash(core.me()) as usize % core.nodes.len() } else { 0 };
         Members { news: news.collect(), pinged: None, suspected_ms: BTreeMap::new(), turn, due_ms: 0 }
     }

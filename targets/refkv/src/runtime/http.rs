@@ -86,7 +86,7 @@ pub(crate) async fn serve(
         Some(Err(_)) => return ApiError::new(error::BAD_REQUEST, "Causal-Token is not JSON").into_response(),
         token => token.and_then(Result::ok),
     };
-    // The server leaves out the body of the answer to HEAD.
+    // Treat HEAD as GET; the HTTP server omits the response body.
     let method = if method == Method::HEAD { "GET" } else { method.as_str() };
     match (path.as_slice(), method) {
         (["health"] | ["health", "ready"], "GET") => api.health(),
@@ -109,7 +109,7 @@ pub(crate) async fn serve(
     }
 }
 
-/// The outcome, unless the deadline that came with the request passes first.
+/// Awaits `outcome`, but fails with a timeout if the deadline in the request's `Timeout-Ms` header passes first.
 async fn in_time(headers: &HeaderMap, outcome: impl Future<Output = Outcome>) -> Outcome {
     let Some(header) = headers.get("timeout-ms") else { return outcome.await };
     let ms = header.to_str().ok().and_then(|text| text.parse().ok());

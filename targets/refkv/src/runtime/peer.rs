@@ -110,7 +110,7 @@ async fn run_link(
 ) {
     let mut rng = SmallRng::seed_from_u64(RandomState::new().hash_one(&addr));
     let mut backoff = BACKOFF_FIRST;
-    // The network of a large cluster is slow at times, and new connections would add to its load.
+    // Triple the timeouts in a large cluster: its network is slow at times, and reconnecting would add to the load.
     let patience = if on_demand { 3 } else { 1 };
     while !queue.is_closed() {
         let mut first = None;
@@ -126,7 +126,7 @@ async fn run_link(
             // When the connection breaks, what was written to it may be lost: the protocol sends it again.
             let _broken = feed(stream, &me, first, &mut queue, UNACKNOWLEDGED_MAX_MS * patience).await;
         }
-        // On demand, a message that comes during the back-off starts the next attempt.
+        // An on-demand link keeps the messages that arrive during the back-off: they trigger the next attempt.
         let old = if on_demand { queue.len() } else { usize::MAX };
         // Jitter, so that nodes that lost a peer at the same moment do not all reconnect at the same moment.
         tokio::time::sleep(backoff.mul_f64(rng.random_range(0.5..=1.0))).await;
@@ -196,7 +196,7 @@ async fn write_frames(stream: &mut (impl AsyncWrite + Unpin), frames: &[Vec<u8>]
     stream.write_all(&bytes).await
 }
 
-/// `None` at the end of the stream.
+/// Reads one length-prefixed frame. Returns `None` at the end of the stream.
 async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Vec<u8>>> {
     let length = match stream.read_u32().await {
         Ok(length) => length as usize,

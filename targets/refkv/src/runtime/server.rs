@@ -89,8 +89,8 @@ fn next_boot(data: &Path) -> Result<u64> {
     Ok(boot)
 }
 
-/// Listens on loopback if the node's address is there, and on every interface otherwise. The port is `port`, or that of
-/// the address, or `default_port`.
+/// Listens on loopback if `own_addr` is a loopback address, and on every interface otherwise. The port is `port` if
+/// given, else the port of `own_addr`, else `default_port`.
 async fn bind(own_addr: Option<&str>, port: Option<u16>, default_port: u16) -> Result<TcpListener> {
     let resolved = match own_addr {
         Some(addr) => lookup_host(addr).await.with_context(|| format!("cannot resolve {addr}"))?.next(),
@@ -299,8 +299,8 @@ fn own_seed(seed: u64, id: &str) -> u64 {
 mod tests {
     use super::*;
 
-    /// A node whose clock was set back by an hour took a smaller number than in its life before, and its writes were
-    /// taken for repetitions of old ones.
+    /// Regression test: a node whose clock was set back by an hour got a smaller boot number than before its restart,
+    /// so its new writes were mistaken for retries of old ones.
     #[test]
     fn a_later_start_has_a_larger_number_whatever_the_clock_says() {
         let data = tempfile::tempdir().unwrap();

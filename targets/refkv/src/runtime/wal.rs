@@ -80,8 +80,8 @@ impl Wal {
     ///
     /// # Errors
     ///
-    /// When the disk fails. What is on it is then unknown, and the process must end (an fsync that failed once may
-    /// succeed the next time without having written anything).
+    /// Fails if the disk fails. The file's contents are then unknown, and the process must exit (an fsync that failed
+    /// once may succeed the next time without having written anything).
     pub fn push(&mut self, records: &[Record]) -> Result<()> {
         for record in records {
             if record.replaces_all {
@@ -223,7 +223,7 @@ mod tests {
         (wal, found)
     }
 
-    /// The file of the first so many records.
+    /// The bytes of a log file with the first `count` test records.
     fn file(count: usize) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         RECORDS[..count].iter().for_each(|text| encode(text.as_bytes(), &mut bytes).unwrap());

@@ -15,7 +15,7 @@ pub struct TxnOp(
     pub TxnFn,
     /// The key.
     pub String,
-    /// The value to write or append; for a read, `null` on the way in and what was read on the way out.
+    /// The value to write or append. For a read, `null` in the request and the value that was read in the reply.
     pub Value,
 );
 
@@ -67,7 +67,7 @@ pub enum Command {
     },
     /// Several micro-operations, all or none.
     Txn {
-        /// In order.
+        /// The micro-operations, in order.
         ops: Vec<TxnOp>,
     },
     /// An operation on the object of an op set, such as a counter or a queue.
@@ -90,7 +90,7 @@ pub enum Query {
     },
     /// A transaction of reads.
     Txn {
-        /// In order, all of them [`TxnFn::Read`].
+        /// The micro-operations, in order. All of them are [`TxnFn::Read`].
         ops: Vec<TxnOp>,
     },
     /// A read-only operation on the object of an op set.
@@ -109,7 +109,7 @@ pub enum Reply {
     Value(Option<Value>),
     /// The micro-operations with their reads filled in.
     Txn(Vec<TxnOp>),
-    /// A compare-and-set did not find what it expected. Nothing was changed.
+    /// A compare-and-set found this value instead of the expected one. Nothing was changed.
     Mismatch(Value),
     /// An append failed because the value under this key is not a list. Nothing was changed.
     NotAList(String),
@@ -226,7 +226,7 @@ impl Store {
         TxnOp(*f, key.clone(), self.keys.get(key).cloned().unwrap_or(Value::Null))
     }
 
-    /// `None`, and no change, when the key holds something that is not a list.
+    /// Appends to the list at `key` and returns its new length. Returns `None`, and changes nothing, for a non-list.
     fn append(&mut self, key: &str, value: &Value) -> Option<usize> {
         let slot = self.keys.entry(key.to_owned()).or_insert(Value::Null);
         if slot.is_null() {

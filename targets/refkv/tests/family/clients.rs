@@ -1,5 +1,5 @@
-//! Clients: each is a process at one node that does one thing at a time. After an unknown outcome, or when its node is
-//! gone, a new process takes its place at the next node, as in the harness.
+//! Simulated clients. Each is a process that talks to one node and has one operation in flight. After an unknown
+//! outcome, or when its node is down, a new process replaces it, as in the harness, and picks a random node.
 
 use super::World;
 use rand::Rng;
@@ -11,7 +11,7 @@ use squall_refkv::state::objects::Call;
 use squall_refkv::state::store::{Command, Query, Reply, TxnFn, TxnOp};
 use std::collections::VecDeque;
 
-/// Keys of registers and lists.
+/// The number of keys for registers and lists.
 const KEYS: u64 = 3;
 
 #[derive(Debug)]
@@ -21,12 +21,12 @@ pub(crate) struct Client {
     busy: Option<(u64, Op)>,
     /// The causal token.
     seen: Option<Value>,
-    /// Done before anything else.
+    /// Queued operations, which are invoked before any random one.
     planned: VecDeque<Op>,
 }
 
 impl Client {
-    /// Two for each node.
+    /// Creates two clients for each node.
     pub(super) fn crew(names: &[NodeId]) -> Vec<Client> {
         let twice = names.iter().chain(names).enumerate();
         twice
@@ -42,7 +42,7 @@ impl Client {
 }
 
 impl World {
-    /// Begins something new with this chance, or what is planned.
+    /// If client `at` is idle, invokes its next queued operation, or else a random one with probability `chance`.
     pub(super) fn act(&mut self, at: usize, chance: f64) {
         if self.clients[at].busy.is_some() {
             return;
@@ -53,12 +53,12 @@ impl World {
             None => return,
         };
         if self.plan.op_set == "register-session" && self.rng.random_bool(0.3) {
-            // The session goes on at another node.
+            // Move the session to a random node, to exercise its causal token.
             self.clients[at].node = self.names.choose(&mut self.rng).unwrap().clone();
         }
         let client = &mut self.clients[at];
         if self.servers[&client.node].node.is_none() {
-            // The connection is refused.
+            // The node is down, so the connection is refused: retry the operation as a new process.
             client.planned.push_front(op);
             return self.replace(at);
         }
@@ -73,7 +73,7 @@ impl World {
         self.give(&node, Input::Request { ticket, request });
     }
 
-    /// Every client reads everything.
+    /// Queues the final reads, in which every client reads all data.
     pub(super) fn read_everything(&mut self) {
         let reads: VecDeque<Op> = match self.plan.op_set {
             "register" | "register-delete" | "register-session" => {
@@ -123,7 +123,7 @@ impl World {
         }
     }
 
-    /// The operation in the words of the server, as the harness's client and the HTTP API say it together.
+    /// Converts a history operation to a server request, as the harness's client and the HTTP API do in a real run.
     fn request(&self, op: &Op) -> protocol::Op {
         let key = || op.value[0].to_string();
         match (self.plan.op_set, op.f.as_ref()) {
@@ -198,7 +198,7 @@ impl World {
         }
     }
 
-    /// A new process at another node takes the place of a client.
+    /// Replaces client `at` with a new process at a random node.
     fn replace(&mut self, at: usize) {
         self.processes += 1;
         self.clients[at].process = self.processes;
@@ -207,7 +207,7 @@ impl World {
         self.clients[at].node = self.names[next].clone();
     }
 
-    /// Connections to a node break: reads have failed, the outcome of all else is unknown.
+    /// Breaks all connections to a node: pending reads end in `fail`, and all other pending operations in `info`.
     pub(super) fn lose_node(&mut self, id: &NodeId) {
         for at in 0..self.clients.len() {
             let client = &self.clients[at];

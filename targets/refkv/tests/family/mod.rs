@@ -1,5 +1,5 @@
-//! A cluster of any design in one thread: pure nodes, a bad network, disks that keep what was synced, and clients whose
-//! history the harness's own checkers judge. Everything follows from one seed.
+//! Simulates a cluster of any design in one thread: nodes without I/O, an unreliable network, disks that keep only
+//! synced data, and clients whose history the harness's checkers verify. One seed determines the whole run.
 
 pub(crate) mod clients;
 
@@ -16,15 +16,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const TICK_MS: u64 = 10;
 const CHAOS_MS: u64 = 2500;
-/// Longer than the time-outs of the designs.
+/// The extra delay of a stalled node's messages. It exceeds the simulated election time-out.
 const STALL_MS: u64 = 200;
-/// After healing, before the final reads.
+/// The idle time between healing the faults and the final reads.
 const QUIET_MS: u64 = 3000;
 const FINAL_MS: u64 = 1500;
 /// The wall time at which a run begins.
 const EPOCH_MS: u64 = 1_000_000;
 
-/// The subject of a run.
+/// The design, op set, cluster size and bugs that a run tests.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Plan {
     pub(crate) design: &'static str,
@@ -40,7 +40,7 @@ struct Server {
     unsynced: Vec<Record>,
     boots: u64,
     starts_ms: u64,
-    /// How far its wall clock is off.
+    /// The offset of the node's wall clock from true time.
     skew_ms: i64,
 }
 
@@ -51,19 +51,19 @@ pub(crate) struct World {
     now: u64,
     servers: BTreeMap<NodeId, Server>,
     names: Vec<NodeId>,
-    /// By arrival and a number.
+    /// The messages in flight as (sender, receiver, bytes), keyed by arrival time and a sequence number.
     under_way: BTreeMap<(u64, u64), (NodeId, NodeId, Vec<u8>)>,
     sent: u64,
     cut: BTreeSet<(NodeId, NodeId)>,
-    /// Longest delay of a message from this node: a few are slow for a while.
+    /// The nodes that are currently slow, each with the maximum delay of the messages that it sends.
     slow: BTreeMap<NodeId, u64>,
     shortest_ms: u64,
-    /// Only some runs have stalls, because little gets done in them.
+    /// Whether this run stalls nodes. Only some runs do, because few operations complete in them.
     has_stalls: bool,
     /// A node whose messages to and from others all take [`STALL_MS`] longer, and until when.
     stalled: Option<(NodeId, u64)>,
     clients: Vec<Client>,
-    /// Ticket to client.
+    /// The index of the client that waits for each pending request, by ticket.
     tickets: BTreeMap<u64, usize>,
     next_ticket: u64,
     processes: u32,
@@ -71,7 +71,7 @@ pub(crate) struct World {
     history: History,
 }
 
-/// Runs `plan` from `seed`: faults, healing, quiet, final reads.
+/// Runs `plan` from `seed`: injects faults, heals them, waits while clients are idle, and then does the final reads.
 pub(crate) fn run(seed: u64, plan: Plan) -> History {
     let mut world = World::new(seed, plan);
     while world.now < CHAOS_MS {
@@ -91,7 +91,7 @@ pub(crate) fn run(seed: u64, plan: Plan) -> History {
     world.history
 }
 
-/// Runs `plan` without faults on a network in which every message takes this time.
+/// Runs `plan` without faults on a network in which every message takes `delay_ms`.
 pub(crate) fn run_slowly(seed: u64, plan: Plan, delay_ms: u64) -> History {
     let mut world = World::new(seed, plan);
     world.slow = world.names.iter().map(|name| (name.clone(), delay_ms)).collect();
@@ -102,11 +102,11 @@ pub(crate) fn run_slowly(seed: u64, plan: Plan, delay_ms: u64) -> History {
     world.history
 }
 
-/// Judges a history by a model, or by a checker where no model says it.
+/// Checks a history against `promise`: the name of a consistency model, or of a checker if no model applies.
 pub(crate) fn judge(history: &History, promise: &str) -> Verdict {
     match promise {
         "linearizable" | "strict-serializable" => check(history),
-        // Counters are read at the end alone: they must be right, too.
+        // Convergence is not enough for a counter: its final reads must also return the correct sum.
         "convergence" if history.iter().all(|op| op.f() != "remove") => {
             let counter = judge_by(history, "counter");
             if counter.valid == Valid::False { counter } else { judge_by(history, promise) }
@@ -170,7 +170,7 @@ impl World {
             snapshot_every: 50,
             request_timeout_ms: 700,
             replicas: self.plan.replicas,
-            // As many as there are clients, all of which may be at one node.
+            // One bulkhead slot per client, since all clients may be connected to the same node.
             places: 2 * self.plan.nodes,
             lease_drift_ppm: 0,
             seed,
@@ -184,13 +184,13 @@ impl World {
         server.node = Some(disk.start(setup));
     }
 
-    /// One thing may go wrong.
+    /// With a small probability, injects or heals one random fault.
     fn chaos(&mut self) {
         let any = self.names.choose(&mut self.rng).unwrap().clone();
         let others: Vec<NodeId> = self.names.iter().filter(|name| **name != any).cloned().collect();
         match self.rng.random_range(0..4000) {
             0..5 => {
-                // A partition: one node, or one way from it to another.
+                // A partition: isolate one node, or cut only its link to one other node.
                 let other = others.choose(&mut self.rng).unwrap().clone();
                 let all = self.rng.random_bool(0.7);
                 for peer in others.into_iter().filter(|peer| all || *peer == other) {
@@ -216,7 +216,7 @@ impl World {
         self.lose_node(id);
     }
 
-    /// Clients begin something new with this chance each.
+    /// Simulates one millisecond, in which each idle client starts an operation with probability `busy`.
     fn millisecond(&mut self, busy: f64) {
         self.now += 1;
         for (n, id) in self.names.clone().iter().enumerate() {
@@ -261,7 +261,7 @@ impl World {
         }
     }
 
-    /// Most messages take some milliseconds; one in a hundred is lost, and one comes twice.
+    /// Sends a message with a random delay. One in a hundred is duplicated and, during the fault phase, one is lost.
     fn send(&mut self, from: &NodeId, to: NodeId, message: Vec<u8>) {
         let copies = match self.rng.random_range(0..100) {
             0 if self.now < CHAOS_MS => 0,

@@ -13,7 +13,7 @@ use squall_refkv::state::store::{Command, Query, Reply};
 pub(crate) struct SimClient {
     pub(super) name: String,
     pub(super) seq: u64,
-    /// The index of its operation, the node that it asked, and whether it may ask again.
+    /// The pending operation: its index, the node that it was sent to, and whether the client may retry it.
     pub(super) busy: Option<(usize, NodeId, bool)>,
 }
 
@@ -45,7 +45,7 @@ impl World {
         self.next_ticket += 1;
         let ticket = self.next_ticket;
         if self.servers[&id].node.is_none() {
-            // The connection is refused: nothing was done this time.
+            // The node is down, so the connection is refused and this attempt has no effect.
             return self.clients[client].busy = None;
         }
         self.tickets.insert(ticket, client);
@@ -53,7 +53,8 @@ impl World {
         self.give(&id, Input::Request { ticket, request });
     }
 
-    /// Mostly a first member; sometimes a node that may never have been one. When all is mended, a member.
+    /// Picks the node for a request: usually an initial member, and sometimes a node that may never have been a member.
+    /// After the fault phase, always a current member.
     fn node_to_ask(&mut self) -> NodeId {
         if self.now > self.plan.chaos_ms {
             let members: Vec<NodeId> =
@@ -81,7 +82,7 @@ impl World {
                 let seen = value.unwrap_or(Value::Array(Vec::new()));
                 (Outcome::Length(seen.as_array().map_or(0, Vec::len)), Some(seen))
             }
-            // An earlier try of the same request may have done something.
+            // A refusal is definite only without retries, since an earlier attempt may have taken effect.
             Answer::NoLeader | Answer::Refused(_) if !retries => (Outcome::Failed, None),
             Answer::NoLeader | Answer::Refused(_) | Answer::Timeout if retries => {
                 return self.ask(client, at, retries);

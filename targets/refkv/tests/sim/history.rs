@@ -1,8 +1,8 @@
 //! Records the clients' operations, and checks them for linearizability.
 //!
 //! Clients append unique values to lists and read them. A list only grows, so the whole history of a key is one
-//! sequence of values, each read is a prefix of it, each append has one position in it, and linearizability is: the
-//! positions agree with real time. That takes one pass.
+//! sequence of values: each read returns a prefix of it, and each append has one position in it. The history is
+//! linearizable if these positions agree with real-time order, which one pass can check.
 
 use super::Violation;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Outcome {
-    /// Not known, or not yet.
+    /// The outcome is unknown, or the operation is still pending.
     Unknown,
     /// It certainly had no effect.
     Failed,

@@ -16,7 +16,7 @@ pub(crate) struct Before {
 }
 
 impl Before {
-    /// Notes what `status` shows.
+    /// Records the parts of `status` that the checks need after the next step.
     pub(crate) fn note(status: &Status) -> Before {
         Before {
             leader_in: (status.role == "leader").then_some(status.term),
@@ -27,24 +27,24 @@ impl Before {
     }
 }
 
-/// All that has happened, as far as the properties speak of it.
+/// Ghost state: the history of all nodes, as far as the invariants refer to it. The nodes cannot see it.
 #[derive(Debug)]
 pub(crate) struct Ghost {
     leaders: BTreeMap<u64, String>,
-    /// For each place in any log: the term before it and the entry.
+    /// For each (index, term) seen in any log: the term of the preceding entry, and the entry itself.
     entries: BTreeMap<(u64, u64), (Option<u64>, Entry)>,
     /// For each index: the entry applied there, and the term in which that first happened.
     committed: BTreeMap<u64, (Entry, u64)>,
     /// The state that correct nodes have when they have applied everything in `committed`.
     reference: Machine,
     reference_index: u64,
-    /// The same at every index where a snapshot may be taken.
+    /// A copy of `reference` at every index where a snapshot may be taken.
     at_snapshots: BTreeMap<u64, Machine>,
     snapshot_every: u64,
 }
 
 impl Ghost {
-    /// Nothing has happened.
+    /// Creates the ghost state for the start of a run.
     pub(crate) fn new(snapshot_every: u64) -> Ghost {
         Ghost {
             leaders: BTreeMap::new(),
@@ -67,7 +67,7 @@ impl Ghost {
         self.committed.len()
     }
 
-    /// In how many terms there was a leader.
+    /// The number of terms that had a leader.
     pub(crate) fn terms_led(&self) -> usize {
         self.leaders.len()
     }
@@ -100,15 +100,15 @@ impl Ghost {
         Ok(())
     }
 
-    /// If two logs contain an entry with the same index and term, they are identical up to there. It is enough that the
-    /// entry and the term before it are the same wherever the index and the term are.
+    /// If two logs contain an entry with the same index and term, they are identical up to there. By induction, it is
+    /// enough to check that such entries are equal, and that their preceding entries have the same term.
     fn log_matching(&mut self, node: &Node, output: &Output) -> Result<(), Violation> {
         let entries: Vec<&Entry> = output.records.iter().filter_map(entry_of).collect();
         for (at, entry) in entries.iter().copied().enumerate() {
             let LogPos { index, term } = entry.pos;
             let previous = match entries[..at].iter().rev().find(|earlier| earlier.pos.index == index - 1) {
                 Some(earlier) => Some(earlier.pos.term),
-                // The preceding entries are already gone.
+                // A later record of this step truncated the preceding entry, so its term is unknown.
                 None if entries[at..].iter().any(|later| later.pos.index < index) => None,
                 None => node.log().term_at(index - 1),
             };
@@ -152,7 +152,7 @@ impl Ghost {
         status: &Status,
         output: &Output,
     ) -> Result<(), Violation> {
-        // A snapshot that came in the same step stands for the entries before its end.
+        // A snapshot that was installed in this step replaces the entries that it covers, so they may be skipped.
         let may_skip = status.stats.snapshots_installed > before.snapshots_installed;
         let mut last = before.applied;
         for entry in &output.applied {
@@ -180,7 +180,7 @@ impl Ghost {
         Ok(())
     }
 
-    /// Nodes that have applied the same entries have the same keys and values: each write once.
+    /// Nodes that have applied the same entries have the same keys and values, with each write applied exactly once.
     fn states_agree(&self, status: &Status, node: &Node, output: &Output) -> Result<(), Violation> {
         let differ =
             |index| Violation::new("state", format!("{} has a wrong state at index {index}", status.id));

@@ -3,13 +3,13 @@
 use super::{Covered, FINE, Violation, World, history};
 use squall_refkv::designs::raft::{Node, NodeId, Status};
 
-/// How long the cluster has, once everything is mended, to answer again.
+/// How long the cluster may take to answer again after all faults are healed.
 const RECOVERY_MS: u64 = 8000;
-/// The violation of a cluster that does not come back.
+/// The kind of violation that is reported if the cluster does not recover.
 pub(crate) const LIVENESS: &str = "liveness";
 
 impl World {
-    /// Mends everything, and judges what clients have seen and whether every member comes back.
+    /// Heals all faults, then checks the clients' history and that every member recovers.
     pub(super) fn judge(mut self) -> Result<Covered, Violation> {
         self.mend();
         let missing = self.recover()?;
@@ -38,7 +38,8 @@ impl World {
         }
     }
 
-    /// Waits until the cluster commits something new and every member has it. Gives what is missing when time is up.
+    /// Waits until the cluster commits new entries and every member has applied them. On a timeout, returns a
+    /// description of the condition that was not met.
     fn recover(&mut self) -> Result<Option<String>, Violation> {
         let before = self.covered.appends_acknowledged;
         let mut goal = None;
@@ -58,7 +59,7 @@ impl World {
         Ok(missing)
     }
 
-    /// The status of the node that knows of most commits.
+    /// The status of the running node with the highest commit index.
     pub(super) fn latest(&self) -> Option<Status> {
         let nodes = self.servers.values().filter_map(|server| Some(server.node.as_ref()?.status()));
         nodes.max_by_key(|status| status.commit)

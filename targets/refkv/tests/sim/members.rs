@@ -14,13 +14,14 @@ pub(crate) struct Told {
     pub(crate) in_force: Members,
 }
 
-/// The leader has the removal of n3 in its log when no node hears another. They meet again, and n2 is asked.
+/// Partitions all nodes from each other, and has the leader append the removal of n3 to its log. Then heals the network
+/// and asks n2 for the members.
 pub(crate) fn ask_one_that_missed_a_change(seed: u64) -> Result<Told, Violation> {
     let mut world = World::begin(seed, Plan::calm(3))?;
     world.cut(&["n1"], &["n2", "n3"]);
     world.cut(&["n2"], &["n3"]);
     let removal = world.change("n1", Change::Remove("n3".into()));
-    // Until it is given up, n1 would ask the next leader for it.
+    // Wait for the removal request to time out, or n1 would resend it to the next leader.
     world.answer_to(removal)?;
     world.network.heal();
     let believed = world.status("n2").map(|n2| n2.members).unwrap_or_default();

@@ -3,7 +3,8 @@
 use super::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
 use squall_refkv::designs::raft::{Change, Milestone, NodeId};
 
-/// A follower misses a snapshot, the leader loses its place and its last entry, and then it is removed.
+/// Runs a scenario and returns its milestones: a lagging follower installs a snapshot, then the leader is deposed,
+/// loses its last entry, and is removed from the cluster.
 pub(crate) fn of_a_bad_day(seed: u64) -> Result<Vec<(NodeId, Milestone)>, Violation> {
     let mut world = World::begin(seed, Plan { snapshot_every: 5, ..Plan::calm(3) })?;
     world.cut(&["n3"], &["n1", "n2"]);
@@ -12,7 +13,7 @@ pub(crate) fn of_a_bad_day(seed: u64) -> Result<Vec<(NodeId, Milestone)>, Violat
     world.network.heal();
     world.until("n3 has a snapshot", |world| world.said("n3", installed))?;
     world.pass(ELECTION_TIMEOUT_MS)?;
-    // It may be n1 no longer.
+    // Look up the leader, since it may no longer be n1.
     let first = world.next_leader("")?;
     let others: Vec<&str> = ["n1", "n2", "n3"].into_iter().filter(|id| *id != first).collect();
     world.cut(&[&first], &others);

@@ -1,5 +1,5 @@
-//! A whole cluster in one thread: pure nodes, a bad network, disks that keep what was synced, clients, and crashes.
-//! Everything follows from one seed.
+//! Simulates a Raft cluster in one thread: nodes without I/O, an unreliable network, disks that keep only synced data,
+//! clients, and crashes. One seed determines the whole run.
 
 pub(crate) mod clients;
 pub(crate) mod history;
@@ -35,14 +35,14 @@ const FINE: Weather = Weather { loss: 0.0, duplication: 0.0, delay_ms: 5, stragg
 /// A property that does not hold.
 #[derive(Debug, Clone)]
 pub(crate) struct Violation {
-    /// Which.
+    /// The name of the violated property.
     pub(crate) kind: &'static str,
-    /// How it came out.
+    /// A description of the violation.
     pub(crate) detail: String,
 }
 
 impl Violation {
-    /// The property `kind` does not hold.
+    /// Creates a violation of the property `kind`.
     pub(crate) fn new(kind: &'static str, detail: String) -> Violation {
         Violation { kind, detail }
     }
@@ -51,33 +51,33 @@ impl Violation {
 /// The parameters of a run. Probabilities are per millisecond.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
-    /// Members at the start; the other names of five wait to be added.
+    /// The number of initial members. The rest of the five nodes wait to be added.
     pub(crate) nodes: usize,
     pub(crate) bugs: Bugs,
-    /// Whether the nodes are looked into, or only the clients' history is judged.
+    /// Whether to check Raft's invariants on the nodes' internal state, in addition to the clients' history.
     pub(crate) inspect: bool,
     pub(crate) chaos_ms: u64,
     pub(crate) weather: Weather,
     pub(crate) clients: usize,
     pub(crate) snapshot_every: u64,
-    /// Leaders have leases, and the nodes' clocks drift by up to this and no more.
+    /// If set, leaders have leases, and the nodes' clocks drift by at most this many parts per million.
     pub(crate) drift_ppm_max: Option<u64>,
-    /// One node crashes.
+    /// The probability that one node crashes.
     pub(crate) crash: f64,
-    /// All nodes crash.
+    /// The probability that all nodes crash.
     pub(crate) power_failure: f64,
-    /// The network is cut in two, or mended.
+    /// The probability that the network is partitioned or healed.
     pub(crate) partition: f64,
-    /// A node is held up for a while.
+    /// The probability that a node is paused for a while.
     pub(crate) pause: f64,
-    /// A node is added or removed.
+    /// The probability that a membership change is requested.
     pub(crate) change: f64,
-    /// Nodes are asked to hand leadership over.
+    /// The probability that a leadership transfer is requested.
     pub(crate) transfer: f64,
 }
 
 impl Plan {
-    /// Fine weather and no faults, in which nothing happens of itself.
+    /// A plan with a reliable network and no random faults, for scripted scenarios.
     pub(crate) fn calm(nodes: usize) -> Plan {
         Plan {
             nodes,
@@ -97,7 +97,7 @@ impl Plan {
         }
     }
 
-    /// Draws which faults are on, and how bad they are.
+    /// Randomly chooses which faults are enabled and how severe they are (swarm testing).
     pub(crate) fn swarm(rng: &mut SmallRng) -> Plan {
         let mut maybe = |chance: f64| if rng.random_bool(0.6) { chance } else { 0.0 };
         let weather =
@@ -133,7 +133,7 @@ pub(crate) struct Covered {
     pub(crate) crashes: usize,
     pub(crate) snapshots_installed: u64,
     pub(crate) members_changed: usize,
-    /// Leaders that told another node to take over.
+    /// The number of times that a leader told another node to take over.
     pub(crate) transfers: usize,
 }
 
@@ -144,7 +144,7 @@ struct Server {
     /// Written but not synced: lost in a crash.
     unsynced: Vec<Record>,
     boots: u64,
-    /// How much faster than the true time its clock runs.
+    /// How much faster than true time the node's clock runs, in parts per million.
     drift_ppm: i64,
     starts_ms: u64,
     paused_until_ms: u64,
@@ -154,7 +154,7 @@ struct Server {
     doomed: bool,
 }
 
-/// The cluster, its clients and its past.
+/// The simulated cluster, its clients, and the record of the run so far.
 pub(crate) struct World {
     plan: Plan,
     rng: SmallRng,
@@ -164,7 +164,7 @@ pub(crate) struct World {
     ghost: Ghost,
     clients: Vec<SimClient>,
     ops: Vec<ClientOp>,
-    /// Ticket to client.
+    /// The index of the client that waits for each pending request, by ticket.
     tickets: BTreeMap<u64, usize>,
     next_ticket: u64,
     /// Answers that no client waits for, by ticket.
@@ -174,7 +174,7 @@ pub(crate) struct World {
     milestones: Vec<(NodeId, Milestone)>,
 }
 
-/// Runs `plan` from `seed`: chaos, then recovery, then the judgement of the clients' history.
+/// Runs `plan` from `seed`: injects random faults, lets the cluster recover, and checks the clients' history.
 pub(crate) fn run(seed: u64, plan: Plan) -> Result<Covered, Violation> {
     let mut world = World::new(seed, plan);
     while world.now < world.plan.chaos_ms {
@@ -234,7 +234,8 @@ impl World {
         server.node = Some(node);
     }
 
-    /// Whether the first members that know of any agree that `id` is none: it is then started as one that waits.
+    /// Whether the other initial members agree that `id` is not a member. Only running nodes that know a membership
+    /// count. A removed node is started as one that waits to be added.
     fn was_removed(&self, id: &str) -> bool {
         let others = NAMES[..self.plan.nodes].iter().filter(|other| **other != id);
         let sets = others.filter_map(|other| Some(self.servers.get(*other)?.node.as_ref()?.status().members));
@@ -242,7 +243,7 @@ impl World {
         sets.peek().is_some() && !sets.any(|set| set.contains_key(id))
     }
 
-    /// One millisecond passes: messages arrive, clocks tick, clients act, and nodes do what follows.
+    /// Simulates one millisecond: delivers messages and ticks, lets clients act, and carries out the nodes' outputs.
     fn millisecond(&mut self) -> Result<(), Violation> {
         self.now += 1;
         for id in NAMES {
@@ -375,7 +376,7 @@ impl World {
         (*NAMES.choose(&mut self.rng).unwrap_or(&"n1")).to_owned()
     }
 
-    /// Cuts a leader off, or any nodes, in one or both directions.
+    /// Cuts off a leader, or one or two random nodes, in one or both directions.
     fn partition(&mut self) {
         let leads = |server: &Server| server.node.as_ref().is_some_and(|node| node.status().role == "leader");
         let leader = NAMES.iter().find(|id| leads(&self.servers[**id]));
@@ -390,7 +391,7 @@ impl World {
         self.network.cut(left, right, self.rng.random_bool(0.2));
     }
 
-    /// Asks a node for one or more changes at once.
+    /// Sends one to three random membership changes to a node at once.
     fn change_members(&mut self) {
         let asked = self.any_name();
         for _ in 0..self.rng.random_range(1..=3) {
@@ -436,8 +437,8 @@ impl Server {
         }
     }
 
-    /// A crash in the middle of the write: only some of the records reach the disk, and nothing else is done. False if
-    /// the write is all or nothing, and was done.
+    /// Simulates a crash in the middle of a write: only some records reach the disk, and the rest of the output is
+    /// dropped. Returns `false` if the write is atomic, in which case the caller must complete it.
     fn tear(&mut self, output: &Output, rng: &mut SmallRng) -> bool {
         let whole = output.records.iter().any(|record| matches!(record, Record::Checkpoint(_)));
         if !output.sync || output.records.is_empty() || whole {

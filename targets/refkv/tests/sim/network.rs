@@ -1,11 +1,11 @@
-//! A network that loses, doubles, delays and reorders messages, and that can be cut.
+//! A simulated network that loses, duplicates, delays and reorders messages, and that can be partitioned.
 
 use rand::Rng;
 use rand::rngs::SmallRng;
 use squall_refkv::designs::raft::{Message, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How bad the network is.
+/// The loss, duplication and delay settings of the network.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Weather {
     /// Chance that a message is lost.
@@ -18,7 +18,7 @@ pub(crate) struct Weather {
     pub(crate) straggle: f64,
 }
 
-/// Messages under way.
+/// The messages in flight, and the links that are cut.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
     under_way: BTreeMap<(u64, u64), Message>,
@@ -27,7 +27,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Takes a message in.
+    /// Queues a message for delivery, unless it is lost or its link is cut.
     pub(crate) fn send(&mut self, now: u64, weather: &Weather, rng: &mut SmallRng, message: Message) {
         if self.cut.contains(&(message.from.clone(), message.to.clone())) || rng.random_bool(weather.loss) {
             return;
@@ -51,7 +51,7 @@ impl Network {
         std::mem::replace(&mut self.under_way, later).into_values().collect()
     }
 
-    /// Cuts every way from a node of `left` to one of `right`, and back unless `one_way`.
+    /// Cuts every link from a node of `left` to a node of `right`, and the reverse links too unless `one_way`.
     pub(crate) fn cut(&mut self, left: &[NodeId], right: &[NodeId], one_way: bool) {
         for (a, b) in left.iter().flat_map(|a| right.iter().map(move |b| (a, b))) {
             self.cut.insert((a.clone(), b.clone()));
@@ -61,7 +61,7 @@ impl Network {
         }
     }
 
-    /// Mends all cuts.
+    /// Restores all links that were cut.
     pub(crate) fn heal(&mut self) {
         self.cut.clear();
     }

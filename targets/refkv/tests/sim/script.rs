@@ -7,20 +7,20 @@ use squall_refkv::designs::raft::message::Proposal;
 use squall_refkv::designs::raft::{Answer, Change, Input, NodeId, Op, Request, Status};
 use squall_refkv::state::store::{Command, Query, Reply};
 
-/// Longer than anything takes that happens at all.
+/// The timeout for a condition that a script waits for. It is far longer than any step of the protocol takes.
 const PATIENCE_MS: u64 = 20 * ELECTION_TIMEOUT_MS;
-/// The clients that judge the cluster at the end.
+/// The minimum number of clients that exercise the cluster at the end of a script.
 const CLIENTS: usize = 4;
 
 impl World {
-    /// A cluster that n1 leads.
+    /// Starts a cluster and makes n1 its leader.
     pub(super) fn begin(seed: u64, plan: Plan) -> Result<World, Violation> {
         let mut world = World::new(seed, plan);
         world.elect("n1")?;
         Ok(world)
     }
 
-    /// Mends everything, lets clients work, and judges the whole run.
+    /// Heals all faults, lets clients run, and checks the whole run.
     pub(super) fn end(mut self) -> Result<(), Violation> {
         let missing = CLIENTS.saturating_sub(self.clients.len());
         (0..missing).for_each(|_| self.add_client());
@@ -33,7 +33,7 @@ impl World {
         (0..ms).try_for_each(|_| self.millisecond())
     }
 
-    /// Lets time pass until `holds`. If it never does, the script does not fit the protocol: that proves nothing.
+    /// Advances time until `holds` is true. A timeout means that the script is wrong, and is no evidence of a bug.
     pub(super) fn until(&mut self, what: &str, holds: impl Fn(&World) -> bool) -> Result<(), Violation> {
         let begin = self.now;
         while !holds(self) {
@@ -45,7 +45,7 @@ impl World {
         Ok(())
     }
 
-    /// Has `id` lead all the others.
+    /// Makes `id` the leader, and waits until all members are healthy.
     pub(super) fn elect(&mut self, id: &str) -> Result<(), Violation> {
         self.until("somebody leads", |world| world.leader().is_some())?;
         while !self.leads(id) {
@@ -58,7 +58,7 @@ impl World {
         })
     }
 
-    /// Waits until another node leads than `old`, and gives its name.
+    /// Waits until a node other than `old` is the leader, and returns its name.
     pub(super) fn next_leader(&mut self, old: &str) -> Result<NodeId, Violation> {
         self.until("another leads", |world| world.leader().is_some_and(|(leader, _)| leader != old))?;
         Ok(self.leader().map(|(leader, _)| leader).unwrap_or_default())
@@ -69,7 +69,7 @@ impl World {
         Some(self.servers.get(id)?.node.as_ref()?.status())
     }
 
-    /// Whether `id` leads, and nobody in a later term.
+    /// Whether `id` is a leader, and no node leads a later term.
     pub(super) fn leads(&self, id: &str) -> bool {
         self.leader().is_some_and(|(leader, _)| leader == id)
     }
@@ -80,7 +80,7 @@ impl World {
         self.network.cut(&names(left), &names(right), false);
     }
 
-    /// Lets nothing through from `left` to `right`.
+    /// Drops all messages from `left` to `right`, but not in the other direction.
     pub(super) fn silence(&mut self, left: &str, right: &str) {
         self.network.cut(&[left.to_owned()], &[right.to_owned()], true);
     }
@@ -90,7 +90,7 @@ impl World {
         self.crash_for(id, 1)
     }
 
-    /// Kills `id`, and starts it again when this time has passed.
+    /// Kills `id`, and restarts it after `ms` milliseconds.
     pub(super) fn crash_for(&mut self, id: &str, ms: u64) -> Result<(), Violation> {
         self.crash(id);
         let starts_ms = self.now + ms;
@@ -98,7 +98,7 @@ impl World {
         self.pass(ms)
     }
 
-    /// Holds `id` up for so long.
+    /// Pauses `id` for `ms` milliseconds.
     pub(super) fn pause(&mut self, id: &str, ms: u64) {
         let until = self.now + ms;
         self.servers.entry(id.to_owned()).and_modify(|server| server.paused_until_ms = until);
@@ -116,23 +116,23 @@ impl World {
         self.ops.len() - 1
     }
 
-    /// A client appends a value of its own at `id`. Gives the number of the operation.
+    /// Has a new client append a unique value to `key` through node `id`. Returns the index of the operation.
     pub(super) fn append(&mut self, id: &str, key: &'static str) -> usize {
         self.operate(id, key, Some(self.ops.len() as u64))
     }
 
-    /// A client reads at `id`.
+    /// Has a new client read `key` through node `id`. Returns the index of the operation.
     pub(super) fn read(&mut self, id: &str, key: &'static str) -> usize {
         self.operate(id, key, None)
     }
 
-    /// Waits until the client of the operation has a good answer. What comes next begins after that.
+    /// Waits until the operation has a definite outcome, and one more millisecond so that later ones do not overlap it.
     pub(super) fn done(&mut self, op: usize) -> Result<(), Violation> {
         self.until("an operation is answered", |world| world.ops[op].end_ms.is_some())?;
         self.pass(1)
     }
 
-    /// Asks `id` for something. Gives the ticket.
+    /// Sends a request to node `id`. Returns the ticket that identifies its answer.
     pub(super) fn request(&mut self, id: &str, key: Option<(&str, u64)>, op: Op) -> u64 {
         self.next_ticket += 1;
         let key = key.map(|(session, seq)| (session.to_owned(), seq));
@@ -145,13 +145,13 @@ impl World {
         self.request(id, None, Op::Propose(Proposal::Change(change)))
     }
 
-    /// The answer to a ticket.
+    /// Waits for the answer to the request with this ticket.
     pub(super) fn answer_to(&mut self, ticket: u64) -> Result<Answer, Violation> {
         self.until("a request is answered", |world| world.answers.contains_key(&ticket))?;
         Ok(self.answers[&ticket].clone())
     }
 
-    /// Runs a command at `id`, and gives the reply.
+    /// Submits a command to node `id`, and waits for the answer.
     pub(super) fn run(&mut self, id: &str, command: Command) -> Result<Answer, Violation> {
         let ticket = self.request(id, None, Op::Propose(Proposal::Write(command)));
         self.answer_to(ticket)
@@ -166,7 +166,7 @@ impl World {
         }
     }
 
-    /// Writes at `id` until every member that runs and hears it has taken another snapshot.
+    /// Writes through `id` until it takes another snapshot, then waits for the reachable members to do the same.
     pub(super) fn fill_to_snapshot(&mut self, id: &str) -> Result<(), Violation> {
         let before = self.status(id).map_or(0, |status| status.snapshot_index);
         while self.status(id).is_some_and(|status| status.snapshot_index <= before) {

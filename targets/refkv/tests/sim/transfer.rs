@@ -4,7 +4,7 @@ use super::{ELECTION_TIMEOUT_MS, NAMES, Plan, Violation, World};
 use squall_refkv::designs::raft::{Input, NodeId, Op, Request};
 
 impl World {
-    /// Asks every node to hand over to that one: the leader is among them.
+    /// Requests a leadership transfer to `to`. The request goes to every node, and only the leader acts on it.
     pub(super) fn hand_over_to(&mut self, to: &str) {
         for id in NAMES {
             self.next_ticket += 1;
@@ -23,7 +23,7 @@ impl World {
     }
 }
 
-/// Three nodes in fine weather hand over in turns: how long each took, in milliseconds.
+/// Rotates leadership among three nodes without faults. Returns the duration of each transfer in milliseconds.
 pub(crate) fn round(seed: u64, leases: bool) -> Result<Vec<u64>, Violation> {
     let plan = Plan { clients: 4, drift_ppm_max: leases.then_some(0), ..Plan::calm(3) };
     let mut world = World::new(seed, plan);
@@ -46,7 +46,7 @@ pub(crate) fn round(seed: u64, leases: bool) -> Result<Vec<u64>, Violation> {
             }
         }
         took.push(world.now - began);
-        // Long enough for a lease to be held again.
+        // Wait long enough for the new leader to acquire a lease.
         for _ in 0..2 * ELECTION_TIMEOUT_MS {
             world.millisecond()?;
         }

@@ -5,7 +5,7 @@ use crate::designs::raft as today;
 
 #[derive(Debug, Clone, Default)]
 pub struct Log {
-    /// The same log without payloads.
+    /// The same log without payloads, in the current log type, which answers the queries about positions and terms.
     places: today::log::Log,
     entries: Vec<Entry>,
 }

@@ -29,7 +29,7 @@ pub(super) struct Lead {
     due_ms: u64,
     /// The pending writes by session and sequence number, each with the requesting node and its request id.
     writers: BTreeMap<(String, u64), (NodeId, u64)>,
-    /// Reads that wait for a round, and for the operations before them.
+    /// Reads that wait until a quorum has answered a round and all earlier operations are committed.
     readers: Vec<Reader>,
 }
 
@@ -113,7 +113,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         }
         match asked {
             Asked::Read(query) if core.has(BugKind::PrimaryReadsAlone) => {
-                // Broken: another node may have been primary for a while.
+                // Broken: this node may have been deposed, so its state may be stale.
                 core.send(&from, &Message::Told(id, self.state.machine.query(&query)));
             }
             Asked::Read(query) => {
@@ -190,7 +190,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
     pub(super) fn prepared(&mut self, core: &mut Core, from: NodeId, last: u64, round: u64) {
         let backup = self.lead.backups.entry(from).or_default();
         if last < backup.sent && round >= backup.sent_in {
-            // A message was lost on the way.
+            // The backup lacks operations that were already sent, so a message was lost: resend from there.
             backup.sent = last;
             self.lead.due = true;
         }

@@ -57,7 +57,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
             return;
         }
         if self.takes_part() {
-            // The view has already begun without that node.
+            // The view has already begun, so send the current state to the node that joins late.
             return core.send(&from, &Message::Start { view, state: self.state.clone() });
         }
         self.votes.insert(from, vote);

@@ -58,7 +58,7 @@ impl Node {
         }
     }
 
-    /// Broken: answers from the leader's own log, which may never reach any other node.
+    /// Broken: answers a write from the leader's own log, although the entry may never reach any other node.
     fn answer_early(&mut self, key: &Key) {
         let mut machine = self.machine.clone();
         let mut answer = None;
@@ -80,7 +80,7 @@ impl Node {
         }
         match proposal {
             Proposal::Write(command) if self.bugs().has(BugKind::CasJudgedEarly) => {
-                // Broken: the entries between the applied state and this one may change what the cas compares.
+                // Broken: the compare-and-set is evaluated now, but entries not yet applied may change the value.
                 let command = self.machine.store().judge(command);
                 self.propose(Payload::Write { id, command });
             }
@@ -194,7 +194,7 @@ impl Node {
     fn expire_writes(&mut self) {
         let mut expired = Vec::new();
         for (key, write) in &self.gateway.writes {
-            // Broken under the bug: having no leader now does not mean that the last leader did not take the write.
+            // Broken under the bug: the write is reported as failed, though the previous leader may have accepted it.
             let refuses = self.leader.is_none() && self.bugs().has(BugKind::FalseRefusal);
             let asked = write.copies > 0 && !refuses;
             if let Some(answer) = self.config.give_up(self.now, write.since_ms, asked) {

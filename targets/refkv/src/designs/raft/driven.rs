@@ -134,7 +134,7 @@ impl From<node::Status> for Status {
     }
 }
 
-/// A record as the log stores it.
+/// Serializes a Raft record for the write-ahead log.
 pub(crate) fn record(record: &super::Record) -> Record {
     Record { replaces_all: matches!(record, super::Record::Checkpoint(_)), json: json(record) }
 }
@@ -178,8 +178,8 @@ mod tests {
     use super::super::message::{Entry, LogPos, Payload};
     use super::*;
 
-    /// An older file was put back under a node that went on writing: it started, and panicked or, built for release,
-    /// took the entries for others.
+    /// Regression test: an older log file was restored under a running node, which left a gap in the log. The node then
+    /// started, and either panicked or, in a release build, used the entries at the wrong indices.
     #[test]
     fn missing_entries_are_refused() {
         let entry = |index| {

@@ -36,7 +36,7 @@ impl Node {
         self.canvass(&Body::RequestVote { last, transfer });
     }
 
-    /// Asks the others for their votes and counts the node's own.
+    /// Sends a vote or pre-vote request to all peers, and counts this node's own vote.
     fn canvass(&mut self, question: &Body) {
         for peer in self.peers() {
             self.send(peer, question.clone());

@@ -80,7 +80,7 @@ pub(super) struct ReadBatch {
 pub(super) struct Gateway {
     session: String,
     next_seq: u64,
-    /// The leader at the last output.
+    /// The leader at the time of the last output, for detecting a change of leader.
     pub(super) leader: Option<NodeId>,
     pub(super) writes: BTreeMap<Key, PendingWrite>,
     pub(super) waiting_reads: Vec<PendingRead>,

@@ -20,7 +20,7 @@ pub(super) struct Leadership {
 /// The replication progress of one peer.
 #[derive(Debug)]
 pub(super) struct Progress {
-    /// nextIndex: the next entry to send. It runs ahead of what is acknowledged.
+    /// nextIndex: the next entry to send. It advances when entries are sent, before they are acknowledged.
     pub(super) next: u64,
     /// matchIndex: the peer's log is known to match the leader's up to this index.
     pub(super) matched: u64,

@@ -52,13 +52,14 @@ impl Node {
             return;
         }
         if answered == u64::MAX {
-            // A cluster of one.
+            // A single-node cluster needs no replies, so its lease starts now.
             lease.until_ms = now + lease_ms;
         }
         while let Some(&(round, began)) = lease.rounds.front()
             && round <= answered
         {
-            // Broken under the bug: the followers' promise began when they were asked, not when their answers came.
+            // Broken under the bug: the lease starts when the replies arrive, but the followers' promises not to vote
+            // began earlier, when they received the request.
             let begins = if from_reply { now } else { began };
             lease.until_ms = lease.until_ms.max(begins + lease_ms);
             lease.rounds.pop_front();
@@ -76,7 +77,7 @@ impl Node {
     /// Whether a leader may hold a lease that this node granted. After a restart the node must assume so.
     pub(super) fn has_promised(&self) -> bool {
         if self.leader_heard_ms.is_none() && self.bugs().has(BugKind::PromiseForgotten) {
-            // Broken: ignores a promise that was made before a restart, though it still binds.
+            // Broken: the node forgets a promise not to vote that it made before a restart, though it still applies.
             return false;
         }
         let heard = self.leader_heard_ms.unwrap_or(self.started_ms);

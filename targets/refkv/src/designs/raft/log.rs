@@ -80,8 +80,8 @@ impl Log {
         self.base = base;
     }
 
-    /// The first index, after the base, of the run of entries that have the term of the entry at `index`: where a
-    /// leader should try next after a conflict there (paper, end of §5.3).
+    /// The first index after the base whose entry has the same term as the entry at `index`. After a conflict at
+    /// `index`, the leader should retry from there (paper, end of §5.3).
     pub fn first_of_term_at(&self, index: u64) -> u64 {
         let term = self.term_at(index);
         let mut first = index;

@@ -83,7 +83,7 @@ impl MemberLog {
         members.keys().filter(|id| has(id)).count() > members.len() / 2
     }
 
-    /// The highest value that a majority has reached; 0 without members.
+    /// The highest value of `reached`, such as a log index, that a majority has attained; 0 without members.
     pub(super) fn quorum_index(&self, reached: impl Fn(&NodeId) -> u64) -> u64 {
         let mut values: Vec<u64> = self.current().keys().map(reached).collect();
         values.sort_unstable_by(|a, b| b.cmp(a));

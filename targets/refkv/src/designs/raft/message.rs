@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// A position in the log: the index and the term of the entry there. Index 0 is before the first entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPos {
-    /// Counts from 1.
+    /// The entry's index, counted from 1.
     pub index: u64,
     /// The term of the leader that made the entry.
     pub term: u64,
@@ -77,7 +77,7 @@ pub struct Snapshot {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Record {
-    /// The vote record replaces the one before.
+    /// A vote record, which replaces the previous one.
     Vote(Vote),
     /// A log entry. It replaces the entry at its index, if any, and all later ones.
     Entry(Entry),

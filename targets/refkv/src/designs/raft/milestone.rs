@@ -55,7 +55,7 @@ pub enum Milestone {
 }
 
 impl Milestone {
-    /// A name for this kind of event, if normal load can produce many of them per second.
+    /// The kind by which this event's log lines are rate-limited; `None` unless normal load can cause many per second.
     pub fn kind_if_frequent(&self) -> Option<&'static str> {
         match self {
             Milestone::TookSnapshot { .. } => Some("took-snapshot"),
@@ -67,7 +67,7 @@ impl Milestone {
         }
     }
 
-    /// The members that `entry` adds and removes.
+    /// One milestone for each member that `entry` adds or removes.
     pub(super) fn of_members(members: &MemberLog, entry: &Entry) -> Vec<Milestone> {
         let Payload::Members { members: after, .. } = &entry.payload else { return Vec::new() };
         let before = members.current();

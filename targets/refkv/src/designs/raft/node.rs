@@ -124,7 +124,7 @@ pub struct Node {
     pub(super) role: Role,
     pub(super) leader: Option<NodeId>,
     pub(super) leader_heard_ms: Option<u64>,
-    /// Whether entries may be missing that the leader knows to be committed.
+    /// Whether this node may lack entries that the leader knows to be committed.
     pub(super) lags: bool,
     pub(super) started_ms: u64,
     pub(super) election_deadline_ms: u64,
@@ -299,7 +299,7 @@ impl Node {
         let pos = LogPos { index: self.log.last().index + 1, term: self.vote.term };
         self.stats.proposals += 1;
         self.append_to_log(Entry { pos, payload });
-        // A cluster of one has a majority as soon as it has the entry.
+        // In a single-node cluster, the leader alone is a majority, so the entry commits at once.
         self.advance_commit();
     }
 }

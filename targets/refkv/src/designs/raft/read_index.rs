@@ -83,7 +83,7 @@ impl Node {
         self.extend_lease(confirmed);
     }
 
-    /// Leader: the reads of a batch may be answered from a state that is as new as `index`.
+    /// Leader: tells the node `from` that it may answer a batch of reads once it has applied the log up to `index`.
     fn answer_batch(&mut self, from: NodeId, batch: u64, index: u64) {
         if self.is_me(&from) {
             self.on_read_index_reply(&from, batch, Some(index));

@@ -118,7 +118,8 @@ impl Node {
         true
     }
 
-    /// Rules 2 to 4. Returns the index up to which the log now matches the leader's, or `Err` with the index to try.
+    /// AppendEntries, receiver's rules 2 to 4 (paper, Figure 2). Returns the index up to which the log now matches the
+    /// leader's, or `Err` with the index that the leader should try next.
     fn append_after(&mut self, prev: LogPos, entries: Vec<Entry>) -> Result<u64, u64> {
         if prev.index > self.log.last().index {
             return Err(self.log.last().index + 1);
@@ -154,13 +155,13 @@ impl Node {
     /// identify an entry (Log Matching, paper, §5.3).
     fn same_term(&self, pos: LogPos) -> bool {
         if self.bugs().has(BugKind::LostTermCheck) {
-            // Broken: any entry at the same index will do.
+            // Broken: any entry at the same index counts as a match, whatever its term.
             return true;
         }
         self.log.term_at(pos.index) == Some(pos.term)
     }
 
-    /// Leader: an answer to AppendEntries or InstallSnapshot.
+    /// Leader: handles a reply to AppendEntries or InstallSnapshot.
     pub(super) fn on_append_reply(&mut self, from: NodeId, term: u64, result: Result<u64, u64>, round: u64) {
         let (now, last) = (self.now, self.log.last().index);
         if term != self.vote.term {

@@ -14,7 +14,7 @@ use crate::state::store::Reply;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The accounts of a node and its outboxes: one record.
+/// A node's accounts and outboxes, which are persisted together as one record.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Book {
     /// Changes of the balances since the beginning.
@@ -26,7 +26,7 @@ pub(crate) struct Book {
     requests: BTreeMap<NodeId, u64>,
 }
 
-/// Credits for one node.
+/// The credits that this node sends to one receiver.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Outbox {
     /// The number of credits that the receiver has acknowledged.
@@ -49,7 +49,7 @@ pub(crate) enum Message {
 #[derive(Debug)]
 pub(super) struct Ledger {
     book: Book,
-    /// Requests, each with the books that a read has collected.
+    /// The pending client requests. A read also holds the `Book` of each node that has answered so far.
     requests: Requests<(Call, BTreeMap<NodeId, Book>)>,
 }
 

@@ -109,8 +109,8 @@ impl Sagas {
     }
 
     fn keep(&mut self, core: &mut Core, saga: Saga) {
-        // Broken under the bug: until the job is done it exists only in memory, although the client has already been
-        // acknowledged.
+        // Broken under the bug: until the job is done it exists only in memory, although it has already been
+        // acknowledged to the client.
         if saga.step == Step::Done || !core.has(BugKind::OutboxInMemory) {
             core.keep(&format!("saga/{}", saga.id), &saga);
         }
@@ -149,7 +149,7 @@ impl Sagas {
                 }
             }
             Step::Pay => {
-                // One payment in four is refused at first.
+                // To exercise compensation, about one payment in four is refused on its first attempt.
                 let can = saga.attempt > 1 || !name.len().is_multiple_of(4);
                 if let Some(paid) = self.payments.get(&name) {
                     return *paid;

@@ -122,7 +122,7 @@ impl Agreement {
         commits
     }
 
-    /// The decision is known, so no round is needed.
+    /// Ends this node's round for a transaction, because the decision is now known.
     pub(super) fn end(&mut self, txn: &Txn) {
         self.rounds.remove(txn);
     }

@@ -159,7 +159,7 @@ impl Coordinator {
         let three = self.ranges.is_some();
         let Some((id, work)) = self.work(txn, true) else { return false };
         if work.heard.contains(&from) {
-            // The shard has already voted yes. A no in reply to a duplicate means that it has finished since.
+            // This shard already voted yes. A later no only means that it finished before a duplicate request arrived.
             return false;
         }
         if !can {
@@ -174,7 +174,7 @@ impl Coordinator {
         all && !reads && three
     }
 
-    /// Third phase: the nodes have decided.
+    /// Third phase: handles the decision that a majority of the voters has accepted.
     pub(super) fn learned(&mut self, core: &mut Core, txn: &Txn, commits: bool) {
         match self.work(txn, true) {
             Some((id, _)) if commits => self.decide(core, id),

@@ -58,7 +58,8 @@ pub(crate) enum Message {
     Lock(Txn, Vec<String>),
     /// The response to `Lock`: the values, or `None` if another transaction holds one of the locks.
     Locked(Txn, Option<Values>),
-    /// Asks a shard to write the second values to disk without exposing them, if the keys still hold the first ones.
+    /// Asks a shard to prepare. Carries the values that were read and the new values: if the keys still hold the
+    /// former, the shard writes the latter to disk without exposing them.
     Prepare(Txn, Values, Values),
     /// Whether the shard still has the locks, and can commit.
     Prepared(Txn, bool),

@@ -88,7 +88,8 @@ impl Shard {
 
     /// Makes the new values visible if the transaction is committed, and frees its keys.
     pub(super) fn finish(&mut self, core: &mut Core, txn: &Txn, commits: bool) {
-        // Under the bug a shard forgets the transaction at once; normally that takes a restart or heavy load.
+        // Remember the transaction, so that a delayed `Lock` is refused. Under the bug the shard forgets it at once; a
+        // correct shard forgets it only after a restart or under heavy load.
         if !self.ended.contains(txn) && !core.has(BugKind::LockTakenTwice) {
             self.ended.push_back(txn.clone());
             if self.ended.len() > ENDED_MAX {

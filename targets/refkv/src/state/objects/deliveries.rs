@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 /// Time that a consumer has for its acknowledgement.
 const ACK_WITHIN_MS: u64 = 300;
 
-/// The elements that wait, and those that were delivered and not acknowledged, each with the oldest first.
+/// The elements that await delivery, and those that were delivered but not acknowledged, each oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Deliveries {
     waiting: VecDeque<Value>,

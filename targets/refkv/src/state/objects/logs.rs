@@ -88,7 +88,7 @@ fn name(key: &Value) -> String {
     key.as_str().map_or_else(|| key.to_string(), str::to_owned)
 }
 
-/// `["send", key, message]` or `["poll"]`.
+/// The fields of a micro-operation, if `value` has the form `["send", key, message]` or `["poll"]`.
 fn parts(value: &Value) -> Option<&[Value]> {
     let parts = value.as_array()?.as_slice();
     let fits = match parts {

@@ -4,12 +4,12 @@ use super::three;
 use crate::sim::{ELECTION_TIMEOUT_MS, Plan, Violation, World};
 use squall_refkv::catalog::Bugs;
 
-/// Clocks are perfect.
+/// A plan for three nodes with leases and no clock drift.
 fn plan(bugs: Bugs) -> Plan {
     Plan { drift_ppm_max: Some(0), ..three(bugs) }
 }
 
-/// Writes at whoever leads next, as soon as it does, and reads at n1.
+/// Writes through the next leader as soon as it is elected, then reads from the old leader n1.
 fn write_there_and_read_at_n1(mut world: World) -> Result<(), Violation> {
     let next = world.next_leader("n1")?;
     let write = world.append(&next, "a");
@@ -19,7 +19,7 @@ fn write_there_and_read_at_n1(mut world: World) -> Result<(), Violation> {
     world.end()
 }
 
-/// It has told the other one to campaign, and does not hear of the election.
+/// The leader tells its successor to campaign, and is cut off before it hears of the election.
 pub(super) fn a_leader_hands_over_and_is_cut_off(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     world.pass(ELECTION_TIMEOUT_MS)?;
@@ -29,7 +29,7 @@ pub(super) fn a_leader_hands_over_and_is_cut_off(seed: u64, bugs: Bugs) -> Resul
     write_there_and_read_at_n1(world)
 }
 
-/// The answers to its last heartbeats wait for it.
+/// The leader is paused, so it receives the replies to its last heartbeats late.
 pub(super) fn a_leader_is_held_up_and_cut_off(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     world.pass(ELECTION_TIMEOUT_MS)?;
@@ -39,7 +39,7 @@ pub(super) fn a_leader_is_held_up_and_cut_off(seed: u64, bugs: Bugs) -> Result<(
     write_there_and_read_at_n1(world)
 }
 
-/// n2 no longer hears the leader and wants to lead. n3, which hears both, has promised not to vote.
+/// n2 is cut off from the leader and campaigns. n3 has promised the leader not to vote, but is cut off and restarted.
 pub(super) fn the_one_that_promised_restarts(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     world.cut(&["n1"], &["n2"]);

@@ -9,7 +9,7 @@ fn remove(id: &str) -> Change {
     Change::Remove(id.to_owned())
 }
 
-/// The two that left do not know it, and the third starts from a snapshot.
+/// Two nodes are removed without learning of it. A third restarts from a snapshot, and can reach only those two.
 pub(super) fn two_leave_and_a_third_restarts(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let plan = Plan { nodes: 5, snapshot_every: 5, ..three(bugs) };
     let mut world = World::begin(seed, plan)?;
@@ -27,8 +27,8 @@ pub(super) fn two_leave_and_a_third_restarts(seed: u64, bugs: Bugs) -> Result<()
     world.end()
 }
 
-/// The change of the first leader is in its own log only. The second one makes another before it has committed
-/// anything: the majorities of the two sets share no member.
+/// The first leader's membership change is only in its own log. The second leader makes another change before it has
+/// committed anything, so the two configurations have disjoint majorities.
 pub(super) fn two_leaders_remove_one_each(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, Plan { nodes: 4, ..three(bugs) })?;
     world.cut(&["n1"], &["n2", "n3", "n4"]);
@@ -38,7 +38,7 @@ pub(super) fn two_leaders_remove_one_each(seed: u64, bugs: Bugs) -> Result<(), V
     let others = ["n2", "n3", "n4"];
     world.until("another campaigns", |world| others.iter().any(|id| campaigns(world, id)))?;
     let second = others.into_iter().find(|id| campaigns(&world, id)).unwrap_or("n2");
-    // One of the others votes for it, and hears no more of it. That one will be on the side of the first leader.
+    // One node votes for the second leader but hears nothing more from it, and later sides with the first leader.
     let with_first = if second == "n2" { "n3" } else { "n2" };
     let with_second = others.into_iter().find(|id| *id != second && *id != with_first).unwrap_or("n4");
     world.pass(5)?;
@@ -55,13 +55,13 @@ pub(super) fn two_leaders_remove_one_each(seed: u64, bugs: Bugs) -> Result<(), V
     world.end()
 }
 
-/// Its change is replaced by the entries of the one that leads meanwhile.
+/// An isolated leader's membership change is overwritten by the next leader's entries. Then the old leader leads again.
 pub(super) fn an_isolated_leader_removes_one_and_leads_again(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, three(bugs))?;
     world.cut(&["n1"], &["n2", "n3"]);
     let ticket = world.change("n1", remove("n2"));
     world.next_leader("n1")?;
-    // Until it is given up, the node would ask the new leader for the same.
+    // Wait for the removal request to time out, or n1 would resend it to the new leader.
     world.answer_to(ticket)?;
     world.network.heal();
     world.until("the old leader is back", |world| world.status("n1").is_some_and(|n1| n1.healthy))?;

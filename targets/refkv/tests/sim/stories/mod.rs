@@ -35,7 +35,7 @@ pub(crate) static STORIES: &[(BugKind, &str, Tell)] = &[
     (BugKind::PromiseForgotten, "stale read", leases::the_one_that_promised_restarts),
 ];
 
-/// Three members, with or without a bug.
+/// A plan for three members with these bugs and no random faults.
 fn three(bugs: Bugs) -> Plan {
     Plan { bugs, inspect: false, ..Plan::calm(3) }
 }

@@ -1,4 +1,4 @@
-//! Logs, votes and disks.
+//! Scenarios about log replication, votes and disks.
 
 use super::{LIVENESS, three};
 use crate::sim::{ELECTION_TIMEOUT_MS, Violation, World};
@@ -7,7 +7,7 @@ use squall_refkv::designs::raft::{self, Durable, Entry, LogPos, Payload, driven}
 use squall_refkv::protocol::Record;
 use squall_refkv::runtime::wal::Wal;
 
-/// The leader has entries that nobody else has, behind more entries than go into one message.
+/// A deposed leader has entries that no other node has. They follow a shared prefix that is too long for one message.
 pub(super) fn a_deposed_leader_gets_a_long_log(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, three(bugs))?;
     let writes: Vec<usize> = (0..300).map(|_| world.append("n1", "a")).collect();
@@ -37,7 +37,7 @@ pub(super) fn an_isolated_leader_restarts(seed: u64, bugs: Bugs) -> Result<(), V
     world.end()
 }
 
-/// The old leader has a longer log than those that have committed something after it.
+/// The old leader's log is longer than the logs of the other nodes, which have committed an entry in a later term.
 pub(super) fn a_long_log_meets_a_later_one(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, three(bugs))?;
     world.cut(&["n1"], &["n2", "n3"]);
@@ -47,7 +47,7 @@ pub(super) fn a_long_log_meets_a_later_one(seed: u64, bugs: Bugs) -> Result<(), 
     let next = world.next_leader("n1")?;
     let write = world.append(&next, "a");
     world.done(write)?;
-    // The power fails, and one of the two that have the write is away for a while.
+    // Restart all nodes, as after a power failure. n2, one of the two nodes with the write, is cut off.
     world.network.heal();
     world.cut(&["n2"], &["n1", "n3"]);
     for id in ["n1", "n2", "n3"] {
@@ -58,7 +58,7 @@ pub(super) fn a_long_log_meets_a_later_one(seed: u64, bugs: Bugs) -> Result<(), 
     world.end()
 }
 
-/// A real log on a real disk.
+/// Uses a real write-ahead log on disk instead of the simulator.
 pub(super) fn a_write_is_torn_and_the_node_restarts_twice(_: u64, bugs: Bugs) -> Result<(), Violation> {
     let broken =
         |error: anyhow::Error| Violation::new(LIVENESS, format!("the node does not start: {error:#}"));

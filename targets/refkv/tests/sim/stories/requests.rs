@@ -28,7 +28,7 @@ pub(super) fn a_follower_no_longer_hears_the_leader(seed: u64, bugs: Bugs) -> Re
     world.end()
 }
 
-/// Two clients each set the key to a value of their own if it has the first one.
+/// Two clients concurrently compare-and-set a key from the same old value to different new values.
 pub(super) fn two_clients_compare_at_once(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, three(bugs))?;
     world.run("n1", Command::Put { key: "x".into(), value: json!(1) })?;

@@ -8,7 +8,7 @@ use squall_refkv::designs::raft::Op;
 use squall_refkv::designs::raft::message::Proposal;
 use squall_refkv::state::store::{Command, Query, Reply, TxnFn, TxnOp};
 
-/// Snapshots come often.
+/// A plan for three nodes that take a snapshot every five entries.
 fn plan(bugs: Bugs) -> Plan {
     Plan { snapshot_every: 5, ..three(bugs) }
 }
@@ -17,7 +17,7 @@ fn get(key: &str) -> Query {
     Query::Get { key: key.into() }
 }
 
-/// Waits until `id` is back from whatever has happened to it.
+/// Waits until `id` is healthy and has applied all entries that are committed so far.
 fn until_back(world: &mut World, id: &str) -> Result<(), Violation> {
     let goal = world.latest().map_or(0, |status| status.commit);
     world.until("a node is back", |world| {
@@ -25,7 +25,7 @@ fn until_back(world: &mut World, id: &str) -> Result<(), Violation> {
     })
 }
 
-/// Each transaction appends to two lists, and the last one stands where a snapshot is taken.
+/// Each transaction appends to two lists. The last transaction is the entry at which a snapshot is taken.
 pub(super) fn a_node_restarts_after_transactions(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     let append = |key: &str| TxnOp(TxnFn::Append, key.into(), json!(1));
@@ -44,8 +44,8 @@ pub(super) fn a_node_restarts_after_transactions(seed: u64, bugs: Bugs) -> Resul
     Ok(())
 }
 
-/// A client that does not trust the first answer sends its write again. A node starts from a snapshot that ends
-/// between.
+/// A client retries a write that has already succeeded. A node then restarts from a snapshot that was taken between the
+/// two attempts.
 pub(super) fn a_write_comes_again_after_a_snapshot(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     let append = || {
@@ -66,7 +66,7 @@ pub(super) fn a_write_comes_again_after_a_snapshot(seed: u64, bugs: Bugs) -> Res
     }
 }
 
-/// The others drop the entry that deletes the key before the node is back, so it gets a snapshot.
+/// The other nodes compact away the entry that deletes the key, so the returning node receives a snapshot instead.
 pub(super) fn a_key_is_deleted_while_a_node_is_away(seed: u64, bugs: Bugs) -> Result<(), Violation> {
     let mut world = World::begin(seed, plan(bugs))?;
     world.run("n1", Command::Put { key: "x".into(), value: json!(1) })?;
@@ -89,7 +89,7 @@ pub(super) fn a_node_restarts_while_it_gets_a_snapshot(seed: u64, bugs: Bugs) ->
     world.fill_to_snapshot("n1")?;
     world.network.heal();
     world.until("n3 hears the leader", |world| world.status("n3").is_some_and(|n3| n3.healthy))?;
-    // Its answer says what it lacks, and the leader sends the snapshot at once.
+    // n3's reply shows which entries it lacks, so the leader sends the snapshot at once.
     world.pass(4)?;
     world.crash_for("n3", 20)?;
     world.end()
