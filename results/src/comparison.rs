@@ -202,7 +202,8 @@ mod tests {
         assert_eq!(row("nodes"), ("settings", ["n1, n2", "n1, n2"], false));
     }
 
-    /// Recovery was that of the final probe, 26 anomalies were 8, and mismatches were refusals.
+    /// Regression test: the recovery time came only from the final probe, only 8 of 26 anomalies were counted, and
+    /// compare-and-set mismatches were counted as refusals.
     #[test]
     fn comparison_and_trend_have_the_figures_of_the_report() {
         let dir = tempfile::tempdir().unwrap();

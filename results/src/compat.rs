@@ -165,7 +165,7 @@ fn leading_value(text: &str) -> Option<Value> {
     }
 }
 
-/// Whether a step has the form `1.000 s: invoke …` or `… by process 1 from …`.
+/// Whether a proof step only restates an operation: `1.000 s: invoke …` or `… by process 1 from …`.
 fn is_operation(step: &str) -> bool {
     let event = step.split_once(" s: ").filter(|(time, _)| time.parse::<f64>().is_ok());
     let is_event =
@@ -196,7 +196,7 @@ mod tests {
             ("read by process 1 at 1.500 s returned 12", "read by process 1 on n2 at 1.500 s returned 12"),
             ("process 3's transaction of 1.5 s read 2", "process 3's transaction on n1 of 1.5 s read 2"),
             ("Process 5", "Process 5 on n3"),
-            // Values and keys are nobody's process, whole or cut.
+            // Text inside a quoted key or value does not name a process, even if the value is truncated.
             (r#"key "process 1": process 2"#, r#"key "process 1": process 2 on n3"#),
             (r#"read "a \" process 1 b" by process 0"#, r#"read "a \" process 1 b" by process 0 on n1"#),
             (r#"read "process 1 and… by process 0"#, r#"read "process 1 and… by process 0 on n1"#),

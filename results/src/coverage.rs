@@ -1,4 +1,5 @@
-//! The faults, workloads, options, leader changes and crash points that a hunt has tried and reached.
+//! Tracks which faults, workloads, options, leader changes and crash points a hunt has tried, and which of them it has
+//! *reached*, meaning that they had an effect.
 
 use std::collections::BTreeMap;
 
@@ -36,25 +37,26 @@ impl Reach {
 }
 
 impl Coverage {
-    /// Kinds of run. Reached: the run was valid or invalid.
+    /// The group for kinds of run. An item is reached if its run had a verdict of valid or invalid.
     pub const RUNS: &str = "kinds of run";
-    /// Workloads. Reached: the run was valid or invalid.
+    /// The group for workloads. An item is reached if its run had a verdict of valid or invalid.
     pub const WORKLOADS: &str = "workloads";
-    /// Numbers of nodes. Reached: the run was valid or invalid.
+    /// The group for cluster sizes. An item is reached if its run had a verdict of valid or invalid.
     pub const NODES: &str = "cluster sizes";
-    /// Values of the target's options. Reached: the run was valid or invalid.
+    /// The group for values of the target's options. An item is reached if its run had a verdict of valid or invalid.
     pub const OPTIONS: &str = "options";
-    /// Kinds of fault. Reached: a receipt confirmed one.
+    /// The group for kinds of fault. An item is reached if a receipt confirmed that such a fault took effect.
     pub const FAULTS: &str = "faults";
-    /// Settings of faults, such as `clock:behind`. Reached: a receipt confirmed a fault of that kind.
+    /// The group for fault settings, such as `clock:behind`. An item is reached if a fault of that kind was confirmed.
     pub const SETTINGS: &str = "fault settings";
-    /// The nodes at which faults were aimed, such as `kill@majority`. Reached as for settings.
+    /// The group for fault targets, such as `kill@majority`. An item is reached if a fault of that kind was confirmed.
     pub const TARGETS: &str = "fault targets";
-    /// Two kinds of fault in one run. Reached: both were confirmed.
+    /// The group for pairs of fault kinds in one run. An item is reached if both faults were confirmed.
     pub const PAIRS: &str = "pairs of faults";
-    /// [`ALL_RUNS`](Self::ALL_RUNS) and [`ISOLATED`](Self::ISOLATED). Reached: another node became leader.
+    /// The group with the items [`ALL_RUNS`](Self::ALL_RUNS) and [`ISOLATED`](Self::ISOLATED). An item is reached if
+    /// another node became leader.
     pub const LEADER: &str = "leader changes";
-    /// The keys of crash points. Reached: a fault was injected there.
+    /// The group for crash points, by key. An item is reached if a fault was injected at that point.
     pub const POINTS: &str = "crash points";
     /// Faults that the hunt must not or cannot inject, each with the reason. They have no counts.
     pub const LEFT_OUT: &str = "left out";
@@ -132,7 +134,7 @@ impl Coverage {
         (all.tried > 0).then_some(text)
     }
 
-    /// `61 of 70 crash points hit`, if the group has items.
+    /// Summarizes a group, as in `61 of 70 crash points hit`. `None` if the group has no items.
     fn share(&self, group: &str, verb: &str) -> Option<String> {
         let all = self.items(group).count();
         let reached = self.items(group).filter(|(_, reach)| reach.reached > 0).count();

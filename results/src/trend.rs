@@ -49,7 +49,7 @@ pub struct Point {
     pub when: String,
     /// Id of its run.
     pub run: String,
-    /// `right` or `wrong` in a suite, else the status of the run.
+    /// In a suite, `right` or `wrong`: whether the test had its expected verdict. Otherwise the status of the run.
     pub status: String,
     /// The verdict in a few words.
     pub verdict: String,

@@ -32,7 +32,7 @@ pub fn elle(history: &History) -> Result<Elle, String> {
         ["txn"] if has_micro_op(history, "append") => ("list-append", clients(history)),
         ["txn"] => ("rw-register", clients(history)),
         _ if only(&["read", "write", "cas"]) && keyed => ("rw-register", transactions(history)?),
-        // Knossos treats a read of null as a read whose result is unknown.
+        // Number the values, because Knossos treats a read of null as a read whose result is unknown.
         _ if only(&["read", "write", "cas", "delete"]) && !keyed => {
             ("cas-register", numbered(&without_deletes(history)))
         }

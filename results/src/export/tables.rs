@@ -23,7 +23,8 @@ pub fn write_json(history: &History, out: &mut dyn Write) -> io::Result<()> {
 
 /// Writes a table with a row for each event; values are JSON.
 ///
-/// A function or an error that a spreadsheet would run as a formula gets an apostrophe in front, which `read` removes.
+/// A function name or error that a spreadsheet would run as a formula is prefixed with an apostrophe. squall's CSV
+/// reader removes it again.
 ///
 /// # Errors
 /// Fails if writing to `out` fails.

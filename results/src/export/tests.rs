@@ -17,7 +17,7 @@ fn events(events: &[(u32, Type, &'static str, Value)]) -> History {
     events.iter().enumerate().map(at).collect()
 }
 
-/// Two keys. The last read of key 7 returns this.
+/// A register history on two keys, in which the last read of key 7 returns `last`.
 fn registers(last: u64) -> History {
     let mut history = events(&[
         (0, Type::Invoke, "cas", json!([7, [null, 1]])),
@@ -42,7 +42,7 @@ fn registers(last: u64) -> History {
     history.into_iter().collect()
 }
 
-/// A lost write, a stale read or a pass is the same in the form of another tool, read back.
+/// A history gets the same verdict after it is exported in another tool's format and read back.
 #[test]
 fn registers_are_judged_the_same_in_the_forms_of_porcupine_and_elle() {
     for (last, valid) in [(1, Valid::True), (2, Valid::True), (3, Valid::False)] {
@@ -59,7 +59,7 @@ fn registers_are_judged_the_same_in_the_forms_of_porcupine_and_elle() {
     }
 }
 
-/// A delete is a write of what was there before the first one.
+/// For a tool without deletes, a delete is exported as a write of the register's initial value.
 #[test]
 fn deletes_are_writes_where_a_tool_knows_none() {
     for (last, valid) in [(json!(null), Valid::True), (json!(1), Valid::False)] {
@@ -114,7 +114,7 @@ fn a_table_is_read_back_event_by_event() {
     assert!(back.iter().map(|event| event.to_op()).eq(history.iter().map(|event| event.to_op())));
 }
 
-/// A server's error such as `=1+2` became a formula in a spreadsheet.
+/// Regression test: a spreadsheet ran a server's error text, such as `=1+2`, as a formula.
 #[test]
 fn text_in_a_table_is_no_formula_and_is_read_back_unchanged() {
     let formulas = ["=1+2", "@SUM(1,2)", "-ERR upstream", "+1", "\t=1", "\r=1", "  =1", "＝1", "'=1", "''-1"];
@@ -135,7 +135,7 @@ fn text_in_a_table_is_no_formula_and_is_read_back_unchanged() {
     }
 }
 
-/// The export recommended the model `counter`, whose checker stops at the first negative addition.
+/// Regression test: the export recommended the model `counter`, whose checker stops at the first negative addition.
 #[test]
 fn a_counter_that_shrinks_is_not_exported_for_elle() {
     let model = |amount: i64, outcome: Type, seen: Value| {
@@ -235,7 +235,7 @@ fn a_run_is_one_trace_whose_spans_have_times_of_the_day_and_states() {
     assert!(spans[1..].iter().all(|span| span["parentSpanId"] == spans[0]["spanId"]));
     assert_eq!(spans[1]["startTimeUnixNano"], (began_ns + 1000).to_string());
     let states: Vec<u64> = spans.iter().map(|span| span["status"]["code"].as_u64().unwrap_or(0)).collect();
-    // The run is invalid, a kill failed, and a mismatch is an answer: the writes and the read without one are errors.
+    // Status 2 (error) marks the invalid run, the failed kill, both writes and the `info` read, but not the mismatch.
     assert_eq!(states, [2, 0, 0, 2, 0, 0, 2, 0, 2, 2, 0]);
 }
 

@@ -65,7 +65,7 @@ pub fn write_zip(run: &Run, out: &mut dyn Write) -> Result<()> {
     }
     let mut directory = Vec::new();
     for entry in &entries {
-        // Made on Unix; without a comment, on the first disk, a regular file of mode 644.
+        // The central directory header: made on Unix, no comment, first disk, and a regular file of mode 644.
         directory.extend([b"PK\x01\x02\x14\x03", entry.fields().as_slice(), &[0; 6]].concat());
         directory.extend((0o100_644u32 << 16).to_le_bytes());
         directory.extend(entry.at.to_le_bytes());

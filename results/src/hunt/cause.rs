@@ -10,7 +10,7 @@ use super::signature::{LOST_WRITE, Signature, family, fault_class, without_numbe
 use crate::report::{Witnesses, with_parts};
 use crate::{PointHit, RunData};
 
-/// A fault that ended this long before a witness began may still have contributed.
+/// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
 const AFTERMATH_NS: u64 = 2_000_000_000;
 
 /// The faults that destroy data on disk.
@@ -19,7 +19,7 @@ const DESTRUCTIVE: [&str; 3] = ["power", "files", "disk"];
 /// The classes of fault after which a node may have less data than before.
 const LOSE_DATA: [&str; 3] = ["power", "files", "kill"];
 
-/// The faults that are blamed only if no other one was in force.
+/// The faults that rarely cause an anomaly alone, and so are blamed only if no other fault was active.
 const RARELY_ALONE: [&str; 3] = ["memory", "disk", "maintenance"];
 
 /// Anomaly families that data loss does not explain.
@@ -52,7 +52,7 @@ pub struct Cause {
     pub nth: usize,
     /// The classes of all faults that may have contributed.
     pub suspects: Vec<String>,
-    /// The suspects that explain the anomaly, if other runs show that they lose writes.
+    /// The suspect fault classes that would explain the anomaly if other runs show that they lose writes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<String>,
     /// The keys of the crash points at which the suspect faults were injected.
@@ -109,8 +109,8 @@ impl Cause {
         causes
     }
 
-    /// Whether this violation belongs to a new finding with this signature. Writes that are lost after damage to a
-    /// disk point to a defect in durability, so they never join writes that are lost without such damage.
+    /// Whether to group this violation under the new finding with this signature. Writes lost after disk damage point
+    /// to a durability defect, so they are never grouped with writes lost without such damage.
     pub(super) fn joins(&self, finding: &Signature) -> bool {
         let has_damage = |it: &Signature| it.faults.iter().any(|class| class == "power" || class == "files");
         finding.matches(self)
@@ -156,7 +156,7 @@ impl<'a> Blame<'a> {
         let Some((from_ns, to_ns, operations)) = witnesses.extent(anomaly) else {
             return Blame::of_state(u64::MAX, faults);
         };
-        // A single operation shows damage that may have been done at any earlier time.
+        // If the witness is a single operation, the damage that it shows may have been done at any earlier time.
         let from_ns = if operations == 1 { 0 } else { from_ns };
         let destroys = |fault: &&Fault| is_destructive(fault) && fault.overlaps(from_ns, to_ns);
         // A node loses its data at the moment it goes down, whereas a disk fails for the whole duration of its fault.

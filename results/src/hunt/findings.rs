@@ -78,7 +78,7 @@ impl Hunt {
         let runs = self.runs.iter().enumerate();
         let mut hits =
             Vec::from_iter(runs.flat_map(|(at, run)| (0..run.causes.len()).map(move |nth| (at, nth))));
-        // Lost writes come first among equals, because they explain other anomalies.
+        // With equally many suspect faults, lost writes come first, because they may explain other anomalies.
         hits.sort_by_key(|hit| {
             let Cause { signature, suspects, points, .. } = cause(hit);
             (suspects.len(), signature.anomaly != LOST_WRITE, points.len())

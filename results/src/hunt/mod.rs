@@ -204,7 +204,7 @@ impl Hunt {
         errors.into_iter().filter_map(warning).collect()
     }
 
-    /// The stored runs that can be deleted: every finding that they show already has its maximum of shorter runs.
+    /// The stored runs that can be deleted, because each of their findings already has `keep_per_finding` shorter runs.
     fn surplus(&self, findings: &[Finding]) -> Vec<Run> {
         let Some(cap) = self.header.keep_per_finding else { return Vec::new() };
         let invalid = self.runs.iter().enumerate().filter(|(_, run)| !run.causes.is_empty());

@@ -12,7 +12,8 @@ use crate::{RunConfig, RunData, Store};
 
 const S: u64 = 1_000_000_000;
 
-/// A run with a write at 10 s, a read at 20 s that shows this anomaly, and faults from and to these seconds.
+/// A run with a write at 10 s and a read at 20 s that shows the anomaly `kind`. Each fault is given as (kind, start,
+/// end), with times in seconds.
 fn data(kind: &str, faults: &[(&str, u64, u64)]) -> RunData {
     let pair = |f: &'static str, at: u64| [Op::new(f).at(at * S), Op::new(f).kind(Type::Ok).at(at * S + 1)];
     let events = faults.iter().zip(1..).flat_map(|(&(fault, from, to), id)| {
@@ -47,7 +48,7 @@ fn run(data: &RunData) -> HuntRun {
     HuntRun { outcome: Outcome::Invalid, causes: Cause::of_run(data), ..HuntRun::default() }
 }
 
-/// The findings of these runs under these entries of a known file, as lines.
+/// The findings of these runs, one line each. `known` is the text of the file of known findings.
 fn findings(runs: &[RunData], known: &str) -> Vec<String> {
     let known =
         known.lines().map(|entry| toml::from_str(&format!("reason='x'\n{}", entry.replace(';', "\n"))));
@@ -88,7 +89,7 @@ fn writes_that_a_kill_loses_explain_other_anomalies_after_a_kill() {
     assert_eq!(findings(&runs, ""), expected);
 }
 
-/// A restart whose nodes answered only after the anomaly was not blamed.
+/// Regression test: a restart was not blamed for an anomaly if its nodes answered again only after the anomaly.
 #[test]
 fn a_fault_counts_from_its_intent() {
     let mut data = data("lost-write", &[("restart", 25, 26), ("partition", 9, 30)]);
@@ -148,7 +149,8 @@ fn a_known_loss_hides_only_the_anomalies_that_it_explains() {
     assert_eq!(findings(&[data], "anomaly='lost-write';faults=['kill']"), expected);
 }
 
-/// An element that is added at 10 s, read at 14 s and missed at 20 s. Each fault has a start and the call of its point.
+/// A run in which an element is added at 10 s, read at 14 s and missing at 20 s. Each fault is given as (kind, start in
+/// seconds, system call of its crash point or `""`).
 fn lost_after(faults: &[(&str, u64, &str)]) -> RunData {
     let mut data = data("", &Vec::from_iter(faults.iter().map(|&(fault, at, _)| (fault, at, at + 1))));
     let ops = [("add", 10, json!(7)), ("read", 14, json!([7])), ("read", 20, json!([8]))];
@@ -186,7 +188,7 @@ fn a_bug_at_a_point_is_the_same_at_a_random_time_and_stays_known_at_other_points
     assert!(runs.iter().all(|data| entry.signature().matches(&Cause::of_run(data)[0])));
 }
 
-/// Stores a hunt whose runs show a lost write and have these lengths.
+/// Stores a hunt with one run for each duration in `lengths`. Every run shows a lost write.
 fn stored(store: &Store, header: Header, lengths: &[f64]) -> HuntWriter {
     let mut writer = HuntWriter::create(store, Header { target: "db".into(), ..header }).unwrap();
     for &duration_s in lengths {
@@ -244,7 +246,7 @@ fn a_known_file_keeps_its_comments_and_names_its_mistakes() {
     }
 }
 
-/// Ids are quoted in bug reports, so they must not change either.
+/// Also checks that the ids of findings are stable, because bug reports quote them.
 #[test]
 fn a_hunt_of_format_1_opens() {
     let hunt = Hunt::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/hunts/format-1")).unwrap();

@@ -29,7 +29,7 @@ pub(crate) struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// Whether the proof is a cycle, and this operation of the witness only supports it.
+    /// Whether the anomaly is a cycle, and the operation that starts at event `first` supports it without being in it.
     pub(crate) fn is_outside_cycle(&self, first: u32) -> bool {
         let is_continued = |&(_, to): &(u32, u32)| self.edges.iter().any(|&(from, _)| from == to);
         !self.edges.is_empty()
@@ -37,7 +37,7 @@ impl Found<'_> {
             && self.edges.iter().all(is_continued)
     }
 
-    /// Whether the anomaly or an edge of its cycle is about this key. The first steps describe the edges.
+    /// Whether the anomaly or an edge of its cycle mentions this key. The proof's first steps describe the edges.
     pub(crate) fn names_key(&self, key: &Value) -> bool {
         let Anomaly { sentence, steps, edges, .. } = self.anomaly;
         let steps = steps.iter().take(if edges.is_empty() { steps.len() } else { edges.len() });

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 use squall_history::{Fault, FaultEvent};
 
-/// A fault, and what it did to the network.
+/// A fault as the timeline draws it, with the network links that it affected.
 #[derive(Serialize)]
 pub(crate) struct Band<'a> {
     #[serde(flatten)]

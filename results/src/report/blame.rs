@@ -133,8 +133,8 @@ impl<'a> Loss<'a> {
     }
 }
 
-/// The start of the last read that returned the element which the witness' first operation added, and which its last
-/// operation missed. That read is no part of the witness.
+/// The start time of the last read that still returned the lost element, which the witness' first operation added and
+/// its last operation missed. That read is not part of the witness.
 fn last_seen(history: &History, rows: &[OpRow]) -> Option<u64> {
     let (added, missed) = (history.get(rows.first()?.first as usize), rows.last()?);
     let written = added.value();
@@ -278,7 +278,7 @@ mod tests {
         );
         assert_eq!(told(&[fault("partition", 20 * S, 30 * S)], false), ["in between: partition n1"]);
         assert_eq!(told(&[fault("kill", S, 7 * S), fault("kill", 50 * S, 60 * S)], false), [""; 0]);
-        // Final reads begin when all is healed.
+        // The final reads always follow the last healing, so being just after it does not implicate a fault.
         let healed = fault("pause", 12 * S, 39 * S - S / 2);
         assert_eq!(told(std::slice::from_ref(&healed), false), ["in between: pause n1"]);
         assert_eq!(told(&[fault("pause", 8 * S, 9 * S), healed], true), ["1.00 s after pause n1 was healed"]);

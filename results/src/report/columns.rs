@@ -24,9 +24,9 @@ const TRUE: u8 = 2;
 const FALSE: u8 = 3;
 const TEXT: u8 = 4;
 const PAIR: u8 = 5;
-/// The completion's value is the invocation's.
+/// The tag for a completion that has the same value as its invocation.
 const SAME: u8 = 6;
-/// There was no completion.
+/// The tag for an operation that never completed.
 const NONE: u8 = 7;
 const HAS_ERROR: u8 = 64;
 const ALONE: u64 = 4;

@@ -31,10 +31,10 @@ pub(crate) struct Meta<'a> {
     layout: &'a columns::Layout,
     bands: Vec<Band<'a>>,
     anomalies: Vec<AnomalyMeta<'a>>,
-    /// Events of anomalies that have no card.
+    /// The indices of the events at which checkers found anomalies that have no card in the report.
     also: Vec<u32>,
     nodes: &'a [String],
-    /// The states of each node other than up.
+    /// For each node, the periods in which it was in a state other than plain "up".
     states: Vec<Vec<Span>>,
     concurrency: u32,
     clients_move: bool,

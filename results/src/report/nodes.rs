@@ -12,13 +12,13 @@ use crate::stats::operations::client_operations;
 use crate::{RunConfig, RunData};
 
 impl RunData {
-    /// The verdict, with the node of each process that its sentences name. Where a set has lost an element, the
-    /// sentence also says which nodes have it at the end.
+    /// The verdict, with the node name added to each process that its sentences mention. If a set has lost an element,
+    /// the sentence also says which nodes have that element at the end.
     pub fn verdict_with_nodes(&self) -> Option<Verdict> {
         self.verdict_and_sentences().map(|(verdict, _)| verdict)
     }
 
-    /// The same verdict, and the parts of each of its texts.
+    /// Like `verdict_with_nodes`, but also returns the structured parts of each of the verdict's texts.
     #[doc(hidden)]
     pub fn verdict_and_sentences(&self) -> Option<(Verdict, Sentences)> {
         let mut verdict = self.verdict.clone()?;

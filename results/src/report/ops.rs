@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(ops.clients().count(), 2);
     }
 
-    /// The logical times of a fastlin file were printed as numbers of events.
+    /// Regression test: the logical times of a history in fastlin's format were printed as if they were event indices.
     #[test]
     fn events_are_counted_where_there_are_no_times() {
         let events = [(Type::Invoke, 0), (Type::Ok, 1), (Type::Invoke, 1), (Type::Ok, 2)];

@@ -71,7 +71,7 @@ fn row(score: &Score, reads: bool, writes: bool) -> Markup {
     }
 }
 
-/// `14 %, up to 1.60 s`.
+/// Formats the share of stale reads and their greatest age: `14 %, up to 1.60 s`.
 fn stale(score: &Score) -> String {
     match (score.losses.reads, score.losses.stale) {
         (0, _) => "–".to_owned(),
@@ -82,7 +82,7 @@ fn stale(score: &Score) -> String {
     }
 }
 
-/// `2 of 22`.
+/// Formats how many of the verifiable writes were lost: `2 of 22`.
 fn lost(score: &Score) -> String {
     match (score.losses.writes, score.losses.lost) {
         (0, _) => "–".to_owned(),

@@ -332,7 +332,7 @@ Clients
     assert!(expected.contains(&Report::new(&stale_read()).outline().coverage));
 }
 
-/// A run that ended at a violation before its first fault was said to have been too short.
+/// Regression test: a run that stopped at a violation before its first fault got a warning that it was too short.
 #[test]
 fn a_run_without_its_faults_is_worth_a_warning_unless_it_found_something() {
     let mut run = stale_read();
@@ -434,7 +434,7 @@ fn odd_data_makes_an_odd_report_and_no_panic() {
     assert!(!empty.contains("{{"));
 }
 
-/// Rewrites every word and colon of a verdict, and keeps the data behind them.
+/// Changes the wording of a verdict (to upper case, and without colons), but keeps its structured data.
 fn reworded(verdict: Verdict) -> Verdict {
     let reword = |part: &Part| {
         Part::new(part.text.to_uppercase().replace(':', " ="), part.meaning.clone()).to_string()
@@ -486,7 +486,7 @@ fn rewording_a_verdict_changes_only_its_words() {
     }
 }
 
-/// A step with the words "by process" and "from" was taken for a mere operation, and left out.
+/// Regression test: a proof step with the words "by process" and "from" was mistaken for an operation and omitted.
 #[test]
 fn the_steps_of_a_causal_proof_on_keys_are_shown() {
     let op = |at: u64, f, value: Value| {

@@ -17,9 +17,9 @@ const LIST: usize = 6;
 const VALUE: usize = 60;
 /// The maximum number of a transaction's steps that are shown, one per line.
 const STEPS: usize = 4;
-/// The same limit for steps on the keys of a proof.
+/// The maximum number of a transaction's steps on the proof's keys that are shown.
 const PROOF_STEPS: usize = 8;
-/// The maximum number of values written in a proof to look for in a list that was read, and how many of them to name.
+/// The maximum number of the proof's written values to search for in a list that was read, and how many to name.
 const WRITTEN: usize = 64;
 const NAMED: usize = 2;
 
@@ -212,7 +212,7 @@ impl<'a> Words<'a> {
         text
     }
 
-    /// Whether it matters to the proof if `reader` saw the write of `writer`. In a cycle, only along an edge.
+    /// Whether the proof depends on `reader` seeing the write of `writer`. In a cycle, an edge must join the two.
     fn concerns(&self, reader: u32, writer: u32) -> bool {
         let Found { edges, rows, .. } = self.proof;
         if rows.iter().all(|row| row.first != reader) {
@@ -279,7 +279,7 @@ mod tests {
     use super::super::ops::Ops;
     use super::*;
 
-    /// The lines of each operation: a function, what it was asked and what it answered.
+    /// The formatted lines of each operation, which is given as (function, argument, result).
     fn told(keyed: bool, ops: &[(&'static str, Value, Value)]) -> Vec<Vec<String>> {
         in_proof("", &[], keyed, ops)
     }
@@ -350,8 +350,8 @@ mod tests {
         assert_eq!(lost.concat(), ["add 7", "add 700", "read → [… 98 99] without 700 with 7"]);
     }
 
-    /// The boxes of a cycle showed other keys than its edges, an empty read had no result, and harmless reads lacked
-    /// values.
+    /// Regression test: the boxes of a cycle showed keys other than those of its edges, an empty read showed no result,
+    /// and reads that were irrelevant to the proof were marked as lacking values.
     #[test]
     fn a_cycle_shows_the_steps_of_its_edges() {
         let mut long: Vec<Value> = (1..=6).map(|key| json!(["append", key, 1])).collect();

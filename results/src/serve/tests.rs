@@ -16,7 +16,7 @@ struct Server {
     dir: tempfile::TempDir,
 }
 
-/// Serves a store with one run while `test` asks, over a real socket, and then sees the server end.
+/// Serves a store with one run over a real socket, runs `test` against it, and checks that the server shuts down.
 fn with_server<F: Future<Output = ()>>(test: impl FnOnce(Server, Run) -> F) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path().join("runs"));
@@ -61,7 +61,7 @@ impl Server {
         serde_json::from_str(&text).unwrap()
     }
 
-    /// Asks for a change, as a page of this origin if there is one. Returns the status.
+    /// Sends a modifying request, with `origin` as its `Origin` header if given. Returns the HTTP status.
     async fn change(&self, method: reqwest::Method, path: &str, origin: Option<&str>, body: &str) -> u16 {
         let request = reqwest::Client::new().request(method, format!("http://{}{path}", self.addr));
         let request = request.header("content-type", "application/json").body(body.to_owned());
@@ -72,7 +72,7 @@ impl Server {
         request.send().await.unwrap().status().as_u16()
     }
 
-    /// A request as it is, without a client that tidies the path.
+    /// Sends a raw HTTP request, bypassing the path normalization of an HTTP client.
     async fn raw(&self, path: &str, host: &str) -> String {
         let (addr, request) =
             (self.addr, format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n"));
@@ -191,7 +191,7 @@ fn a_loopback_server_answers_only_to_its_own_name() {
     });
 }
 
-/// A name that would end a script, a name that is a path, and a text that looks like a placeholder.
+/// A hostile run name, which closes a script element, contains path separators, and looks like a template placeholder.
 const HOSTILE: &str = "</script><script>alert(1)</script>{{script}}";
 
 #[test]
@@ -247,7 +247,7 @@ fn runs_are_labelled_and_deleted_by_the_servers_own_pages_alone() {
     });
 }
 
-/// A server for others, and one that is part of another program.
+/// The router for public addresses, which other programs can also embed, must be read-only.
 #[test]
 fn the_public_pages_change_nothing() {
     with_server(|server, run| async move {

@@ -54,8 +54,8 @@ impl Totals {
         totals
     }
 
-    /// Counts the invoked operations and the clients that invoked them. The loop is here because a release build does
-    /// not optimize the crate of the command line.
+    /// Counts the invoked operations and the clients that invoked them. The loop is in this crate for speed, because
+    /// release builds do not optimize the command-line crate.
     #[doc(hidden)]
     pub fn ops_and_clients(history: &History) -> (usize, usize) {
         let (mut ops, mut clients) = (0, HashSet::<_, FastBuild>::default());

@@ -155,7 +155,8 @@ impl RunConfig {
         self.extra.extend(is_cut_off.then(|| (CUT_OFF.to_owned(), true.into())));
     }
 
-    /// Whether a thread's next process talks to the next node. In runs of earlier versions threads kept one node each.
+    /// Whether each new process of a client thread moves on to the next node. In runs of earlier versions, each thread
+    /// stayed on one node.
     pub fn clients_move(&self) -> bool {
         self.extra.get(CLIENTS_MOVE).and_then(toml::Value::as_bool).unwrap_or(false)
     }
@@ -182,7 +183,7 @@ impl RunConfig {
         self
     }
 
-    /// Why the run never began, if it was refused.
+    /// Why the run could not start; `None` unless it was refused.
     pub fn refused(&self) -> Option<&str> {
         self.extra.get(REFUSED).and_then(toml::Value::as_str)
     }
@@ -246,7 +247,7 @@ impl RunConfig {
         Some(&self.nodes[self.node_index_of(process)?])
     }
 
-    /// The position of that node among [`nodes`](Self::nodes).
+    /// The position in [`nodes`](Self::nodes) of the node that a process talks to.
     pub(crate) fn node_index_of(&self, process: Process) -> Option<usize> {
         let Process::Client(id) = process else { return None };
         if self.concurrency == 0 || self.nodes.is_empty() {
@@ -365,7 +366,7 @@ mod tests {
         assert_eq!(config.node_of(Process::Nemesis), None);
     }
 
-    /// Runs stored before clients moved lack the field.
+    /// Runs of earlier versions, in which clients never changed nodes, lack the field `clients_move`.
     #[test]
     fn in_older_runs_processes_keep_the_node_of_their_thread() {
         let config: RunConfig = toml::from_str("nodes = [\"n1\", \"n2\", \"n3\"]\nconcurrency = 5").unwrap();

@@ -9,11 +9,11 @@ use super::run::Run;
 
 const KEY: &str = "deterministic";
 
-/// The schedule of a run with `--deterministic`, and whether a second run had the same.
+/// A summary of how a `--deterministic` run was scheduled, and whether a second run was scheduled identically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Determinism {
-    /// The number of steps: the turns of the target's threads, and the segments that arrived.
+    /// The number of steps. A step is one turn of a thread of the target, or the arrival of one TCP segment.
     pub steps: u64,
     /// A hash of all steps and of the history, in hexadecimal.
     pub hash: String,
@@ -26,7 +26,7 @@ pub struct Determinism {
 }
 
 impl RunConfig {
-    /// `None` unless the run was deterministic and recorded its history to the end.
+    /// The summary of a deterministic run. `None` unless the run was deterministic and recorded its history to the end.
     pub fn determinism(&self) -> Option<Determinism> {
         self.extra.get(KEY)?.clone().try_into().ok()
     }

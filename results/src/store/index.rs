@@ -28,7 +28,7 @@ struct Entry {
     /// Size and modification time (nanoseconds since 1970) of `run.toml`, then of `verdict.json`; zeros where missing.
     stamp: [u64; 4],
     summary: ListedRun,
-    /// Absent until a trend asks for it.
+    /// The figures that require reading the history. `None` until a trend needs them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     measured: Option<Measured>,
 }

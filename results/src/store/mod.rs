@@ -224,7 +224,7 @@ fn looks_like_a_run(run: &Run) -> bool {
         && (has_the_shape_of_an_id(run.id()) || run.config_path().exists() || run.history_path().exists())
 }
 
-/// The entries of a run's folder that `check_origin` does not get from a method of [`Run`].
+/// The other files and folders that a run may contain, besides those whose paths come from methods of [`Run`].
 const OTHER_FILES: [&str; 10] = [
     "evidence.json",
     "inputs",

@@ -35,7 +35,7 @@ pub struct CrashPoint {
     pub while_running: u64,
     /// The number of calls between a node's restart and its first answer.
     pub at_restart: u64,
-    /// How often a step of the schedule held a call here.
+    /// How often a step of the fault schedule suspended a system call at this point.
     pub hits: u64,
 }
 
@@ -59,7 +59,7 @@ pub struct PointHit {
     pub file: String,
     /// See [`CrashPoint::stack`].
     pub stack: Vec<String>,
-    /// The node whose call was held.
+    /// The node whose system call was suspended at the point.
     pub node: String,
 }
 
@@ -87,7 +87,7 @@ impl PointHit {
     }
 }
 
-/// `n1 was about to fsync member/wal/N-N.wal`
+/// Formats the hit as in `n1 was about to fsync member/wal/N-N.wal`.
 impl fmt::Display for PointHit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let preposition = match self.call.as_str() {

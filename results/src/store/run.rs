@@ -228,8 +228,8 @@ impl Run {
         Ok(())
     }
 
-    /// Adds to the run's history what only the folder records: the header, which format 1 lacks, and that the run was
-    /// cut off, which a killed controller could not write.
+    /// Adds metadata that only the run's folder records to its history: the header, which format 1 lacks, and the mark
+    /// that the run was cut off, which a killed controller could not write.
     #[doc(hidden)]
     pub fn complete_history(&self, config: &RunConfig, history: &mut History) {
         history.set_origin(config.origin());
@@ -346,7 +346,7 @@ mod tests {
         }
     }
 
-    /// A run of which everything was written, its history in frames of one operation each.
+    /// Creates a complete stored run, whose history has one compressed frame per event.
     fn recorded(dir: &Path) -> (Run, RunConfig) {
         let config = RunConfig {
             target: "refkv".into(),

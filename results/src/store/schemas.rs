@@ -13,7 +13,7 @@ pub const SCHEMAS: [(&str, &str); 9] = [
     ("index.json", include_str!("../../schemas/index.json.schema.json")),
 ];
 
-/// The schemas that were added after [`SCHEMAS`], whose length is part of its released type.
+/// The schemas added after [`SCHEMAS`] was released. That array cannot grow, because its length is part of its type.
 const LATER: &[(&str, &str)] = &[
     ("leaders.jsonl", include_str!("../../schemas/leaders.jsonl.schema.json")),
     ("roles.jsonl", include_str!("../../schemas/roles.jsonl.schema.json")),

@@ -80,7 +80,7 @@ pub struct ListedRun {
     /// The worst anomaly in a sentence; empty without one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub sentence: String,
-    /// The command without its seed: runs with the same one are the same test.
+    /// The command without its seed. Runs with the same command count as the same test.
     #[serde(default)]
     pub test: String,
     /// The labels that users gave the run.

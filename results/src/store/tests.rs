@@ -68,7 +68,7 @@ fn a_run_that_is_not_found_is_answered_with_those_there_are() {
     assert_eq!(text, format!("no run matches \"zzz\"; the newest are:\n  {new}\n  {old}"));
 }
 
-/// A path was answered with the ids that there are, none of which it was like.
+/// Regression test: a path that led to no run was treated as an id, so the error listed unrelated run ids.
 #[test]
 fn a_path_that_leads_to_no_run_is_told_as_that() {
     let Fixture { store, _dir } = &fixture();
@@ -86,7 +86,7 @@ fn a_path_that_leads_to_no_run_is_told_as_that() {
     told(store.dir().to_owned(), &no_run(store.dir()));
     let gone = place.join("gone");
     told(gone.clone(), &format!("there is nothing at {}", gone.display()));
-    // A name without a slash may be a directory here, too: that of this package's code is no run.
+    // A name without a slash can also be a path: `src` is this package's source directory, which is not a run.
     assert_eq!(error(store, "src"), FindError::NoRun { path: "src".into() });
 }
 
@@ -196,7 +196,8 @@ fn a_run_that_never_began_says_why() {
     );
 }
 
-/// Pruning deleted a folder of notes for its name, and a labelled run for a typo in its remarks.
+/// Regression test: pruning deleted a folder of notes that was named like a run, and a labelled run whose
+/// `remarks.toml` had a typo.
 #[test]
 fn doubtful_folders_are_kept_with_a_warning() {
     let Fixture { store, .. } = &fixture();
@@ -215,7 +216,7 @@ fn doubtful_folders_are_kept_with_a_warning() {
     store.remove(&Run::at(empty)).unwrap();
 }
 
-/// Of two runs in one second, `latest` was the one with the longer name.
+/// Regression test: if two runs started in the same second, `latest` chose the run with the longer name.
 #[test]
 fn runs_of_one_second_are_ordered_by_their_start() {
     let Fixture { store, .. } = &fixture();

@@ -1,4 +1,4 @@
-//! The lanes of nodes, the logs, the diagram of messages and the packets in the report of a stored run.
+//! Tests the evidence in a stored run's report: node states over time, logs, the message diagram and packet counts.
 
 use serde_json::json;
 use squall_results::{Report, Run, RunData};
@@ -7,7 +7,7 @@ use squall_testkit::logs::write_stamped;
 use crate::reader::Reader;
 use crate::runs;
 
-/// Fills the folder of a run whose second 0 is the start of 1970, and returns the run.
+/// Writes sample evidence into a run's folder, and returns the run. The run's time zero is the Unix epoch.
 fn evidence(folder: &std::path::Path, data: &RunData) -> Run {
     let (run, end_ns) = (Run::at(folder), data.history.end_ns());
     let witness = &data.verdict.as_ref().unwrap().all_anomalies()[0].witness;

@@ -48,7 +48,7 @@ fn a_run_that_recorded_nothing_has_a_report_too() {
         .acts("expect('headline', $('h1').textContent, 'There is no verdict.');");
 }
 
-/// The replay opened on a transaction that only shows the order of versions.
+/// Regression test: the replay opened on a transaction outside the cycle, which only establishes the version order.
 #[test]
 fn a_replay_opens_on_the_last_step_of_the_cycle() {
     let steps = [json!([["append", 8, 1]]), json!([["r", 8, null], ["r", 9, null]]), json!([["r", 8, [1]]])];

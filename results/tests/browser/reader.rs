@@ -5,13 +5,13 @@ use squall_results::{Report, RunData};
 
 use squall_testkit::chromium;
 
-/// Milliseconds that pass for the page, as fast as it can: a script that takes longer has failed.
+/// The page's budget of virtual time, which the browser fast-forwards. A script that needs more fails.
 pub(crate) const BUDGET_MS: u32 = 60_000;
 
 /// The helpers with which scripts act on a page and report what they saw.
 const ACT: &str = include_str!("act.js");
 
-/// A report and the size at which it is read. The address may end in `#anomaly-2`.
+/// A report, the width at which it is viewed, and the fragment of its URL, such as `#anomaly-2`.
 pub(crate) struct Reader<'a> {
     pub(crate) data: &'a RunData,
     pub(crate) width: u32,
@@ -19,13 +19,13 @@ pub(crate) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Runs a script on the page, with the functions of `act.js`. It fails on whatever the script did not expect, and
-    /// on anything that the page complained of.
+    /// Runs a script on the page, with the helpers of `act.js`. Panics if an expectation of the script fails, or if the
+    /// page reports an error.
     pub(crate) fn acts(&self, script: &str) {
         self.acts_on(&Report::new(self.data), script);
     }
 
-    /// The same on this report of the data.
+    /// Like `acts`, but on the given `report` instead of the default report of the data.
     pub(crate) fn acts_on(&self, report: &Report<'_>, script: &str) {
         let Some(browser) = chromium::find_or_skip() else { return };
         let folder = tempfile::tempdir().unwrap();
@@ -42,14 +42,14 @@ impl Reader<'_> {
     }
 }
 
-/// A page with a script at its end, which acts on it with the functions of `act.js`.
+/// Injects the helpers of `act.js` into a page, and appends `script` so that it runs on the page.
 pub(crate) fn with_script(page: &str, script: &str) -> String {
     let page = page.replacen("<head>", &format!("<head><script>{ACT}</script>"), 1);
     let (before, after) = page.rsplit_once("</body>").unwrap();
     format!("{before}<script>act(async () => {{{script}}});</script></body>{after}")
 }
 
-/// A page that shows another one at this width: a window has at least 500 pixels, a frame has as many as it is given.
+/// A page that shows `address` in an iframe of this width. A window cannot be under 500 pixels wide, but an iframe can.
 pub(crate) fn frame(address: &str, width: u32) -> String {
     format!(
         "<!doctype html><pre id=seen></pre>\
@@ -58,7 +58,7 @@ pub(crate) fn frame(address: &str, width: u32) -> String {
     )
 }
 
-/// Fails on what a script in a frame has seen and not expected.
+/// Reads the script's results from the dumped page, and panics if an expectation failed or none was checked.
 pub(crate) fn judge(dump: &str) {
     let seen = dump.split_once("<pre id=\"seen\">").unwrap().1.split_once("</pre>").unwrap().0;
     let seen: Value =

@@ -1,5 +1,4 @@
-//! The run browser: lists, labels, comparisons and trends of a store, acted on through a server that adds a script to
-//! each page.
+//! Tests the lists, labels, comparisons and trends of the run browser, through a proxy that injects test scripts.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -16,16 +15,16 @@ use super::reader::{BUDGET_MS, frame, judge, with_script};
 use super::runs;
 use squall_testkit::chromium;
 
-/// A name that is markup where it is not text.
+/// A name that would be parsed as HTML if a page failed to escape it.
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
-/// The server of the store, and the script for its pages.
+/// The proxy's state: the address of the real server, and the script to inject into its pages.
 struct Behind {
     addr: SocketAddr,
     script: String,
 }
 
-/// A store with two passes of one test, of which the later is invalid, and a run with a hostile name.
+/// A store with two runs of one test, of which the later is invalid, and a run with a hostile name.
 fn store(dir: &std::path::Path) -> Store {
     let store = Store::open(dir);
     let keep = |data: RunData, second: u64, target: &str| {

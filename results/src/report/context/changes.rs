@@ -23,7 +23,7 @@ pub(in crate::report) struct Change<'a> {
     pub(in crate::report) time_ns: i64,
     pub(in crate::report) node: &'a str,
     pub(in crate::report) file: String,
-    /// `power: bytes 4,096 to 4,120 changed`.
+    /// A description of the change, such as `power: bytes 4,096 to 4,120 changed`.
     pub(in crate::report) what: String,
 }
 

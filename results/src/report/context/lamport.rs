@@ -17,7 +17,8 @@ const MENTIONS: usize = 24;
 const OTHERS: usize = 12;
 const NODES: usize = 6;
 
-/// A longer list in a message is taken to be a full copy of the state, which contains every value and is no match.
+/// Lists longer than this are ignored when searching a message for a witness' values: they are probably full copies of
+/// the state, which contain every value.
 const BATCH_MAX: usize = 16;
 
 /// The width of a column, the height of a row, and the height of the names above them, in pixels.
@@ -148,7 +149,7 @@ fn rows(messages: &[Message], events: &[MessageEvent]) -> HashMap<usize, usize> 
         };
         let is_sent = |at: &usize| sending.get(at).is_none_or(|sent| rows.contains_key(sent));
         let ready = waiting.iter().copied().filter(is_next).filter(is_sent);
-        // Some event is always ready, unless the record is damaged.
+        // An event can be placed once its predecessors are. One always qualifies, unless the recording is damaged.
         let next = ready.min_by_key(|&at| events[at].time_ns).unwrap_or(first);
         rows.insert(next, rows.len());
         waiting.remove(&next);

@@ -44,7 +44,7 @@ pub(super) fn terms(roles: &[RoleChange], node: &str, end_ns: u64) -> impl Itera
     Vec::from_iter(begun.map(term)).into_iter()
 }
 
-/// The spans of each node.
+/// For each node, the periods in which it was in a state other than plain "up".
 pub(in crate::report) fn lanes(
     data: &RunData,
     faults: &[Fault],

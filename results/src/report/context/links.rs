@@ -46,7 +46,7 @@ pub(super) fn in_card(traffic: &Traffic, window: &Window, nodes: &[String]) -> M
     }
 }
 
-/// `1,204 packets on 8 links, 31 dropped`.
+/// Summarizes the traffic, as in `1,204 packets on 8 links, 31 dropped`.
 fn summary(links: &Links) -> String {
     let sum = |of: fn(&Link) -> u64| links.values().map(of).fold(0, u64::saturating_add);
     let dropped = match sum(|link| link.dropped) {

@@ -22,9 +22,9 @@ const AROUND_NS: i64 = 1_000_000_000;
 /// The part of a run to list.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
-    /// The whole run if `None`.
+    /// The moment around which to list events; `None` for the whole run.
     pub around: Option<Around>,
-    /// All nodes if empty.
+    /// The nodes to list; empty for all nodes.
     pub nodes: Vec<String>,
     /// Only operations on this key, or on this element of a set.
     pub key: Option<Value>,

@@ -52,13 +52,13 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// `None` for an anomaly without operations.
+    /// The window around an anomaly; `None` if the anomaly has no operations.
     pub(super) fn of(data: &RunData, found: &Found<'_>, roles: &[RoleChange]) -> Option<Window> {
         let (start_ns, end_ns) = found.extent().map(|(start, end)| (start as i64, end as i64))?;
         let named = || found.faults.iter().map(|near| near.fault);
         let fault_ns = named().map(|fault| fault.start_ns as i64).min().unwrap_or(start_ns);
         let mut from_ns = fault_ns.max(start_ns - FAULT_WITHIN_NS).min(start_ns - BEFORE_NS);
-        // A cluster that has not recovered is reported long after its last fault.
+        // A failure to recover is reported long after the last fault, so extend the window back to that fault.
         if let Some(last) = data.faults.last().filter(|_| found.anomaly.kind == "not-recovered") {
             from_ns = from_ns.min(last.time_ns as i64 - BEFORE_NS);
         }
@@ -127,7 +127,8 @@ impl<'a> Context<'a> {
     }
 }
 
-/// The starts and ends of the first and last operations of a witness, and the starts of its faults.
+/// The times near which the message diagram picks its messages: the starts and ends of a witness' first and last
+/// operations, and the starts of its faults.
 fn moments(found: &Found<'_>) -> Vec<i64> {
     let rows = found.rows.iter().take(8).chain(found.rows.iter().skip(8).rev().take(8));
     let faults = found.faults.iter().take(2).map(|near| near.fault.start_ns);

@@ -217,7 +217,7 @@ impl Write {
         )
     }
 
-    /// Whether a read returned this write. `None` for another access, and for the sum of a counter.
+    /// Whether `read` returned this write. `None` if it is not a read of the same key, or if it read a counter's sum.
     fn is_in(&self, read: &Access<'_>) -> Option<bool> {
         match read.value {
             _ if read.kind != Kind::Read || read.key != self.key.as_ref() => None,
@@ -314,7 +314,8 @@ mod tests {
 
     use super::*;
 
-    /// Operations one after the other, each by the process of its node. The first two are the witness.
+    /// Returns the conclusion for a sequential history `ops` and the three nodes' `results`. Each process talks to its
+    /// own node, and the first two operations are the witness.
     fn sentence(probe: Op, ops: &[(u32, &'static str, Value)], results: [Value; 3]) -> String {
         let events = ops.iter().zip(0..).flat_map(|((process, f, value), at)| {
             let op = Op::new(*f).process(Process::Client(*process)).value(value.clone());

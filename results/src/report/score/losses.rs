@@ -218,7 +218,7 @@ mod tests {
         Op::new("recover").process(Process::Nemesis).kind(Type::Info)
     }
 
-    /// A second passes between two events.
+    /// The losses in a history of these events, spaced one second apart.
     fn totals(events: Vec<Op>) -> Losses {
         let history: History =
             events.into_iter().enumerate().map(|(at, op)| op.at(at as u64 * 1_000_000_000)).collect();
@@ -232,10 +232,10 @@ mod tests {
             done("write", json!(["x", 2]), Type::Ok),
             done("cas", json!(["x", [2, 3]]), Type::Ok),
             done("write", json!(["y", 1]), Type::Ok),
-            // Replaced at 3 s.
+            // This read is stale: the value 1 was overwritten at 3 s.
             done("read", json!(["x", 1]), Type::Ok),
             done("read", json!(["x", 3]), Type::Ok),
-            // Since 1 s.
+            // This read is stale too: the initial null was overwritten at 1 s.
             done("read", json!(["x", null]), Type::Ok),
             done("write", json!(["x", 4]), Type::Info),
             done("read", json!(["x", 4]), Type::Ok),

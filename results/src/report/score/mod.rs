@@ -185,7 +185,8 @@ fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Fates) -> 
         let mut met = false;
         for state in &mut faults {
             let Some(spans) = state.spans_of(node) else { continue };
-            // An operation that was merely in flight at the healing did not wait for it.
+            // An answer that had to wait for the healing does not count. A wait within the usual latency only means
+            // that the operation happened to be in flight.
             let is_answered = answered && spans.outlasted_ns(row.start_ns, row.end_ns, &healings) <= usual_ns;
             let is_met = spans.overlap(row.start_ns, row.end_ns);
             let stretch = stretch(&|from, to| spans.covered_ns(from, to), is_answered);
@@ -235,7 +236,7 @@ mod tests {
         }
     }
 
-    /// Operations of two clients, `(process, start, end, how)`, each in events of its own.
+    /// Builds a history of reads, each given as `(process, start, end, outcome)`.
     fn history(ops: &[(u32, u64, u64, Type)]) -> History {
         let mut events = Vec::new();
         for &(process, start, end, how) in ops {
@@ -247,7 +248,7 @@ mod tests {
         events.into_iter().collect()
     }
 
-    /// A run of two clients, each with a node of its own.
+    /// The scorecard of a run with two clients, each connected to its own node.
     fn card(history: History, bands: &[Fault]) -> Scorecard {
         let config =
             RunConfig { nodes: vec!["n1".into(), "n2".into()], concurrency: 2, ..RunConfig::default() };
@@ -278,7 +279,7 @@ mod tests {
         assert_eq!(seen, expected);
     }
 
-    /// With one of two clients blocked throughout, a partition was 99 % available.
+    /// Regression test: a partition was reported as 99 % available although one of two clients was blocked throughout.
     #[test]
     fn availability_is_the_share_of_time_served() {
         const MS: u64 = 1_000_000;
@@ -296,7 +297,7 @@ mod tests {
         }
     }
 
-    /// A node that was killed while it recovered from a pause made the pause look slow.
+    /// Regression test: if a node was killed while it recovered from a pause, the recovery from the pause looked slow.
     #[test]
     fn a_recovery_that_another_fault_disturbed_is_left_out() {
         let history = history(&[(0, 0, 1, Type::Ok), (0, 90, 91, Type::Ok)]);
@@ -307,7 +308,7 @@ mod tests {
         assert_eq!(took, [("normal", None), ("kill", Some(Some(11))), ("pause", None)]);
     }
 
-    /// A sound store was 94 % available, because a third of the compare-and-sets found another value.
+    /// Regression test: compare-and-set mismatches (one in three) made a correct store look only 94 % available.
     #[test]
     fn a_mismatch_is_an_answer() {
         let cas = |at, kind| Op::new("cas").at(at).kind(kind);
@@ -405,7 +406,7 @@ mod tests {
         assert_eq!((quantile(&mut [1, 2], 50), quantile(&mut [1, 2, 3], 99)), (Some(1), Some(3)));
     }
 
-    /// A partition in which nothing was answered was 100 % available: all answers came after the healing.
+    /// Regression test: a partition was reported as 100 % available although all answers came only after the healing.
     #[test]
     fn an_answer_that_waited_for_the_healing_is_none() {
         let answered = |start| {

@@ -26,8 +26,8 @@ impl Spans {
         self.0.get(at).is_some_and(|span| span.0 <= end_ns)
     }
 
-    /// The longest that an operation had waited in a span when its healing began. `healings` maps the end of a healing,
-    /// which is that of its span, to its start.
+    /// For an operation that outlasted spans, the longest time that it waited within one before the healing began.
+    /// `healings` maps the end time of each healing, which is also the end of its span, to its start time.
     pub(super) fn outlasted_ns(&self, start_ns: u64, end_ns: u64, healings: &HashMap<u64, u64>) -> u64 {
         let at = self.0.partition_point(|span| span.1 < start_ns);
         let spans = self.0[at..].iter().map(|&(from, to)| (from, healings.get(&to).copied().unwrap_or(to)));

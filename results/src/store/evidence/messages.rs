@@ -68,7 +68,7 @@ impl Run {
             let is_wanted = |line: &[u8]| receipt_number(line).is_some_and(|number| numbers.contains(number));
             let receipts = file.lines().enumerate().filter(|(_, line)| is_wanted(line.1));
             chosen.extend(receipts.map(|(at, line)| (*node, at, line)));
-            // A file that was trimmed has a marker in brackets.
+            // A line in brackets marks where the file was trimmed, so that node's record is incomplete.
             messages.whole.extend(file.lines().all(|line| !line.1.starts_with(b"[")).then_some(*node));
         }
         chosen.sort_unstable_by_key(|&(node, at, _)| (node, at));
@@ -100,7 +100,8 @@ mod tests {
 
     use super::*;
 
-    /// Only the last messages of a busy run were read, and a message without a receipt among them "did not arrive".
+    /// Regression test: only the last messages of a busy run were read, so a message whose receive event was not among
+    /// them was reported as lost.
     #[test]
     fn an_early_message_of_a_busy_run_is_read_with_its_late_receipt() {
         let folder = tempfile::tempdir().unwrap();

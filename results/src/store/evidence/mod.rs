@@ -48,13 +48,13 @@ pub struct Evidence {
 #[serde(default)]
 #[non_exhaustive]
 pub struct AfterHealing {
-    /// The witness of the anomaly. A later `squall check` may find other anomalies.
+    /// The witness of the anomaly that these reads were made for. A later `squall check` may find other anomalies.
     pub witness: Vec<usize>,
     /// The conclusion, such as `lost for good: no node has element 7`.
     pub sentence: String,
     /// The result of the read on each node that answered.
     pub results: BTreeMap<String, Value>,
-    /// The error of each other node.
+    /// The error from each node that did not answer.
     pub errors: BTreeMap<String, String>,
 }
 

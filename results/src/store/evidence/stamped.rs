@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 
-/// When a log is trimmed and stays larger than this, it has kept a head of about this size, followed by its tail.
+/// The approximate size of the head that a trimmed log keeps before its tail, if the log stays larger than this.
 const HEAD: u64 = 8 << 20;
 
 /// A file with the times at which it grew.
@@ -15,7 +15,7 @@ pub(super) struct Stamped {
 }
 
 impl Stamped {
-    /// `None` if the file cannot be read or has no stamps.
+    /// Reads a file and its `.times` file. `None` if either cannot be read, or if there are no timestamps.
     pub(super) fn read(path: &Path, zero_unix_ns: i64) -> Option<Stamped> {
         let times = fs::read(format!("{}.times", path.display())).ok()?;
         let stamps = parse(&String::from_utf8_lossy(&times), zero_unix_ns);
