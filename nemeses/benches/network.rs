@@ -19,7 +19,7 @@ use squall_targets::cluster::local::{self, LocalCluster, Place};
 const PORT: u16 = 7000;
 const ROUND_TRIPS: usize = 20_000;
 const BULK: Duration = Duration::from_secs(1);
-/// The mechanisms take turns this many times, and the median is printed.
+/// Each mechanism is measured this many times, alternating with the other, and the median is printed.
 const TURNS: usize = 5;
 
 fn main() -> Result<ExitCode> {
@@ -57,7 +57,7 @@ async fn table() -> Result<()> {
     Ok(())
 }
 
-/// The median round trip in microseconds, and megabytes per second.
+/// Starts a cluster and measures the median round-trip time in microseconds, and the throughput in MB/s.
 async fn one_cluster(by_switch: bool, has_fault: bool) -> Result<[f64; 2]> {
     let logs = tempfile::tempdir()?;
     let cluster = LocalCluster::start(2, logs.path(), &[]).await?;
@@ -65,7 +65,7 @@ async fn one_cluster(by_switch: bool, has_fault: bool) -> Result<[f64; 2]> {
         network::use_switch(&cluster).await?;
     }
     for (node, sender) in cluster.nodes.iter().zip([2, 1]).filter(|_| has_fault) {
-        // A fault that draws a fate for each packet and hardly ever acts.
+        // A loss rate so low that almost nothing is dropped, but each packet still costs a random decision.
         let args = json!({"seed": 1, "flows": [{"from": local::ip(sender), "profile": {"loss": 1e-9}}]});
         let receipt = match cluster.switch.as_ref().filter(|_| by_switch) {
             Some(switch) => switch.inject("switch-packets", json!({node.name(): args})).await?,

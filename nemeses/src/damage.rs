@@ -59,8 +59,8 @@ fn fails(profile: &DiskProfile) -> bool {
     profile.eio_fsync + profile.eio_write + profile.eio_read > 0.0 || profile.room_mib.is_some()
 }
 
-/// A note for a run in which so many nodes silently lost saved data that two majorities may no longer share an intact
-/// node. No system that relies on majorities survives that. `None` if fewer nodes lost data.
+/// A warning that so many nodes silently lost saved data that two majorities may no longer share an intact node. No
+/// system that relies on majorities survives that. `None` if fewer nodes lost data.
 pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     let mut forgetful: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for event in journal {
@@ -94,8 +94,8 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     })
 }
 
-/// The faults that give a process no reason to stop. All others may: `disk`, `memory`, `membership`, `replace`,
-/// `flags`, and those of other crates.
+/// The faults that never justify a process exiting. All others may: `disk`, `memory`, `membership`, `replace`, `flags`,
+/// and faults defined in other crates.
 const NO_REASON_TO_STOP: [&str; 15] = [
     "partition",
     "packets",
@@ -117,7 +117,7 @@ const NO_REASON_TO_STOP: [&str; 15] = [
 /// How long after the healing of a fault a process may still stop because of it.
 const AFTERMATH_NS: u64 = 5_000_000_000;
 
-/// Why a process was right to stop, if a fault explains it.
+/// The fault that justifies this crash, in words. `None` if no fault in the journal explains the crash.
 #[doc(hidden)]
 pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
     let before: Vec<FaultEvent> =
@@ -133,7 +133,7 @@ pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
         let is_reason = match intent.fault.as_str() {
             // An I/O error justifies an exit, but not a segmentation fault.
             "disk" => crash.signal.as_deref() != Some("SIGSEGV"),
-            // The damage may be noticed before its receipt is written.
+            // The target may hit the damage before the injection is recorded in the journal.
             "files" => ended_ns.is_none(),
             fault => !NO_REASON_TO_STOP.contains(&fault),
         };
@@ -194,7 +194,7 @@ mod tests {
         ("files", json!({"damage": {"act": act, "file": null}, "seed": 1}), measured)
     }
 
-    /// NATS was reported as not recovered, because it disables a full disk until it is restarted.
+    /// Regression: NATS was reported as not recovered, because after a full disk it disables storage until a restart.
     #[test]
     fn a_node_that_met_a_disk_error_may_wait_for_a_restart() {
         let fault = |kind, args| (kind, args, [Value::Null, Value::Null]);

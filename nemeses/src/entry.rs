@@ -1,4 +1,4 @@
-//! The entry of a nemesis in the registry, and the package that it builds.
+//! Registry entries, which describe a nemesis, and packages: nemeses that are built from an entry with settings.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::nodes::NodeChoice;
 /// A name and its description.
 pub type Named = (&'static str, &'static str);
 
-/// Draws the value of an injection.
+/// Chooses the value of an injecting operation, which holds the fault's settings and nodes.
 pub type Draw = Box<dyn Fn(&mut ChaCha8Rng) -> Value + Send + Sync>;
 
 /// A nemesis that can be selected with `-n`.
@@ -29,7 +29,7 @@ pub struct Entry {
     pub ops: (&'static str, &'static str),
     /// The parameters that may follow the name and a colon. Without a parameter, each injection chooses at random.
     pub parameters: &'static [Named],
-    /// The effect that its receipts prove.
+    /// A description of the measurement that proves that the fault took effect.
     pub receipt: &'static str,
     /// The mechanism, per environment if it differs.
     pub mechanism: &'static str,
@@ -131,7 +131,7 @@ impl Package {
     }
 }
 
-/// Draws the same value each time. Null lets the nemesis choose.
+/// A [`Draw`] that always returns `value`. Null lets the nemesis choose.
 pub(crate) fn constant(value: impl Into<Value>) -> Draw {
     let value = value.into();
     Box::new(move |_| value.clone())
@@ -156,7 +156,7 @@ pub(crate) fn nodes(text: Option<&str>, among: &'static [NodeChoice], setting: &
     Ok(given_or(given, move |rng| NodeChoice::random(among, nodes, primaries, rng)))
 }
 
-/// Splits `partition:{n1|n2,n3},kill` into items. Commas within braces belong to a grudge and do not split.
+/// Splits `partition:{n1|n2,n3},kill` into items. Commas within braces list a partition's nodes and do not split.
 pub fn items(list: &str) -> impl Iterator<Item = &str> {
     let mut depth = 0;
     let outside = move |c: char| {

@@ -74,7 +74,7 @@ impl Grudge {
     /// The affected nodes, both senders and receivers.
     pub fn nodes(&self) -> BTreeSet<&str> {
         let mut nodes = BTreeSet::new();
-        // Most receivers of a partition are deaf to the same senders.
+        // Skip sender sets that were already seen: most receivers in a partition drop the same senders.
         let mut known = BTreeSet::new();
         for (to, froms) in self.0.iter().filter(|(_, froms)| !froms.is_empty()) {
             nodes.insert(to.as_str());
@@ -143,7 +143,7 @@ impl fmt::Display for Grudge {
             let groups = alone.into_iter().chain(others.iter().map(words::set)).collect();
             return f.write_str(&first_of(groups, "groups").join(" | "));
         }
-        // Receivers that are deaf to the same nodes share a phrase.
+        // Receivers that drop the packets of the same senders are listed together.
         let mut phrases: BTreeMap<&BTreeSet<String>, Vec<&str>> = BTreeMap::new();
         for (to, froms) in &self.0 {
             phrases.entry(froms).or_default().push(to);
@@ -305,7 +305,7 @@ impl Shape {
         Ok((grudge, what))
     }
 
-    /// Checks that a partition cuts anything in a cluster of `n`.
+    /// Checks that a partition cuts at least one link in a cluster of `n` nodes.
     pub(crate) fn check(shape: Option<&Shape>, around: Option<&NodeChoice>, n: usize) -> Result<()> {
         let (names, rng) = (names(n), &mut ChaCha8Rng::seed_from_u64(0));
         match (shape, around) {
@@ -325,7 +325,7 @@ impl Shape {
         }
     }
 
-    /// A random shape among those that cut anything in a cluster of `n`; `primaries` only where they can be known.
+    /// A random shape that cuts at least one link among `n` nodes. `Primaries` needs a target that reports its leaders.
     pub(crate) fn random(n: usize, knows_primaries: bool, rng: &mut ChaCha8Rng) -> Shape {
         let mut shapes = vec![Shape::Halves, Shape::One, Shape::OneWay];
         if n >= 3 {
@@ -424,7 +424,7 @@ mod tests {
         (1..=n).map(|i| format!("n{i}")).collect()
     }
 
-    /// A hundred grudges of a shape for each cluster of `least` to 9 nodes, as (nodes, grudge, words).
+    /// A hundred random grudges of a shape for each cluster size from `least` to 9, as (nodes, grudge, description).
     fn drawn(shape: &Shape, least: usize) -> Vec<(Vec<String>, Grudge, String)> {
         let draw = |(n, seed)| {
             let (grudge, what) = shape.draw(&names(n), &[], &mut ChaCha8Rng::seed_from_u64(seed)).unwrap();
@@ -433,7 +433,7 @@ mod tests {
         (least..=9).flat_map(|n| (0..100).map(move |seed| (n, seed))).map(draw).collect()
     }
 
-    /// The nodes that a node hears, itself included.
+    /// The nodes whose packets reach `node`, including itself.
     fn sees<'a>(node: &str, names: &'a [String], grudge: &Grudge) -> BTreeSet<&'a str> {
         names.iter().map(String::as_str).filter(|from| !grudge.cuts(from, node)).collect()
     }

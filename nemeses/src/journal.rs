@@ -50,7 +50,7 @@ impl Journal {
         self.append(FaultEvent { phase: Phase::Injected, receipt: Some(receipt), ..intent.clone() })
     }
 
-    /// Records that the fault of this intent has ended. The healing began at `began_ns`.
+    /// Records that the fault of this intent has ended. `began_ns` is the time at which its healing began.
     pub(crate) fn over(
         &mut self,
         intent: &FaultEvent,

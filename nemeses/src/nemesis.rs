@@ -29,8 +29,8 @@ const EVIDENCE_BY_NODE: &str = "evidence_by_node";
 pub(crate) const NOBODY: &str = "no process lived there";
 
 tokio::task_local! {
-    /// The nodes that are paused by faults, available while a nemesis plans. [`Scene`] cannot gain a field for them,
-    /// because callers construct it from its two public fields.
+    /// The nodes that are paused by faults, available while a nemesis plans. This is not a field of [`Scene`], because
+    /// a new field would break callers that construct a `Scene` from its two public fields.
     pub(crate) static PAUSED: BTreeSet<String>;
 }
 
@@ -199,7 +199,7 @@ impl<'a> Scene<'a> {
         self.cluster.nodes.len() > FEW
     }
 
-    /// A time limit for a few nodes, extended for this cluster: twice as long up to 50 nodes, three times up to 100.
+    /// Scales a small cluster's time limit to this cluster: doubled up to 50 nodes, tripled up to 100.
     pub(crate) fn scaled(&self, limit: Duration) -> Duration {
         if self.is_large() { limit * (1 + self.cluster.nodes.len().div_ceil(50) as u32) } else { limit }
     }

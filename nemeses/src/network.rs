@@ -1,4 +1,5 @@
-//! Chooses and finds the mechanism that makes network faults between local nodes. Shared with `squall`; not stable.
+//! Selects the mechanism for network faults between local nodes: the user-space switch or the kernel. Shared with
+//! `squall`; not a stable interface.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::faults::{KERNEL, SWITCH, TRAFFIC};
 /// How often a run checks that the switch still forwards.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Makes nftables, iptables and tc the mechanisms of a local cluster. Call it before any network fault is probed.
+/// Makes a local cluster use nftables, iptables and tc instead of the switch. Call it before probing any network fault.
 pub async fn use_kernel(cluster: &Cluster) -> Result<()> {
     let Some(agent) = &cluster.switch else { return Ok(()) };
     agent.inject(SWITCH, KERNEL.into()).await.map(drop)
@@ -31,12 +32,12 @@ pub async fn use_switch(cluster: &Cluster) -> Result<()> {
 /// The agent of the switch in user space, if the cluster has one and it can run. This starts the switch.
 pub(crate) async fn switch(cluster: &Cluster) -> Option<&NodeHandle> {
     use_switch(cluster).await.ok()?;
-    // Other environments have an agent in this place too, and it may agree to any probe.
+    // Check the counters too: non-local environments also set `cluster.switch`, to an agent that may accept any probe.
     counters(cluster).await.and(cluster.switch.as_ref())
 }
 
-/// Waits until a switch that forwards now has failed, and returns the error. Its nodes are then cut off from each
-/// other. If the kernel forwards, this waits for ever.
+/// Waits until the running user-space switch fails, which cuts the nodes off from each other, and returns the error.
+/// Never returns if the kernel does the forwarding.
 pub async fn switch_failure(cluster: Cluster) -> anyhow::Error {
     let Some(agent) = counters(&cluster).await.and(cluster.switch) else {
         return std::future::pending().await;

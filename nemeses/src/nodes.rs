@@ -20,7 +20,7 @@ pub enum NodeChoice {
     Minority,
     /// The smallest majority of random nodes: 3 of 5.
     Majority,
-    /// The most random nodes that are fewer than a third, which Byzantine systems tolerate: 1 of 5.
+    /// The largest random set that is under a third of the nodes, as Byzantine systems tolerate: 1 of 5.
     MinorityThird,
     /// The nodes that report themselves as leader; a random node if no leader is known.
     Primaries,
@@ -82,7 +82,7 @@ pub(crate) fn majority(n: usize) -> usize {
     n / 2 + 1
 }
 
-/// The greatest number of nodes that leaves a majority.
+/// The largest minority: the most nodes that can fail while a majority remains.
 pub(crate) fn minority(n: usize) -> usize {
     n.saturating_sub(1) / 2
 }
@@ -188,7 +188,7 @@ pub(crate) fn known(nodes: &[String], names: &[String]) -> Result<Vec<String>> {
     Ok(names.iter().filter(|name| nodes.contains(name)).cloned().collect())
 }
 
-/// `count` random nodes in their order.
+/// Picks `count` random nodes, keeping their order in `names`.
 pub(crate) fn sample(names: &[String], count: usize, rng: &mut ChaCha8Rng) -> Vec<String> {
     let mut picked: Vec<usize> =
         rand::seq::index::sample(rng, names.len(), count.min(names.len())).into_vec();
@@ -216,7 +216,7 @@ pub(crate) fn expanded(item: &str) -> Vec<String> {
     node_names::expand(item).unwrap_or_else(|| vec![item.to_owned()])
 }
 
-/// `n1+n3..n5` as names; a single word is a list only if it looks like the name of a node, ending in a digit.
+/// Parses a list of nodes such as `n1+n3..n5`. A single word counts only if it ends in a digit, like a node name.
 pub(crate) fn parse_list(text: &str) -> Option<Vec<String>> {
     let listed = text.contains('+') || text.ends_with(|last: char| last.is_ascii_digit());
     (listed && text.split('+').all(|name| !name.is_empty()))

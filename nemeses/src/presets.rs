@@ -80,7 +80,7 @@ mod tests {
         );
         let error =
             |text: &str| format!("{:#}", crate::kinds::clock::PRESETS.parse::<Skew>(text).unwrap_err());
-        // It was `hour: expected NAME=VALUE`.
+        // A preset in second place gets its own message, rather than `hour: expected NAME=VALUE`.
         assert_eq!(
             error("hour+hour"),
             "hour+hour: hour must come first, followed only by settings such as offset=-5s+clock=both"
@@ -91,7 +91,7 @@ mod tests {
         );
         let presets = &crate::kinds::packets::PRESETS;
         assert_eq!(presets.parse::<Profile>("loss=2%").unwrap().loss, 0.02);
-        // The last one counted, and the others were passed over.
+        // Regression: of repeated settings, all but the last were silently ignored.
         let twice = presets.parse::<Profile>("delay=100ms+loss=1%+delay=200ms").unwrap_err();
         assert_eq!(twice.to_string(), "delay=200ms: delay is there twice");
         assert_eq!(

@@ -23,7 +23,7 @@ const ASK_EVERY: Duration = Duration::from_millis(20);
 /// The number of nodes probed concurrently. If a busy controller probes 100 at once, all its requests time out.
 const AWAITED_MAX: usize = 16;
 
-/// The minimum time that a node gets if its turn comes late.
+/// The minimum time-out for a node whose probing starts late, because it had to wait for other nodes.
 const TURN_MIN: Duration = Duration::from_secs(1);
 
 /// Probes a node until it is ready, for at most `max`. The error is that of the last probe that was not cut short.

@@ -12,7 +12,7 @@ pub fn built_in() -> impl Iterator<Item = &'static Entry> {
     ALL.iter().chain([&maintenance::ENTRY])
 }
 
-/// The nemeses of the first release. The length is part of the type, so later ones are only in [`built_in`].
+/// The nemeses of the first release. Adding one would change the array's type, so newer ones are only in [`built_in`].
 pub static ALL: [Entry; 21] = [
     none::ENTRY,
     partition::ENTRY,

@@ -46,7 +46,7 @@ pub(crate) async fn start_again(
                     pids => format!("{} processes run", pids.len()),
                 }
             }
-            // The others are started all the same.
+            // Remember the first error, and continue with the other nodes.
             Err(error) => {
                 failed = failed.or(Some(error));
                 continue;

@@ -6,7 +6,7 @@ use rand_chacha::rand_core::SeedableRng as _;
 /// The random stream with this name in a run with this seed.
 pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    // Stream 0 is the controller's.
+    // Use a stream derived from the name. The controller uses stream 0.
     rng.set_stream(hash(name));
     rng
 }

@@ -13,10 +13,10 @@ use squall_targets::{Client, Cluster, Flags, Membership, Node, NodeHandle, Prima
 /// The calls made to the agents and the target, in order, such as `n1: kill`.
 pub(crate) type Calls = Arc<Mutex<Vec<String>>>;
 
-/// The command lines of what runs, by node.
+/// The command line of the running process, by node.
 type Running = Arc<Mutex<BTreeMap<String, Vec<String>>>>;
 
-/// An agent that obeys, and remembers whether anything runs.
+/// A fake agent that accepts every request, and tracks whether a process is running on its node.
 struct FakeAgent {
     name: String,
     calls: Calls,
@@ -59,7 +59,7 @@ impl AgentLink for FakeAgent {
                 (format!("inject {fault} {args}"), Receipt::confirmed("in force"))
             }
             Request::Heal { fault } => {
-                // Nothing happens to a node that does not run.
+                // A fault has no effect on a node without a running process.
                 let receipt = if runs.contains_key(&self.name) || self.name == "switch" {
                     Receipt::confirmed("it bit")
                 } else {
@@ -74,17 +74,17 @@ impl AgentLink for FakeAgent {
     }
 }
 
-/// A target whose processes are names in a set, and whose members are another.
+/// A fake target. Its running processes and its cluster members are only records of node names.
 pub(crate) struct FakeTarget {
     calls: Calls,
     runs: Running,
     pub(crate) leaders: Mutex<Vec<String>>,
     pub(crate) members: Mutex<BTreeSet<String>>,
-    /// How many changes it refuses before it agrees to one.
+    /// How many membership changes the target refuses before it accepts one.
     pub(crate) refusals: Mutex<usize>,
-    /// Where it dies as soon as it is started.
+    /// The nodes on which the target exits as soon as it is started.
     pub(crate) broken: Mutex<BTreeSet<String>>,
-    /// Where it cannot be started.
+    /// The nodes on which starting the target fails.
     pub(crate) unstartable: Mutex<BTreeSet<String>>,
 }
 
@@ -144,7 +144,7 @@ impl Flags for FakeTarget {
 }
 
 impl FakeTarget {
-    /// The process on a node ends by itself.
+    /// Makes the process on a node exit by itself, without a fault.
     pub(crate) fn end(&self, node: &str) {
         self.runs.lock().unwrap().remove(node);
     }

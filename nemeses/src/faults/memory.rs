@@ -267,7 +267,7 @@ mod tests {
             line
         }
 
-        /// How many of so many MiB it gets.
+        /// Makes the process allocate `mib` MiB, one at a time, and returns how many allocations succeeded.
         fn takes(&mut self, mib: usize) -> usize {
             let got = (0..mib).filter(|_| {
                 self.0.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
@@ -302,7 +302,7 @@ mod tests {
         assert!(!memory.heal(&[pid]).unwrap().confirmed, "healed is healed");
         assert!(!memory.inject(&args, &[]).unwrap().confirmed, "nobody was limited");
 
-        // One that was killed meanwhile, and one that started meanwhile.
+        // During this fault, one process is killed and another starts.
         memory.inject(&args, &[pid]).unwrap();
         let mut late = Taker::start();
         memory.starting(late.0.id() as i32).unwrap();
@@ -315,7 +315,7 @@ mod tests {
         assert_eq!(late.takes(20), 20, "it gets all again");
     }
 
-    /// A child has the limits of its parent, and kept them for as long as it lived, after a healing that was confirmed.
+    /// Regression: a child process inherited the limit and kept it for life, although the healing was confirmed.
     #[test]
     fn children_that_inherited_the_limit_are_rid_of_it() {
         let name = "faults::memory::tests::children_that_inherited_the_limit_are_rid_of_it";

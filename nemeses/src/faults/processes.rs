@@ -70,8 +70,8 @@ pub(super) fn stat(pid: i32) -> Option<(char, i32)> {
     Some((if state == 't' && supervision::is_active() { supervised_state(pid)? } else { state }, parent))
 }
 
-/// In a deterministic run, every process that waits for its turn is stopped by the tracer. It is paused for as long as
-/// SIGSTOP is pending.
+/// The process state in a deterministic run. There the tracer stops every process that is not scheduled, so a process
+/// counts as paused only while SIGSTOP is pending.
 fn supervised_state(pid: i32) -> Option<char> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let pending =
@@ -87,11 +87,11 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// A process that ends with the test.
+    /// A child process that is killed on drop.
     pub(crate) struct Running(pub(crate) Child);
 
     impl Running {
-        /// A shell in a session of its own, as targets are; returns once it has said something.
+        /// Starts a shell script in its own session, as targets run, and waits for its first output.
         pub(crate) fn shell(script: &str) -> Running {
             let mut child =
                 Command::new("setsid").args(["sh", "-c", script]).stdout(Stdio::piped()).spawn().unwrap();

@@ -65,7 +65,7 @@ impl NodeFault for Signal {
         let stopped = std::mem::take(&mut self.stopped);
         // Resume the processes that this fault stopped and, in case it has lost track of some, all live ones.
         let all: BTreeSet<i32> = stopped.iter().chain(pids).copied().collect();
-        // A process that was killed in the meantime counts as paused until its end.
+        // A process that was killed during the pause counts as having stayed paused.
         let gone = stopped.iter().filter(|&&pid| state(pid).is_none()).count();
         let lasted = gone + stopped.iter().filter(|&&pid| state(pid) == Some('T')).count();
         for &pid in &all {
@@ -160,7 +160,7 @@ mod tests {
         let _ = kill(Pid::from_raw(pid), signal);
     }
 
-    /// A shell with a child of its own; returns once both run.
+    /// Starts a shell with one child process, and waits until both are running.
     fn family() -> (Child, i32) {
         let mut shell = Command::new("sh")
             .args(["-c", "sleep 60 & echo $!; wait"])
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!(receipt.evidence, "no process lives, 2 processes killed while paused");
     }
 
-    /// It counted like the first, though it changed nothing.
+    /// Regression: pausing an already paused process was confirmed, although it changed nothing.
     #[test]
     fn a_second_pause_of_the_same_is_not_confirmed() {
         let [(first, child), (second, other)] = [family(), family()];

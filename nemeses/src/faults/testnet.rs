@@ -97,7 +97,7 @@ impl TestNet {
         net
     }
 
-    /// A cut like that of the agent between the nodes.
+    /// A `Cut` for the links between the nodes: on the user-space switch if there is one, else with netfilter.
     pub(crate) fn cut(&self) -> Cut {
         self.switch.as_ref().map_or_else(Cut::default, Switch::cut)
     }
@@ -111,7 +111,7 @@ impl TestNet {
 
     /// A network in which the bridge forwards. Ports and addresses are those of a local cluster.
     pub(crate) fn new(n: usize) -> TestNet {
-        // Each core queues the packets that are sent on it, so packets can overtake each other between cores.
+        // Pin the test to one core: each core has its own packet queue, so packets could overtake each other.
         let mut one_core = CpuSet::new();
         one_core.set(sched_getcpu().unwrap()).unwrap();
         sched_setaffinity(Pid::from_raw(0), &one_core).unwrap();
@@ -157,8 +157,8 @@ impl TestNet {
         let (sender, receiver) = (self.udp(from, version, 0), self.udp(to, version, port));
         receiver.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
         sender.send_to(b"hello", receiver.local_addr().unwrap()).unwrap();
-        // A request makes the switch handle the frames that wait, however busy the machine is: a neighbour request,
-        // its answer, and the datagram.
+        // Each request makes the switch forward its waiting frames, however busy the machine is. Three rounds cover the
+        // neighbour request, its answer, and the datagram.
         for _ in 0..3 {
             if let Some(mut switch) = self.switch.clone() {
                 switch.observe(&[]).unwrap();

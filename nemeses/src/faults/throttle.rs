@@ -268,7 +268,7 @@ impl NodeFault for Throttle {
         self.acting = Some((shared.clone(), keeper));
         thread::sleep(FIRST);
         let receipt = shared.receipt(pids);
-        // A process that was never stopped may just have been idle so far. The receipt of the healing decides.
+        // A process that was never throttled may just have been idle so far, so leave the decision to the healing.
         Ok(Receipt { pending: !receipt.confirmed && self.when == When::Used && !pids.is_empty(), ..receipt })
     }
 
@@ -296,7 +296,7 @@ mod tests {
     const BUSY: &str = "echo up; while :; do :; done";
     const IDLE: &str = "echo up; exec sleep 60";
 
-    /// The share of one processor that a process gets, by the kernel's account of it.
+    /// The percentage of one CPU that a process gets, according to the kernel's accounting.
     fn gets_percent(pid: i32) -> f64 {
         let time =
             || Duration::from(clock_gettime(clock_getcpuclockid(Pid::from_raw(pid)).unwrap()).unwrap());
@@ -345,7 +345,7 @@ mod tests {
         });
     }
 
-    /// The stops of a pause were taken for its own.
+    /// Regression: a throttle counted the time that a pause fault had stopped a process as its own effect.
     #[test]
     fn what_a_pause_has_stopped_already_is_not_throttled() {
         in_namespaces("faults::throttle::tests::what_a_pause_has_stopped_already_is_not_throttled", || {
@@ -379,7 +379,7 @@ mod tests {
         );
     }
 
-    /// Where the next one could not be stopped, those before it were never let go.
+    /// Regression: if stopping one process failed, the processes that were already stopped were never resumed.
     #[test]
     fn what_stands_goes_on_if_a_period_ends_halfway() {
         let sleeper = Running::shell(IDLE);

@@ -103,7 +103,7 @@ async fn mistakes_in_an_item_are_explained() {
     }
 }
 
-/// Stops nothing.
+/// A custom nemesis that has no effect.
 struct Own;
 
 #[async_trait]

@@ -163,7 +163,7 @@ mod tests {
         }
     }
 
-    /// A database that gives up when its disk fails was never started again, so the run ended with a node less.
+    /// Regression: a database that exited on a disk error was never restarted, so the run ended one node short.
     #[tokio::test]
     async fn what_ended_because_of_its_disk_is_started_again_and_nothing_else_is() {
         let (cluster, target, calls) = cluster(4, true);
@@ -175,10 +175,10 @@ mod tests {
         assert_eq!(plan.what, "room=0MiB on n1,n2,n3,n4");
         take(&calls);
         disk.inject(&plan, &on).await.unwrap();
-        // All had one seed, and the same of their calls failed.
+        // Each node needs its own seed, or the same calls would fail on all nodes.
         let seeds = take(&calls).into_iter().map(|call| call.split_once("seed").unwrap().1.to_owned());
         assert_eq!(seeds.collect::<BTreeSet<_>>().len(), 4);
-        // n1 ends by itself, n3 was killed before and n4 is killed meanwhile.
+        // n1 exits by itself. n3 was killed before the fault, and n4 is killed during it.
         target.end("n1");
         cluster.nodes[3].kill().await.unwrap();
         take(&calls);
@@ -186,7 +186,7 @@ mod tests {
         let healed = ["n1: heal disk", "n2: heal disk", "n3: heal disk", "n4: heal disk", "n1: start"];
         assert_eq!(take(&calls), healed);
         assert!(receipt.evidence.ends_with("; n1 started again"), "{}", receipt.evidence);
-        // It was enough that it bit on n2.
+        // An effect on n2 alone must not confirm a fault on all four nodes.
         assert!(!receipt.confirmed, "{receipt:?}");
         assert!(receipt.evidence.starts_with("it did not bite on n1,n3,n4; "), "{}", receipt.evidence);
     }

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
     use crate::testing::cluster;
 
-    /// Two of five were damaged whatever the members were, so of three that were left two could be.
+    /// Regression: two of five nodes were damaged regardless of membership, which can be a majority of three members.
     #[tokio::test]
     async fn a_majority_of_the_members_stays_sound_and_of_all_when_they_are_back() {
         let (five, target, _) = cluster(5, true);
@@ -165,7 +165,7 @@ mod tests {
                 files.plan(&"bitflip@minority".into(), &on, &mut rng).await.unwrap();
             }
             assert!(files.victims.len() == 1 && !files.victims.contains("n4"), "{:?}", files.victims);
-            // The one that is damaged leaves, and another two are in: it comes back some time.
+            // The damaged node leaves and n4 and n5 rejoin. It may come back, so it still counts as damaged.
             let first = files.victims.first().cloned().unwrap();
             *target.members.lock().unwrap() = everybody.clone();
             target.members.lock().unwrap().remove(&first);

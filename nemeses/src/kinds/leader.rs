@@ -78,7 +78,7 @@ impl Nemesis for Leader {
         let Injection { nodes: to, settings: waits }: Injection<bool, NodeChoice> =
             Injection::of(value, transfer)?;
         let leaders = on.primaries().await;
-        // If several nodes claim to lead, the current one is unknown. A stale leader refuses, as the receipt reports.
+        // If several nodes claim to be leader, pick any. A stale leader refuses the transfer, and the receipt says so.
         let from = leaders.choose(rng).cloned().unwrap_or_default();
         let names = on.cluster.names();
         let (to, remark) = match to {

@@ -42,7 +42,7 @@ const COLLECT_MAX: Duration = Duration::from_secs(1);
 /// The maximum number of results listed in the evidence of a receipt.
 const LISTED_MAX: usize = 5;
 
-/// The builder does not know the target, so [`check`] validates the name of the operation later.
+/// Builds the package. The target is not known yet, so [`check`] validates the name of the operation later.
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Injection::checked(text, setting.nodes, operation)?;
     let nemesis = Operator { text: text.unwrap_or_default().to_owned(), ..Operator::default() };
@@ -99,14 +99,15 @@ impl Drop for Job {
     }
 }
 
-/// Starts operations when it injects and collects them when it heals, so that other faults can interrupt them.
+/// The maintenance nemesis. Injecting starts operations in the background and healing collects their results, so that
+/// other faults can interrupt them.
 #[derive(Default)]
 struct Operator {
     /// The text after `maintenance:`.
     text: String,
     /// The operations started since the last healing.
     started: Vec<Job>,
-    /// The operations that outlasted their healing.
+    /// The operations that were still running when healing stopped waiting for them.
     late: Vec<Job>,
 }
 

@@ -32,7 +32,7 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-/// The node choices that are valid for leaving, which exclude the choices of all nodes.
+/// The node choices that can leave the cluster. Choices that may select every node are excluded.
 pub(crate) const LEAVERS: &[Named] = nodes::SPECS.split_at(6).0;
 
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
@@ -64,7 +64,6 @@ const ANSWERS_MAX: Duration = Duration::from_millis(250);
 /// different remaining node, because concurrent changes are the hard case for a membership protocol. `join` adds the
 /// missing nodes back in the same way. A node's processes are not touched, but are restarted if they exited because the
 /// node was removed.
-/// started again where they ended because it had left.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     asked: BTreeSet<String>,
@@ -112,7 +111,7 @@ impl Nemesis for Membership {
                 .all(|(node, outcome)| outcome.is_err() || !seen.iter().any(|name| name == node.name()))
         })
         .await;
-        // A refusal may be right: only one change at a time is safe in some protocols.
+        // A refusal may be legitimate: some protocols allow only one membership change at a time.
         let told = |(node, outcome): (&NodeHandle, Result<()>)| {
             let receipt = match (&seen, outcome) {
                 (Ok(seen), _) if !seen.iter().any(|name| name == node.name()) => Receipt::confirmed("left"),
@@ -136,7 +135,7 @@ impl Nemesis for Membership {
         let mut deadline = Instant::now() + limit;
         let (mut refused, mut fewest_missing) = (None, usize::MAX);
         loop {
-            // A node that was cut off may wrongly believe that another node was removed.
+            // Use the most common member list: a node that was cut off may wrongly believe that another was removed.
             let seen = match most_see(members, on).await {
                 Ok(seen) => seen,
                 // The nodes that could answer may be temporarily down or cut off.
@@ -211,8 +210,8 @@ pub(crate) fn others<'a>(on: &Scene<'a>, leaving: &[&NodeHandle]) -> Vec<&'a Nod
     if staying.is_empty() { on.cluster.nodes.iter().collect() } else { staying }
 }
 
-/// Repeats the refused changes one by one, until one is refused again. A system that takes one change at a time refuses
-/// nearly all of the many that a large cluster asks for at once.
+/// Retries the refused changes one at a time, until one is refused again. In a large cluster we request many changes at
+/// once, and a system that allows only one at a time refuses nearly all of them.
 async fn retry_in_turn<'a, F: Future<Output = Result<()>>>(
     outcomes: Vec<(&'a NodeHandle, &mut Result<()>)>,
     change: impl Fn(&'a NodeHandle) -> F,

@@ -21,7 +21,7 @@ pub(crate) const ENTRY: Entry = Entry {
     build: |_, _| Ok(None),
 };
 
-/// Breaks nothing: its receipts say so.
+/// A nemesis that injects no fault, and says so in its receipts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Noop;
 

@@ -84,7 +84,7 @@ pub struct Packets {
     never_corrupts: bool,
 }
 
-/// By receiver, then by sender.
+/// The packet fault of each direction, keyed by receiver and then by sender.
 pub(crate) type Flows = BTreeMap<String, BTreeMap<String, Profile>>;
 
 fn profile(text: &str) -> Result<Profile> {
@@ -172,7 +172,7 @@ struct Planned {
     around: Vec<String>,
 }
 
-/// Everything between these nodes and all others, in both directions.
+/// The flows that apply `profile` between `nodes` and all other nodes, in both directions.
 fn around(nodes: &[String], names: &[String], profile: Profile) -> Flows {
     let mut flows = Flows::new();
     for to in names {
@@ -235,7 +235,7 @@ impl Nemesis for Packets {
     }
 }
 
-/// The plan of a fault with these flows, around these nodes if there are any.
+/// Builds the plan of a fault with these flows. `around` lists the chosen nodes, and is empty for explicit directions.
 pub(crate) fn planned(
     flows: Flows,
     around: Vec<String>,
@@ -362,7 +362,7 @@ mod tests {
         }
     }
 
-    /// It was enough that it bit anywhere.
+    /// Regression: the fault was confirmed if it took effect on any one of the requested nodes.
     #[tokio::test]
     async fn it_must_bite_wherever_it_was_asked_to() {
         let (cluster, target, _) = crate::testing::cluster(4, true);

@@ -67,8 +67,8 @@ static REGIONS: [Named; 9] = [
 /// The map that is used if no parameter is given.
 pub(crate) const DEFAULT: &str = "us+eu+asia";
 
-/// Round-trip times in milliseconds between data centres of a large provider, as its users publish them, rounded to 5:
-/// a row for each region but the first, a column for each before it.
+/// Round-trip times in milliseconds between a large provider's data centres, as published by its users, rounded to 5. A
+/// triangular matrix over `REGIONS`: one row per region except the first, and one column per earlier region.
 static ROUND_TRIPS_MS: [&[u16]; 8] = [
     &[65],
     &[90, 145],

@@ -174,7 +174,7 @@ impl Nemesis for Restart {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let on = *on;
-        // Nodes that are down stay down, because something else took them down.
+        // Skip nodes that are already down: another fault or a crash stopped them, so they stay down.
         match self.manner {
             Manner::AtOnce => on.each_live(&plan.nodes, &mut self.touched, |node| restart(node, on)).await,
             Manner::Rolling => self.roll(&plan.nodes, on).await,

@@ -79,11 +79,11 @@ fn throttle(lack: Lack, text: Option<&str>, setting: &Setting) -> Result<Option<
     Ok(Some(Package::new(Throttle::new(lack), setting.interval, draw)))
 }
 
-/// Shares of the time by name.
+/// The presets of `slow`: the share of the time in which processes may run.
 pub(crate) static SHARES: [Named; 3] = [("half", "50%"), ("slow", "20%"), ("crawl", "5%")];
-/// Shares of a processor by name.
+/// The presets of `cpu`: the share of one processor that a node may use.
 pub(crate) static QUOTAS: [Named; 3] = [("little", "10%"), ("less", "5%"), ("least", "2%")];
-/// Headrooms by name.
+/// The presets of `memory`: how much more a process may allocate.
 pub(crate) static HEADROOMS: [Named; 3] = [("some", "16M"), ("little", "4M"), ("none", "0K")];
 
 /// The resource that a fault limits.
@@ -143,7 +143,7 @@ impl Lack {
         if self != Lack::Processor || nodes <= FEW {
             return self.random(rng).to_owned();
         }
-        // In a cluster of 100 nodes, no node uses as much CPU as the presets allow.
+        // Scale the quota down: in a cluster of 100 nodes, no node uses as much CPU as the presets allow.
         let hundredths = [5000, 2500, 1000].choose(rng).expect("not empty") / nodes;
         format!("{}%", hundredths.max(1) as f64 / 100.0)
     }
@@ -191,7 +191,7 @@ impl Nemesis for Throttle {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let (fault, mut args) = (self.lack.fault(), plan.args.clone());
         if self.lack == Lack::Processor && on.is_large() && args.is_object() {
-            // The agents share the processors with the nodes: together they measure about 5,000 times a second.
+            // Agents compete with the nodes for CPU, so limit them to about 5,000 samples a second in total.
             args["look_ms"] = plan.nodes.len().div_ceil(5).max(2).into();
         }
         on.each_live(&plan.nodes, &mut self.touched, |node| node.inject(fault, args.clone())).await

@@ -1,4 +1,4 @@
-//! Faults that are injected while a system call is held at a crash point.
+//! Faults at a crash point: a chosen system call of the target, which the agent holds while the faults are injected.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -13,7 +13,7 @@ use crate::nemesis::{Nemesis, Plan, Scene};
 /// The operation that [`Chaos`](crate::Chaos) answers by injecting faults and then releasing a held call.
 pub(crate) const AT_POINT: &str = "at-point";
 
-/// The key of an [`AT_POINT`] completion that says that the call had continued, so that nothing was injected.
+/// The key that marks an [`AT_POINT`] completion as missed: the call was no longer held, so nothing was injected.
 pub(crate) const MISSED: &str = "missed";
 
 /// The value of an [`AT_POINT`] operation.
@@ -26,13 +26,13 @@ pub(crate) struct AtPoint {
     pub(crate) value: Value,
 }
 
-/// A call that a step of the schedule holds.
+/// A system call of the target that is held at a crash point for a step of the schedule.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct HeldCall {
     pub(crate) node: String,
     /// The id under which the point was armed. Faults at the same call share it.
     pub(crate) arm: u64,
-    /// The step's pattern.
+    /// The step's pattern, which selects the system calls to hold.
     pub(crate) pattern: String,
     /// When the point was armed, in nanoseconds since the start of the run.
     pub(crate) armed_ns: u64,
@@ -40,7 +40,7 @@ pub(crate) struct HeldCall {
     pub(crate) hold_ms: u64,
 }
 
-/// The journal's record of a point: `receipt.measured.point` of an `injected` line.
+/// The record of a reached crash point, stored in `receipt.measured.point` of the journal's `injected` line.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Hit {
     #[serde(flatten)]
@@ -57,7 +57,8 @@ impl Hit {
     }
 }
 
-/// Journals the delay of a step that has `hold` and no fault. [`Chaos`](crate::Chaos) claims and releases the call.
+/// A pseudo-fault that records in the journal the delay of a step with `hold` and no fault. [`Chaos`](crate::Chaos)
+/// itself keeps the system call held and releases it.
 pub(crate) struct Hold;
 
 impl Hold {
@@ -74,14 +75,14 @@ impl Nemesis for Hold {
         true
     }
 
-    /// The value is `200ms@n1`.
+    /// The value gives the delay and the node, as in `200ms@n1`.
     async fn plan(&mut self, value: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
         let (time, node) = value.as_str().and_then(|text| text.split_once('@')).unwrap_or_default();
         Ok(Plan { what: format!("{node} for {time}"), nodes: vec![node.to_owned()], args: json!(time) })
     }
 
     async fn inject(&mut self, _: &Plan, _: &Scene<'_>) -> Result<Receipt> {
-        // The operation only gets here after the agent has confirmed that the call waits.
+        // This runs only after the agent has confirmed that it is holding the call.
         Ok(Receipt::confirmed("the call waits unanswered"))
     }
 

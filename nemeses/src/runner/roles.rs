@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use crate::nemesis::Scene;
 use crate::nodes::expanded;
 
-/// The operation that [`Chaos`](crate::Chaos) answers with the name of the leader. Its value is the schedule's alias
-/// for the leader.
+/// The operation that asks [`Chaos`](crate::Chaos) for the name of the current leader. Its value is the node name that
+/// the schedule uses as an alias for the leader.
 pub(crate) const FIND_LEADER: &str = "find-leader";
 
 /// Longest wait for an election to end.
@@ -34,7 +34,7 @@ pub(crate) struct Exchange(pub(crate) String, pub(crate) String);
 impl Exchange {
     /// Swaps the two names in `text`.
     pub(crate) fn text(&self, text: &str) -> String {
-        // Expand ranges first, because one may include either name.
+        // Expand ranges such as `n1..n5` first, because a range may include either name.
         let separator = if text.contains('{') { "," } else { "+" };
         let ends_name = |c: char| !c.is_alphanumeric() && c != '.';
         let spelled = |piece: &str| {

@@ -17,7 +17,7 @@ pub struct Timeout<N> {
 }
 
 impl<N: Nemesis> Timeout<N> {
-    /// Each step of the nemesis may take this long.
+    /// Wraps a nemesis so that each of its steps times out after `limit`.
     pub fn new(inner: N, limit: Duration) -> Timeout<N> {
         Timeout { inner, limit }
     }

@@ -28,7 +28,7 @@ pub(super) struct Fault {
     pub(super) kind: usize,
     /// Draws the value of an injection.
     pub(super) draw: Draw,
-    /// For a fault on the node that triggered an event: the draw for each possible node, by name.
+    /// For a fault on the node that an event came from (`kill@event`): the `draw` to use for each node, by name.
     at_event: BTreeMap<String, Draw>,
     /// In a replay at a crash point, the node that reached the point in the original run.
     origin: Option<String>,
@@ -152,7 +152,7 @@ impl<'a> Builder<'a> {
         self.triggers.len() - 1
     }
 
-    /// The settings of a fault and its package, if it breaks anything.
+    /// Parses a fault into its settings and its package. The package is `None` if the text injects no fault.
     fn package<'b>(
         &self,
         text: &'b str,

@@ -5,8 +5,8 @@
 //! faults rarely occur in the order that some bugs need, so there are also ordered schedules:
 //!
 //! - Some repeat a [scenario](super::patterns).
-//! - Some hit each new leader as soon as it is elected, while the entries that it has just promised, or that its
-//!   predecessor had not, are in few logs.
+//! - Some inject a fault on each new leader as soon as it is elected, while only a few logs hold the entries that it
+//!   has just acknowledged, or that its predecessor had not.
 //! - Some repeat a random sequence on nodes that are chosen once. In half of these, the last fault waits for an event.
 
 use std::fmt::Write as _;
@@ -97,7 +97,7 @@ pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &
     let style = if setting.nodes > 2 { Theme::of(seed).style() } else { Style::Mix };
     let steps = match style {
         Style::Succession if setting.primaries => {
-            // Keep at most one other fault, and not the main one: leaders are lost often enough.
+            // Keep at most one other fault, and not the main one: this schedule removes leaders often enough.
             mix = mix.into_iter().skip(1).take(1).collect();
             Some(succession(setting, rng))
         }
@@ -160,7 +160,7 @@ fn sequence(
 ) -> String {
     let mut node = format!("n{}", rng.random_range(1..=setting.nodes));
     if event.is_some_and(|event| event.when == "leader") {
-        // A new leader is elected only if the old one is lost.
+        // Aim the fault at the leader: a new leader is elected only if the old one is lost.
         node = "primaries".to_owned();
     }
     let apart = *APART.choose(rng).expect("not empty");
@@ -255,7 +255,7 @@ mod tests {
         }
     }
 
-    /// Faults at the node of an event were taken not to suit, and their pattern was never drawn.
+    /// Regression: faults with `@event` were considered unsuitable, so scenarios that use them were never chosen.
     #[test]
     fn each_pattern_is_drawn_on_the_cluster_that_it_is_made_for() {
         for (theme, pattern) in Theme::all().zip(PATTERNS) {

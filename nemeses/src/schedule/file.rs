@@ -29,7 +29,7 @@ const ACTS: [&str; 4] = ["interval", "mix", "swarm", "step"];
 struct Reader<'a> {
     builder: Builder<'a>,
     setting: &'a Setting,
-    /// The faults of the top-level swarm, from which one selection is made for the whole run.
+    /// The faults in the top-level `swarm` list. The seed picks one subset of them for the whole run.
     swarm: Vec<usize>,
 }
 
@@ -143,7 +143,7 @@ impl Reader<'_> {
         Ok(Some(value.to_owned()))
     }
 
-    /// Parses the mix, the swarm and the steps of a phase.
+    /// Parses the keys of a phase that define faults: `interval`, `mix`, `swarm` and `step`.
     fn acts(&mut self, table: &Table<'_>, interval: Duration, length: Length) -> Result<Phase> {
         let interval = table.time("interval", false)?.map_or(interval, |at| at.value);
         let mix = self.listed(table, "mix", interval)?;

@@ -124,7 +124,7 @@ impl Forecast {
 }
 
 impl Foreseen {
-    /// The kind of fault that it injects.
+    /// The kind of fault that this operation injects.
     fn kind(&self) -> &str {
         match self.f.as_str() {
             TOGETHER => "combination",

@@ -83,7 +83,7 @@ impl Schedule {
     }
 }
 
-/// Faults that were injected at the same moment: each was planned before one of them was in force.
+/// Faults that were injected together: all of them were planned before any was in force.
 struct Again {
     faults: Vec<usize>,
     at_ns: u64,
@@ -122,7 +122,7 @@ impl Again {
         let (pattern, at_ns) = match call.pattern.split_once('#') {
             None => (&point.key, call.armed_ns),
             Some((counted, _)) if counted == point.key => (&call.pattern, call.armed_ns),
-            // The count included calls at other points, so the time has to select the call.
+            // The `#N` count included calls at other points, so select the call by its time instead.
             Some(_) => (&point.key, self.at_ns),
         };
         builder.reached_by(&step.faults, &call.node);

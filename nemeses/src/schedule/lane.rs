@@ -15,7 +15,7 @@ use super::{Plot, Step};
 pub(super) enum Lane {
     /// A fault that is injected and healed repeatedly.
     Mix(Mix),
-    /// A step.
+    /// A step of the schedule: faults at given times, or after an event.
     Step(Stepping),
 }
 
@@ -132,17 +132,17 @@ impl Stepping {
         self.step
     }
 
-    /// Whether it waits for its event at this time from the beginning of its phase.
+    /// Whether the step is waiting for its event at `at_ns`, measured from the start of its phase.
     pub(super) fn waits_at(&self, at_ns: u64) -> bool {
         self.waits_ns.is_some_and(|from_ns| from_ns <= at_ns)
     }
 
-    /// The event for which its faults are in force.
+    /// The event that triggered the step, while the step's faults are in force.
     pub(super) fn cause(&self) -> Option<&Seen> {
         self.seen.as_deref().filter(|_| !self.open.is_empty())
     }
 
-    /// Takes back an injection whose call was no longer held, and waits for the event again.
+    /// Cancels an injection that missed its crash point (the call was no longer held), and waits for the event again.
     pub(super) fn missed(&mut self) -> Act {
         self.struck -= 1;
         self.waits_ns = Some(0);

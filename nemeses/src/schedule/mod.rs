@@ -52,7 +52,7 @@ pub struct Schedule {
     points: bool,
 }
 
-/// The contents of a schedule, without the nemeses.
+/// The contents of a schedule (its phases, faults and triggers), without the nemeses.
 struct Plot {
     /// The kinds of fault, in the order in which they are healed.
     kinds: Vec<Kind>,
@@ -123,7 +123,7 @@ struct Step {
     nodes: Option<String>,
     /// The index of the event that the step waits for, if any.
     when: Option<usize>,
-    /// How long the call of its crash point stays held after the faults are in force.
+    /// How long the system call at the step's crash point stays held after the faults are in force.
     hold: Duration,
 }
 
@@ -136,7 +136,7 @@ impl Step {
     }
 }
 
-/// A schedule as a run uses it. Both generators use the nemesis thread alone.
+/// The nemeses and generators that a run needs to execute a schedule. Both generators use only the nemesis thread.
 pub struct Composition {
     /// The nemeses, for [`Chaos`](crate::Chaos).
     pub nemeses: Vec<Box<dyn Nemesis>>,
@@ -198,7 +198,7 @@ impl Schedule {
         faults.try_for_each(|fault| maintenance::check(&fault.settings, target, nodes))
     }
 
-    /// The kinds of its faults in a run with this seed, which may leave out some of a swarm.
+    /// The kinds of fault in a run with this seed. The seed may leave out some faults of a `swarm` list.
     pub fn kinds(&self, seed: u64) -> Vec<String> {
         self.plot.used(seed).into_iter().map(|kind| self.plot.kinds[kind].name.clone()).collect()
     }
@@ -242,7 +242,7 @@ impl Schedule {
                 continue;
             };
             let error = error.context(format!("the nemesis {text} cannot act here"));
-            // The plot cannot be changed while a player shares it.
+            // `get_mut` fails while a `Player` shares the plot, and then no fault can be left out.
             let plot = Arc::get_mut(&mut self.plot).filter(|plot| !plot.is_named(fault));
             match plot {
                 Some(plot) if error.is::<Unavailable>() && plot.used_faults(seed).len() > 1 => {
@@ -284,7 +284,7 @@ impl Schedule {
             used.iter().map(|&kind| Op::new(self.plot.kinds[kind].ops.heal.clone())).collect();
         let mut nemeses: BTreeMap<usize, Box<dyn Nemesis>> = BTreeMap::new();
         let faults = self.plot.used_faults(seed);
-        // Use a nemesis that was probed, because it relies on what the probe found.
+        // Pick a nemesis that has been probed, because injecting relies on the probe's results.
         for (fault, nemesis) in self.nemeses.into_iter().enumerate().filter(|(at, _)| faults.contains(at)) {
             nemeses.entry(self.plot.faults[fault].kind).or_insert(nemesis);
         }

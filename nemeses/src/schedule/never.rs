@@ -90,7 +90,8 @@ impl Plot {
         never.iter().map(Missed::to_string).collect()
     }
 
-    /// The first of a step's certain injections that does not fit into this phase.
+    /// The first injection of a step that falls after the end of this phase. Repetitions count only if the step has a
+    /// fixed number of them and waits for no event.
     fn misses(&self, step: &Step, begun: &Begun) -> Option<Missed> {
         let faults: Vec<&str> = step.faults.iter().map(|&fault| self.faults[fault].text.as_str()).collect();
         let what = faults.join(", ");

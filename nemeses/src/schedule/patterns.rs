@@ -39,7 +39,7 @@ const BRIEF: Span = (0.02, 0.05);
 /// Long enough for another leader to be elected and to write.
 const FAILOVER: Span = (0.9, 1.3);
 
-/// Answers reach the leader late.
+/// Faults that delay the other nodes' replies to the leader.
 const LATE_ANSWERS: &[&str] = &["packets:delay=150ms@rest>n1", "packets:delay=250ms@rest>n1"];
 
 /// The scenarios of `-n swarm`. A seed selects one by index, so new ones must go into [`FOR_HUNTS`].
@@ -208,7 +208,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
             ),
         ],
     ),
-    // The correction to section 4.1 of the Raft thesis (raft-dev, 10 July 2015).
+    // Targets the membership bug in section 4.1 of the Raft thesis (corrected on raft-dev, 10 July 2015).
     Pattern {
         name: "two leaders each remove a member",
         nodes: 4,

@@ -1,4 +1,4 @@
-//! Plays a schedule as the generator of the nemesis.
+//! Executes a schedule, as the generator of the nemesis operations.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -68,7 +68,8 @@ struct Current {
 }
 
 impl Player {
-    /// Arms the crash points that count from the start, so that agents can have them before the first client begins.
+    /// Creates a player, and arms the crash points of the steps at time zero, so that agents can receive them before
+    /// the first client starts.
     pub(super) fn new(plot: Arc<Plot>, seed: u64) -> Player {
         let first = plot.phases.first().filter(|phase| phase.leader.is_none());
         let steps = first.iter().flat_map(|phase| &phase.steps).filter(|step| step.at.is_zero());
@@ -175,7 +176,7 @@ impl Player {
             let Lane::Step(stepping) = lane else { continue };
             let Some(when) = self.plot.phases[*phase].steps[stepping.place()].when else { continue };
             if triggers.last(when).is_some_and(|seen| stepping.heeds(renamed(seen), *begun_ns)) {
-                // A crash point counts as reached only once its call is claimed.
+                // A crash point counts as reached only once the agent confirms that it still holds the call.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
                 }
@@ -184,7 +185,7 @@ impl Player {
         }
     }
 
-    /// Arms the crash points of the steps that wait for one by now.
+    /// Arms the crash points of the steps that have begun to wait by `now_ns`.
     fn arm_points(&mut self, now_ns: u64) {
         let Some(Current { phase, begun_ns, lanes, awaited: None, .. }) = &self.current else { return };
         self.arm_ns = now_ns.saturating_add(ARM_EVERY_NS);
@@ -198,7 +199,8 @@ impl Player {
         }
     }
 
-    /// If a lane has just queued an injection for a held call, wraps it in the operation that claims the call.
+    /// If a lane has just queued an injection at a crash point, wraps it in an `at-point` operation, which first checks
+    /// that the system call is still held.
     fn inject_at_point(&mut self, lane: usize) -> Option<()> {
         let Current { phase, lanes, exchange, .. } = self.current.as_ref()?;
         let Lane::Step(stepping) = &lanes[lane] else { return None };
@@ -217,7 +219,7 @@ impl Player {
         Some(())
     }
 
-    /// Disarms the point of a completed operation. If the call was missed, its step waits again.
+    /// Disarms the crash point of a completed operation. If the call was no longer held, the step waits again.
     fn completed_at_point(&mut self, event: &Op) {
         let Some((when, arm)) = self.at_points.pop_front() else { return };
         self.plot.triggers.disarm(|armed| armed.id == arm);
@@ -232,7 +234,7 @@ impl Player {
         }
     }
 
-    /// Logs the phase and the swarm's choice to the history, if there is anything worth logging.
+    /// Logs the phase and the randomly enabled faults to the history, if there is anything worth logging.
     fn announce(&mut self, phase: &Phase, drawn: Option<&Drawn>) {
         let mut words = Vec::new();
         if self.plot.phases.len() > 1 || phase.name.is_some() {
@@ -293,7 +295,7 @@ impl Player {
                 self.inject_at_point(at);
                 match self.queue.back_mut() {
                     Some((_, lane)) => *lane = Some(at),
-                    // Another fault of the kind is still in force.
+                    // No healing was queued, because another fault of this kind is still in force.
                     None => self.completed(at, due_ns),
                 }
             }
@@ -380,7 +382,7 @@ impl Generator for Player {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         loop {
             if let Some((op, lane)) = self.queue.front() {
-                // Log entries wait too, so that they are not mistaken for the completion of a fault.
+                // Log entries also wait for an idle nemesis, so that none is mistaken for the completion of a fault.
                 if !ctx.free.contains(Threads::NEMESIS) {
                     return Next::Pending(None);
                 }

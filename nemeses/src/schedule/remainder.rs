@@ -52,9 +52,10 @@ impl Remainder {
         Remainder(planned.collect())
     }
 
-    /// Completes the steps of a journal. The n-th fault of a kind in the journal is matched with the n-th of that kind
-    /// in the plan. Faults that the early end cut short get their planned length. Faults that the journal lacks are
-    /// appended, delayed by as much as the journal's last fault was. Faults that wait for an event are not added.
+    /// Extends the `steps` replayed from a journal with the rest of the plan. The n-th fault of a kind in the journal
+    /// is matched with the n-th of that kind in the plan. Faults that the early end cut short get their planned length.
+    /// Faults that the journal lacks are appended, delayed by as much as the journal's last fault was. Faults that wait
+    /// for an event are not added.
     pub(super) fn complete(&self, steps: &mut Vec<Step>, builder: &mut Builder<'_>) -> Result<()> {
         let mut recorded: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (place, step) in steps.iter().enumerate().rev() {

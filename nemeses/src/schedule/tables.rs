@@ -46,7 +46,7 @@ impl<'a> Source<'a> {
         Table { source: self, span: parsed.span(), entries: parsed.get_ref() }
     }
 
-    /// `storm.toml:7:11: what is wrong`, counted from 1, columns in characters.
+    /// An error with its position, as in `storm.toml:7:11: what is wrong`. Lines and character columns count from 1.
     pub(super) fn error(&self, span: Range<usize>, what: impl fmt::Display) -> anyhow::Error {
         let before = self.text.get(..span.start).unwrap_or(self.text);
         let line = before.matches('\n').count() + 1;

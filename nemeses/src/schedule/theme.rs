@@ -28,7 +28,7 @@ pub(super) enum Style {
 
 use Style::{Mix, Sequence, Succession};
 
-/// The random patterns, which reach states that no scenario foresees.
+/// The styles with random faults, which reach states that no fixed scenario does. Repeated entries are likelier.
 const RANDOM: [Style; 9] = [Mix, Mix, Mix, Mix, Sequence, Sequence, Sequence, Succession, Succession];
 
 const COUNT: u64 = (PATTERNS.len() + RANDOM.len()) as u64;

@@ -212,9 +212,9 @@ squall_clock_layout:
         static squall_clock_start: u8;
     }
 
-    /// The code, and where in it gettimeofday, time and the parameters are. clock_gettime is at the start.
+    /// The stub's machine code, and the offsets of `gettimeofday`, `time` and the parameters. `clock_gettime` is at 0.
     pub(crate) fn clock_stub() -> (&'static [u8], [usize; 3]) {
-        // SAFETY: the assembler wrote both; they are never changed, and the first word is the length of the code.
+        // SAFETY: the assembler defines both symbols, neither changes, and the first word is the code's length.
         unsafe {
             let [length, timeofday, time, params] = squall_clock_layout;
             let code = slice::from_raw_parts(&raw const squall_clock_start, length as usize);
@@ -261,7 +261,7 @@ pub(crate) mod raw {
         // SAFETY: the structure lives on this stack for the call; no time zone is asked for.
         let read = unsafe { libc::syscall(libc::SYS_gettimeofday, &raw mut time, 0) };
         assert_eq!(read, 0);
-        // SAFETY: without an argument it only returns a number.
+        // SAFETY: with a null argument, `time` writes no memory and only returns a number.
         [time.tv_sec * 1_000_000 + time.tv_usec, unsafe { libc::syscall(libc::SYS_time, 0) }]
     }
 
@@ -269,7 +269,7 @@ pub(crate) mod raw {
     pub(crate) fn wait_until(way: &str, clock: i32, until_ns: i64) -> Errno {
         let mut until =
             libc::timespec { tv_sec: until_ns / 1_000_000_000, tv_nsec: until_ns % 1_000_000_000 };
-        // SAFETY: word and time live on this stack for the call; nobody else knows of them.
+        // SAFETY: the futex word and the deadline live on this stack for the call, and no other thread can access them.
         let waited = unsafe {
             if way == "futex" {
                 let (word, operation) = (7_u32, libc::FUTEX_WAIT_BITSET | libc::FUTEX_PRIVATE_FLAG);

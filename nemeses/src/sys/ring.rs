@@ -19,7 +19,7 @@ pub(crate) const OFFLOAD_HEADER: usize = 10;
 const SLOT: usize = 2048;
 /// The kernel allocates the ring in blocks, each a multiple of the page size.
 const BLOCK: usize = 64 << 10;
-/// Frames too long for a slot wait in the socket's own queue. This is the size that is asked for it.
+/// The requested size of the socket's receive queue, which holds the frames that are too long for a slot.
 const QUEUE: usize = 32 << 20;
 /// The longest frame: a segment of 64 kB that a network card would split.
 const FRAME_MAX: usize = (64 << 10) + 256;

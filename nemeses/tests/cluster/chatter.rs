@@ -14,23 +14,23 @@ use squall_targets::cluster::local;
 const PORT: u16 = 7001;
 const QUESTION: &[u8] = b"?";
 
-/// How often each name was heard.
+/// The number of messages received, by sender name.
 pub(crate) type Heard = BTreeMap<String, u64>;
 
-/// Starts it on a node, with flags that it ignores.
+/// Starts the test target on a node, with flags that it ignores.
 pub(crate) async fn start(node: &NodeHandle, flags: &[String]) -> Result<()> {
     let argv = ["squall", "chatter", node.name()].map(str::to_owned).into_iter().chain(flags.iter().cloned());
     node.spawn(Spawn::new("chatter", argv)).await.map(drop)
 }
 
-/// Runs on a node.
+/// The main function of the test target.
 pub(crate) fn run(name: &str) -> Result<()> {
     let socket = UdpSocket::bind(("::", PORT)).context("binding")?;
     let (mouth, name) = (socket.try_clone()?, name.to_owned());
     spawn(move || {
         loop {
             for number in 1..=3 {
-                // A node that is down refuses, which is no reason to stop.
+                // Ignore send errors, which occur when a node is down.
                 let mapped = local::ip(number).to_ipv6_mapped();
                 let _ = mouth.send_to(name.as_bytes(), (mapped, PORT));
                 let _ = mouth.send_to(format!("{name}-v6").as_bytes(), (local::ip6(number), PORT));
@@ -49,7 +49,7 @@ pub(crate) fn run(name: &str) -> Result<()> {
     }
 }
 
-/// Asks a node what it heard. No partition is between it and the controller.
+/// Asks a node for its counts of received messages. Partitions never cut a node off from the controller.
 pub(crate) fn heard(node: &NodeHandle) -> Result<Heard> {
     let IpAddr::V4(ip) = node.node.ip else { anyhow::bail!("a local node has an IPv4 address") };
     let socket = UdpSocket::bind(("0.0.0.0", 0))?;

@@ -11,11 +11,11 @@ use squall_targets::agent::Spawn;
 
 use crate::perform;
 
-/// Prints how far the time that the kernel tells is from another, in seconds.
+/// A Perl script that reads the wall clock by a direct system call, and prints it minus its argument, in seconds.
 const RAW: &str =
     r#"$b = "\0" x 16; syscall(228, 0, $b); my ($s) = unpack("q", $b); print $s - $ARGV[0], "\n""#;
 
-/// Skews all clocks by an hour, and lets a program on n1 look before, meanwhile and afterwards.
+/// Skews all clocks by an hour, and reads the time on n1 before, during and after the fault.
 pub(crate) async fn scenario(chaos: &Chaos, cluster: &Cluster, logs: &Path) -> Result<()> {
     if !cfg!(target_arch = "x86_64") {
         squall_testkit::skip("raw clock calls are made only on x86-64");

@@ -17,8 +17,7 @@ use squall_targets::agent::Spawn;
 use squall_targets::cluster::local::LocalCluster;
 use squall_targets::{Client, Cluster, NodeHandle, Target};
 
-/// The target's process: appends numbers to a file that it saves each time and to one that it never saves, and prints
-/// what is saved.
+/// The target's process: appends numbers to two files, fsyncs only one of them, and prints each saved number.
 pub(crate) fn write() -> Result<()> {
     let open = |name| OpenOptions::new().create(true).append(true).open(name);
     let (mut saved, mut unsaved) = (open("saved")?, open("unsaved")?);
@@ -57,7 +56,7 @@ impl Target for Writer {
     }
 }
 
-/// Plays the whole scenario, in the cell.
+/// Runs the whole disk scenario, inside the test's namespaces.
 pub(crate) async fn play(logs: &Path) -> Result<()> {
     let setting = Setting {
         nodes: 3,
@@ -119,7 +118,7 @@ impl Stage<'_> {
             let found = self.sh(&node, "after-power", script).await?;
             let [saved, unsaved]: [usize; 2] = [0, 1]
                 .map(|line| found.lines().nth(line).and_then(|text| text.parse().ok()).unwrap_or(usize::MAX));
-            // One may have been saved and not told of yet.
+            // The last number may have been saved but not printed yet.
             ensure!(
                 told > 20 && (told..=told + 1).contains(&saved),
                 "{node} told of {told}, and {saved} are there"
@@ -182,16 +181,16 @@ impl Stage<'_> {
             .await
             .err()
             .context("a power failure without a process is confirmed")?;
-        // The power failure did not end it, so the power's return does not start it.
+        // The process was dead before the power failure, so `power-on` does not start it.
         let on = self.perform("power-on", "").await?;
         ensure!(on.evidence == "n3: held down by another fault", "what was dead before is started: {on:?}");
-        // To start anything by hand says that the node may run again.
+        // Starting any process by hand clears the hold on the node, so the target may run again.
         ensure!(self.sh("n3", "ls", "ls -A").await? == "");
         Writer.start(self.cluster, node).await?;
         self.progress("n3").await
     }
 
-    /// Performs an operation and returns its receipt; an injection must be confirmed, or wait for its end.
+    /// Performs an operation and returns its receipt. An injection must be confirmed or pending.
     async fn perform(&self, f: &'static str, value: &str) -> Result<Receipt> {
         let start = Instant::now();
         let completion = self.chaos.perform(&Op::new(f).value(value)).await;
@@ -205,7 +204,7 @@ impl Stage<'_> {
         Ok(receipt)
     }
 
-    /// The last number that the writer of a node told of.
+    /// The last number that a node's writer printed as saved.
     fn told(&self, node: &str) -> Result<usize> {
         let log = fs::read_to_string(self.logs.join(node).join("writer.log"))?;
         let last = log.lines().filter_map(|line| line.parse().ok()).next_back();
@@ -236,7 +235,7 @@ impl Stage<'_> {
         let pid = handle.spawn(Spawn::new(name, ["sh", "-c", &script])).await?;
         let log = self.logs.join(node).join(format!("{name}.log"));
         self.wait(name, || fs::read_to_string(&log).is_ok_and(|text| text.ends_with("end\n"))).await?;
-        // It must not be taken for the target.
+        // Wait until the shell has exited, so that it is not mistaken for a process of the target.
         while handle.pids().await?.contains(&pid) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -244,7 +243,7 @@ impl Stage<'_> {
     }
 }
 
-/// The command lines of all processes in the cell.
+/// The command lines of all processes in the test's namespaces.
 fn commands() -> Result<Vec<String>> {
     let lines =
         fs::read_dir("/proc")?.flatten().map(|entry| fs::read_to_string(entry.path().join("cmdline")));

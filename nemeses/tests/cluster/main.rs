@@ -1,6 +1,7 @@
-//! Nemeses on a real local cluster, whose processes chat with each other all the time.
+//! Tests of nemeses on a real local cluster, whose processes constantly send messages to each other.
 //!
-//! A binary of its own, since the cell must be entered before there are threads. It is also the agent and the target.
+//! This is a separate binary because it must enter its namespaces before any thread starts. It also serves as the agent
+//! and the target.
 
 mod chatter;
 mod clocks;
@@ -45,10 +46,10 @@ fn main() -> ExitCode {
     }
 }
 
-/// Names the scenario that this process plays.
+/// The environment variable that names the scenario for this process to run.
 const SCENARIO: &str = "SQUALL_TEST_SCENARIO";
 
-/// Plays each scenario in a process of its own: as root, and in a user namespace, with the rights of any user.
+/// Runs each scenario in a separate process: as root, and unprivileged in a user namespace.
 fn run_all() -> ExitCode {
     let ways = |scenario| ["root", "rootless"].map(|user| (format!("{user}::{scenario}"), (user, scenario)));
     squall_testkit::harness::main(["faults", "disks"].into_iter().flat_map(ways), |(user, scenario)| {
@@ -134,7 +135,7 @@ fn controller() -> Result<()> {
 
         perform(&chaos, "start-partition", "{n1>n2}+port=7001").await?;
         chat(&cluster, &[(1, 2)]).await.context("n2 deaf to n1 at the port of the chat")?;
-        // The next one replaces it.
+        // A new partition replaces the previous one.
         perform(&chaos, "start-partition", "n1+port=9").await?;
         chat(&cluster, &[]).await.context("another port")?;
         perform(&chaos, "start-partition", "n3+reset").await?;
@@ -206,8 +207,8 @@ async fn perform(chaos: &Chaos, f: &'static str, value: &str) -> Result<()> {
     }
 }
 
-/// Waits until each node hears each other on both addresses, except in these (from, to) directions, where silence must
-/// last.
+/// Waits until every node receives messages from every other over IPv4 and IPv6, except in the (from, to) directions in
+/// `cut`, where none may arrive.
 async fn chat(cluster: &Cluster, cut: &[(usize, usize)]) -> Result<()> {
     let before: Vec<Heard> = cluster.nodes.iter().map(heard_soon).collect::<Result<_>>()?;
     let mut missing = Vec::new();
@@ -221,7 +222,7 @@ async fn chat(cluster: &Cluster, cut: &[(usize, usize)]) -> Result<()> {
                     let count = |heard: &Heard| heard.get(&name).copied().unwrap_or(0);
                     let new = count(&now).saturating_sub(count(&before[to]));
                     let is_cut = cut.contains(&(from + 1, to + 1));
-                    // One may have been under way.
+                    // One message may have been in flight when the cut began.
                     ensure!(!is_cut || new <= 1, "n{} heard {name} {new} times through a cut", to + 1);
                     if !is_cut && new < 5 {
                         missing.push(format!("n{} does not hear {name}", to + 1));

@@ -22,7 +22,7 @@ pub(crate) async fn scenario(chaos: &Chaos, cluster: &Cluster) -> Result<()> {
     ensure!(pids().await? != before, "n1 is another process");
     heard_soon(node)?;
 
-    // A process that stands does not hear SIGTERM.
+    // A paused process cannot handle SIGTERM, so it is killed after the grace period.
     perform(chaos, "pause", "n1").await?;
     perform(chaos, "term", "100ms@n1").await?;
     ensure!(pids().await?.is_empty(), "n1 was killed");
@@ -42,7 +42,7 @@ pub(crate) async fn scenario(chaos: &Chaos, cluster: &Cluster) -> Result<()> {
         ensure!(pids().await? == after, "{heal} leaves what runs");
     }
 
-    // The best of several: a busy machine delays answers, too.
+    // Take the fastest of several tries, because a busy machine also delays answers.
     let quick = (0..5).map(|_| answers_in(cluster)).collect::<Result<Vec<_>>>()?.into_iter().min().unwrap();
     perform(chaos, "start-slow", "5%@n1").await?;
     let slow = answers_in(cluster)?;
@@ -73,11 +73,11 @@ pub(crate) async fn scenario(chaos: &Chaos, cluster: &Cluster) -> Result<()> {
     heard_soon(node).map(drop)
 }
 
-/// The longest of some answers of n1.
+/// The slowest response time of n1 in ten requests.
 fn answers_in(cluster: &Cluster) -> Result<Duration> {
     let mut longest = Duration::ZERO;
     for _ in 0..10 {
-        // Else all of them may fall into the moment in which it runs.
+        // Space the requests out, or all of them could fall within one moment in which the throttled node runs.
         std::thread::sleep(Duration::from_millis(13));
         let began = Instant::now();
         heard_soon(&cluster.nodes[0])?;

@@ -47,7 +47,7 @@ pub(super) struct Counts {
     pub(super) moved: u64,
 }
 
-/// `, 1,234 system calls answered, 1 wait moved`; counts of zero are omitted.
+/// Formats as `, 1,234 system calls answered, 1 wait moved`, for appending to a receipt. Zero counts are omitted.
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (n, what, how) in [(self.answered, "system call", "answered"), (self.moved, "wait", "moved")] {
@@ -87,7 +87,7 @@ impl RawCalls {
     /// The skewed time of a clock, as seconds and a fraction in units of 1/`parts` second.
     fn shown(&self, clock: i32, parts: i64) -> Option<[i64; 2]> {
         let (now, ahead) = self.look(clock)?;
-        // No time before 1970.
+        // Clamp the time to the Unix epoch.
         let shown = (now + ahead).max(0);
         Some([shown / 1_000_000_000, shown % 1_000_000_000 / (1_000_000_000 / parts)])
     }
@@ -196,7 +196,7 @@ fn moved_to(asked: [u8; 16], ahead_ns: i64) -> Option<[u8; 16]> {
     {
         return None;
     }
-    // 0 would switch a timer off.
+    // Use at least 1 ns, because a deadline of 0 would disarm a timer.
     let until = (seconds * 1_000_000_000 + nanos).saturating_sub(ahead_ns).max(1);
     Some(bytes([until / 1_000_000_000, until % 1_000_000_000]))
 }
@@ -228,7 +228,7 @@ mod tests {
 
     const PROGRAM: &str = "faults::clock::calls::tests::a_program_that_asks_the_kernel_itself";
 
-    /// Run in a process of its own, it does what each line says and prints a number.
+    /// Not a test: the child process of other tests. It runs one command per input line and prints a number.
     #[test]
     fn a_program_that_asks_the_kernel_itself() {
         if !squall_testkit::is_child("SQUALL_TEST_RAW") {
@@ -242,13 +242,13 @@ mod tests {
                 ["clock", clock] => raw::clock(clock.parse().unwrap()),
                 ["timeofday"] => raw::of_day()[0] * 1000,
                 ["time"] => raw::of_day()[1] * 1_000_000_000,
-                // By the clock since boot, which is not to be skewed then.
+                // Time the calls with the monotonic clock, which must not be skewed during this command.
                 ["cost"] => {
                     let began = Instant::now();
                     assert!((0..5_000).all(|_| raw::clock(0) > 0));
                     began.elapsed().as_nanos() as i64 / 5_000
                 }
-                // By its own clock, which is the one that it reads in another way.
+                // Compute the deadline from this process's skewed clock, read through the vDSO.
                 ["wait", way, clock, ms] => {
                     let clock: i32 = clock.parse().unwrap();
                     let now = now()[clock as usize];
@@ -294,7 +294,7 @@ mod tests {
             line.trim().rsplit(' ').next().unwrap().parse().unwrap()
         }
 
-        /// How far what it reads is ahead of a clock, in seconds.
+        /// How far the time that the program reads with `what` is ahead of our own `clock`, in seconds.
         fn ahead_s(&mut self, what: &str, clock: usize) -> f64 {
             (self.ask(what) - now()[clock]) as f64 / 1e9
         }
@@ -357,7 +357,7 @@ mod tests {
             assert!(receipt.measured["raw_calls_answered"].as_u64() > Some(5_000));
             assert_eq!(receipt.measured["waits_moved"], 2);
 
-            // A clock since boot that is ahead kept who waits by it waiting.
+            // Regression: with the monotonic clock ahead, waits for a deadline on that clock lasted too long.
             assert!(clock.inject(&skew("offset=1h+clock=both"), &pids).unwrap().confirmed);
             near(program.ahead_s("clock 1", 1), 3600.0);
             for way in ["futex", "sleep"] {

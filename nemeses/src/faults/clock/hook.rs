@@ -40,7 +40,7 @@ enum Found {
     Hooked,
 }
 
-/// The memory of a process.
+/// Access to the memory of a process, for patching the clock functions in its vDSO.
 pub(super) struct Hook<'a> {
     pid: i32,
     vdso: &'a Vdso,
@@ -49,13 +49,13 @@ pub(super) struct Hook<'a> {
 }
 
 impl<'a> Hook<'a> {
-    /// `None` if the process is gone.
+    /// Opens the memory of a process and locates its vDSO. `None` if the process has exited.
     pub(super) fn open(pid: i32, vdso: &'a Vdso) -> Result<Option<Hook<'a>>> {
         let asked = Instant::now();
         let range = loop {
             match vdso::find(&pid.to_string()) {
                 Ok(range) => break range,
-                // A zombie has no maps, a process that is gone has no file of them.
+                // The lookup fails for a zombie (empty `/proc/PID/maps`) and for a reaped process (no such file).
                 Err(_) if is_gone(pid) => return Ok(None),
                 // During `exec`, the new address space exists briefly before the vDSO is mapped into it.
                 Err(_) if asked.elapsed() < EXEC => thread::sleep(Duration::from_millis(1)),
@@ -213,7 +213,7 @@ impl<'a> Hook<'a> {
             }
             // The threads must run in order to leave the vDSO, even if another fault has stopped the process.
             let _ = kill(Pid::from_raw(self.pid), Signal::SIGCONT);
-            // On a busy machine they need longer to get a processor.
+            // Wait longer on each try: on a busy machine the threads may not be scheduled at once.
             thread::sleep(Duration::from_micros(100 * tried));
         }
         bail!("cannot patch the vDSO of pid {}: a thread was reading the clock at every attempt", self.pid)
@@ -235,7 +235,8 @@ impl<'a> Hook<'a> {
     fn nobody_inside(&self) -> Result<bool> {
         let vdso = self.base..self.base + self.vdso.image.len() as u64;
         for thread in threads(self.pid)? {
-            // `NUMBER ARGUMENTS… STACK PROGRAM-COUNTER` of a system call, or `-1 STACK PROGRAM-COUNTER` outside of one.
+            // The file has `NUMBER ARGUMENTS… STACK PROGRAM-COUNTER` during a system call, and otherwise
+            // `-1 STACK PROGRAM-COUNTER`.
             let path = format!("/proc/{}/task/{thread}/syscall", self.pid);
             let Ok(text) = fs::read_to_string(&path) else { continue };
             let counter = text
@@ -258,7 +259,7 @@ fn threads(pid: i32) -> Result<Vec<i32>> {
     Ok(tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok()).collect())
 }
 
-/// The states of the threads.
+/// The state letter of each thread of a process, from `/proc`.
 fn states(pid: i32) -> Result<Vec<char>> {
     let state = |thread: i32| {
         let stat = fs::read_to_string(format!("/proc/{pid}/task/{thread}/stat")).ok()?;
@@ -286,7 +287,7 @@ mod tests {
 
     use super::*;
 
-    /// A process that was just started had "no vDSO" now and then, and then no run could have the clock nemesis.
+    /// Regression: a process that had just started sometimes had no vDSO yet, so the clock fault seemed unavailable.
     #[test]
     fn a_process_that_was_just_started_can_be_opened() {
         let vdso = Vdso::own().unwrap();

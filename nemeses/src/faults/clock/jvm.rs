@@ -47,10 +47,10 @@ public class Waits {
 }
 "#;
 
-/// All but the first and the last take 300 ms.
+/// The commands of the Java program. All except `time` and `collect` wait for 300 ms.
 const WAITS: [&str; 8] = ["time", "sleep", "wait", "park", "park until", "poll", "schedule", "collect"];
 
-/// Longer than a busy machine needs.
+/// The time-out of a command, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Jvm {

@@ -147,7 +147,7 @@ impl Truth {
     }
 }
 
-/// How far the clock of this machine is ahead because an agent made it so.
+/// How far an agent has skewed this machine's clock ahead; 0 if it is not skewed.
 #[cfg(any(test, target_arch = "x86_64"))]
 pub(super) fn machine_ahead_ns() -> i64 {
     Truth::written_down().map_or(0, Truth::ahead_ns)
@@ -276,7 +276,7 @@ fn boot_id() -> Result<String> {
     Ok(fs::read_to_string(path).with_context(|| format!("reading {path}"))?.trim().to_owned())
 }
 
-/// Whether this process has CAP_SYS_TIME, and not in a user namespace only.
+/// Whether this process has CAP_SYS_TIME on the host, rather than only within a user namespace.
 fn may_set_clocks() -> bool {
     const CAP_SYS_TIME: u32 = 25;
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -332,7 +332,7 @@ mod tests {
         assert!(before.abs_diff(after) < 1_000_000_000, "{before} {after}");
     }
 
-    /// By how many seconds the kernel's stamp on a new file is ahead of a truth.
+    /// How many seconds the timestamp of a newly created file is ahead of the true time.
     fn stamped_ahead_s(truth: Truth) -> f64 {
         sh("rm -f /tmp/stamped; : > /tmp/stamped");
         let stamp = fs::metadata("/tmp/stamped").unwrap().modified().unwrap();
@@ -340,7 +340,7 @@ mod tests {
         stamp.as_secs_f64() - truth.now_ns() as f64 / 1e9
     }
 
-    /// For real: in a machine of its own, never here.
+    /// Really sets the system clock, so it runs only in a virtual machine.
     #[test]
     fn a_machine_tells_the_time_that_it_is_given() {
         const TEST: &str = "faults::clock::machine::tests::a_machine_tells_the_time_that_it_is_given";
@@ -367,7 +367,7 @@ mod tests {
             near(stamped_ahead_s(truth), 0.0);
             assert!(!clock.heal(&[]).unwrap().confirmed, "healed is healed");
 
-            // One that runs twice as fast, and one that somebody else sets right.
+            // Make the clock run twice as fast, and then reset it as another program might.
             assert!(clock.inject(&args("drift=1000000ppm+machine"), &[]).unwrap().confirmed);
             let first = stamped_ahead_s(truth);
             thread::sleep(Duration::from_secs(5));
@@ -381,7 +381,7 @@ mod tests {
             assert!(!receipt.confirmed && receipt.evidence.contains("somebody else"), "{receipt:?}");
             near(stamped_ahead_s(truth), 0.0);
 
-            // An agent that is killed heals nothing itself: who sweeps does.
+            // A killed agent cannot restore the clock. A later `sweep` does so.
             let mut killed = MachineClock::default();
             killed.inject(&args("offset=1h+machine"), &[]).unwrap();
             let (shared, keeper, _) = killed.acting.take().unwrap();

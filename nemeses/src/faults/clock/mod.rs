@@ -31,7 +31,7 @@ pub use skew::{Clocks, Skew};
 pub use vdso::Vdso;
 pub(super) use words::ahead;
 
-/// The kind of the fault, as packages ask for it.
+/// The name under which nemeses request this fault from an agent.
 pub const CLOCK: &str = "clock";
 
 /// The probe argument that tests system call interception. Any other argument tests the vDSO hook.

@@ -107,8 +107,8 @@ mod tests {
     use super::*;
     use crate::sys::raw::wait_like_vfork;
 
-    /// Signals that came while a clock was read were lost, so a process that was to be paused ran on; and its exit
-    /// status was taken from who waits for it, so it could never be started again.
+    /// Regression: signals that arrived during a clock read were lost, so a process that should have paused ran on. The
+    /// read also took the exit status that the parent was waiting for, so the process was never restarted.
     #[test]
     fn signals_that_come_meanwhile_are_not_lost_nor_is_the_exit_status() {
         let vdso = Vdso::own().unwrap();
@@ -120,7 +120,7 @@ mod tests {
                     if clock(pid, &vdso, 0).is_ok() {
                         reads.store(true, Ordering::Relaxed);
                     }
-                    // Else the process is hardly ever seen but while it is read.
+                    // Without a gap between reads, the process would almost always be in a ptrace stop.
                     thread::sleep(Duration::from_millis(1));
                 }
             });
@@ -156,7 +156,7 @@ mod tests {
 
     const WAITER: &str = "faults::clock::read::tests::a_process_that_waits_for_a_child";
 
-    /// Run in a process of its own.
+    /// Not a test: the child process of the next test. It blocks as in `vfork`, where ptrace cannot stop it.
     #[test]
     fn a_process_that_waits_for_a_child() {
         if squall_testkit::is_child("SQUALL_TEST_WAITER") {
@@ -165,7 +165,8 @@ mod tests {
         }
     }
 
-    /// The agent waited for it, and whatever the child waited for could only have come from the agent.
+    /// Regression: the agent deadlocked. It waited for a thread to stop, that thread waited for its child, and the
+    /// child waited for the agent.
     #[test]
     fn a_thread_that_does_not_stop_is_given_up() {
         let mut waiter = Command::new("setsid")

@@ -81,7 +81,7 @@ impl Server {
         Some(Server { name: "etcd (Go)", child, tells: Box::new(tells) })
     }
 
-    /// How far its clock is ahead, in seconds, once it answers.
+    /// Waits until the server answers, and returns how far its clock is ahead, in seconds.
     fn ahead_s(&mut self) -> f64 {
         let began = Instant::now();
         loop {
@@ -111,13 +111,14 @@ fn ask(port: u16, question: &str, lines: usize) -> Option<String> {
         stream.read_to_string(&mut answer).ok()?;
         return Some(answer);
     }
-    // Five lines and no more: `*2`, a length and a number twice.
+    // The reply to Redis's `TIME` has five lines: `*2`, and then two numbers, each preceded by its length.
     let answer: Vec<String> = BufReader::new(stream).lines().take(lines - 1).map_while(Result::ok).collect();
     let numbers = answer.iter().filter(|line| !line.starts_with(['*', '$']));
     Some(numbers.cloned().collect::<Vec<_>>().join("\n"))
 }
 
-/// Seconds since 1970 of a date and `17:59:56.023`, after Hinnant, *chrono-compatible low-level date algorithms*.
+/// Converts a date and a time such as `17:59:56.023` to Unix time in seconds (Hinnant, *chrono-compatible low-level
+/// date algorithms*).
 fn unix_s(year: i64, month: i64, day: i64, time: &str) -> Option<f64> {
     let year = if month <= 2 { year - 1 } else { year };
     let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));

@@ -14,17 +14,17 @@ use crate::faults::settings;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Skew {
-    /// How far it is ahead.
+    /// How far the clock is ahead; negative if it is behind.
     pub offset_ns: i64,
     /// How much faster the clock runs, in parts per million: -1,000,000 stops the clock.
     pub drift_ppm: i64,
-    /// How far it jumps ahead in every other period.
+    /// How far the clock jumps ahead in every other strobe period.
     pub strobe_ns: i64,
     /// The period of the strobe.
     pub strobe_period_ns: i64,
     /// The clocks to skew.
     pub clocks: Clocks,
-    /// Whether it is the clock of the whole machine, not only that of the target's processes.
+    /// Whether to skew the clock of the whole machine, rather than only for the target's processes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub machine: bool,
 }
@@ -133,12 +133,12 @@ impl Skew {
         self.offset_ns.max(0).saturating_add(self.strobe_ns.abs())
     }
 
-    /// The skew of each clock of a node whose monotonic clock is ahead by this much already.
+    /// Splits this skew into one per clock, for a node whose monotonic clock is already `lead_ns` ahead.
     #[cfg(target_arch = "x86_64")]
     pub(super) fn by_clock(&self, lead_ns: i64) -> Skews {
         let [real, monotonic] = self.clocks.each();
         let kept = Skew { offset_ns: lead_ns, clocks: Clocks::Monotonic, ..Skew::default() };
-        // A slow clock is already behind when the skew reaches a process, so give it a head start.
+        // A slowed monotonic clock would step back when the skew reaches a process late, so give it a head start.
         let head_start_ns = -self.drift_ppm.min(0) * (SWITCH_NS / 1_000_000);
         let jump_ns = self.monotonic_jump_ns().saturating_add(head_start_ns);
         let offset_ns = lead_ns.saturating_add(jump_ns).min(lead_ns.max(NS_MAX as i64));

@@ -1,4 +1,4 @@
-//! Cuts: packets between some nodes are dropped, or answered with a reset.
+//! Cuts (network partitions): packets between some nodes are dropped, or answered with a TCP reset.
 
 mod connections;
 mod flapper;
@@ -69,7 +69,7 @@ pub(super) trait Filter: Send {
     /// The pairs that are set, each with the packets dropped since [`set`](Filter::set).
     fn read(&mut self) -> Result<Vec<(Pair, u64)>>;
 
-    /// Whether it can make resets [`At::Switch`].
+    /// Whether this filter can send TCP resets when it is placed between the nodes ([`At::Switch`]).
     fn can_reset_between_nodes(&self) -> bool {
         false
     }
@@ -96,7 +96,7 @@ pub(super) type Shared = Arc<Mutex<Box<dyn Filter>>>;
 /// table of an `nft` older than 1.0.
 #[derive(Default)]
 pub struct Cut {
-    /// Declared before the filter, so that it stops before the filter is dropped.
+    /// Declared before `filter`, so that the flapper's thread stops before the filter is dropped.
     flapper: Option<Flapper>,
     filter: Option<Placed>,
     asked: usize,

@@ -97,7 +97,7 @@ impl Nft {
         self.ask(&format!("delete element {table} cut4 {{ {any} }}")).map(drop)
     }
 
-    /// Runs one line, a transaction, and returns what it printed.
+    /// Sends one line of commands, which `nft` runs as one transaction, and returns the output.
     fn ask(&mut self, line: &str) -> Result<String> {
         // A write fails when nft has ended; the reason is in what it printed.
         let written = writeln!(self.stdin, "{line}\n{}", MARK.0);
@@ -207,7 +207,8 @@ fn rules(table: &str, how: &CutOptions) -> String {
     rules
 }
 
-/// The elements in `… elements = { 10.0.0.2 . 10.0.0.1 counter packets 3 bytes 180, … } …`.
+/// Parses the pairs and their packet counts from
+/// `… elements = { 10.0.0.2 . 10.0.0.1 counter packets 3 bytes 180, … } …`.
 fn parse(listing: &str) -> Result<Vec<(Pair, u64)>> {
     let Some((_, rest)) = listing.split_once("elements = {") else {
         return Ok(Vec::new());

@@ -15,13 +15,13 @@ fn args(at: At, pairs: &[(usize, usize)], version: u8) -> Value {
     serde_json::to_value(CutArgs { at, pairs, how: CutOptions::default() }).unwrap()
 }
 
-/// A cut that need not choose.
+/// A `Cut` that uses the given filter instead of selecting one itself.
 fn with(at: At, filter: impl Filter + 'static) -> Cut {
     let filter: Shared = Arc::new(Mutex::new(Box::new(filter)));
     Cut { filter: Some(Placed { at, network: None, filter }), ..Cut::default() }
 }
 
-/// Cuts 1 from 2 in one direction and 3 off wholly, looks at real packets, and heals.
+/// Drops the packets from node 1 to node 2 and isolates node 3, checks that with real packets, and heals.
 fn cut_and_heal(cut: &mut Cut, net: &TestNet, version: u8, by: &str) {
     let pairs = [(1, 2), (1, 3), (2, 3), (3, 1), (3, 2)];
     assert!(net.reaches(1, 2, version) && net.reaches(3, 2, version), "before, IPv{version}");
@@ -65,7 +65,7 @@ fn a_cut_goes_with_its_holder(by: By) {
 }
 by_both!(a_cut_goes_with_its_holder);
 
-/// A kill of all processes of a node, or of the machine's memory hog, may hit the resident `nft` as well.
+/// Killing all processes of a node, or an out-of-memory kill, may also kill the `nft` process that owns the rules.
 #[test]
 fn a_holder_that_died_is_told_and_replaced() {
     with_netfilter("faults::cut::tests::a_holder_that_died_is_told_and_replaced", || {
@@ -81,7 +81,7 @@ fn a_holder_that_died_is_told_and_replaced() {
     });
 }
 
-/// Puts an older `nft` in its place: its input goes through this script of sed.
+/// Imitates an older `nft`: replaces the program with a wrapper that passes its input through the sed script `edit`.
 fn age_nft(edit: &str) {
     sh(&format!(
         r#"set -e; nft=$(command -v nft); [ -e /run/nft ] || cp "$nft" /run/nft
@@ -90,7 +90,7 @@ fn age_nft(edit: &str) {
     ));
 }
 
-/// nft before 1.0 and Linux before 5.12 lack the flag by which the kernel removes the table.
+/// nft before 1.0 and Linux before 5.12 lack `flags owner`, which makes the kernel remove the table when `nft` exits.
 #[test]
 fn an_nft_without_owners_cuts_and_what_it_leaves_is_removed() {
     with_netfilter("faults::cut::tests::an_nft_without_owners_cuts_and_what_it_leaves_is_removed", || {
@@ -106,7 +106,7 @@ fn an_nft_without_owners_cuts_and_what_it_leaves_is_removed() {
             let cut_off = args(At::Node, &[(1, 2)], 4);
             let mut cut = Cut::default();
             assert_eq!(cut.inject(&cut_off, &[]).unwrap().measured["by"], "nft");
-            // As if the agent had been killed with all that it started.
+            // Imitate an agent that is killed together with its child processes.
             sh("for p in /proc/[0-9]*; do [ \"$(cat $p/comm)\" != nft ] || kill -9 ${p#/proc/}; done");
             std::mem::forget(cut);
         });
@@ -116,7 +116,7 @@ fn an_nft_without_owners_cuts_and_what_it_leaves_is_removed() {
         assert!(net.reaches(1, 2, 4));
         assert_eq!(net.on(2, || Cut::default().sweep()).unwrap(), [""; 0]);
 
-        // Linux 5.4 takes a counter for each pair, and has none.
+        // Linux 5.4 accepts a counter for each address pair but does not count, so the cut must use iptables.
         age_nft("s/flags owner/flags older/; s/counter;//g");
         let mut cut = Cut::default();
         let receipt = net.on(2, || cut.inject(&args(At::Node, &[(1, 2)], 4), &[])).unwrap();
@@ -153,7 +153,7 @@ fn iptables_does_the_same_where_there_is_no_nft() {
         net.on(2, || drop(node));
         assert!(net.reaches(1, 2, 4));
 
-        // Where the module is missing the error says so, and no test can load it.
+        // If `br_netfilter` is not loaded, the error must say so. A test cannot load the module itself.
         match Iptables::open(At::Switch) {
             Ok(switch) => {
                 let mut cut = with(At::Switch, switch);
@@ -216,7 +216,7 @@ fn connections_are_reset_and_none_is_made(by: By) {
         let mut accepted: Vec<TcpStream> = (0..2).map(|_| listener.accept().unwrap().0).collect();
         idle.write_all(b"hello").unwrap();
         accepted[0].read_exact(&mut [0; 5]).unwrap();
-        // Netfilter resets on each receiver, and the switch for all of them.
+        // With netfilter, each receiver needs its own cut. On the switch, one cut covers all pairs.
         let inject = |&(from, to): &(usize, usize)| {
             let mut cut = net.cut();
             let args = match by {
@@ -263,7 +263,7 @@ fn links_flap_for_as_long_as_it_lasts(by: By) {
             At::Node => net.on(2, inject),
         }
         .unwrap();
-        // Until the link was seen cut, whole and cut again.
+        // Wait until the link has been seen cut, restored, and cut again.
         let start = Instant::now();
         for is_whole in [false, true, false] {
             while net.reaches(1, 2, 4) != is_whole {

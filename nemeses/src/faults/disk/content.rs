@@ -232,7 +232,7 @@ impl Content {
         };
         let extent = self.size.max(self.saved_size);
         if size < self.size && !unsaved.contains_key(&(size / PAGE)) {
-            // The end of a page whose beginning survives.
+            // The first part of this page survives, so count only the rest as lost.
             lost.bytes += self.size.min((size / PAGE + 1) * PAGE) - size;
         }
         let mut ranges = Vec::from_iter((size < self.size).then_some([size, self.size]));
@@ -240,7 +240,7 @@ impl Content {
             let [written, on_disk] = [self.pages.get(&page), saved.as_ref()].map(|it| it.unwrap_or(&ZEROS));
             let differs = |(written, on_disk): (&u8, &u8)| written != on_disk;
             let bytes = || written.iter().zip(on_disk.iter());
-            // A log that was allocated in advance has thousands of unsaved pages of zeros.
+            // Compare whole pages first: a preallocated log has thousands of unsaved pages of zeros.
             if written != on_disk
                 && let Some((first, last)) = bytes().position(differs).zip(bytes().rposition(differs))
             {
@@ -416,7 +416,7 @@ mod tests {
                 bytes[old.len()..].iter().all(|&byte| byte == 2),
                 "no gap, and nothing of the file before"
             );
-            // A sector is whole, but for the one in which the file grew.
+            // No sector is torn. The check skips the sector in which the file grew.
             let torn =
                 bytes[..19_968].chunks(512).filter(|sector| sector.iter().any(|byte| *byte != sector[0]));
             assert_eq!(torn.count(), 0);

@@ -188,7 +188,7 @@ impl Fs {
 
 impl Filesystem for Fs {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> std::io::Result<()> {
-        // A smaller limit works too.
+        // Ignore a refusal: a smaller maximum write size works too.
         let _ = config.set_max_write(WRITE_MAX);
         Ok(())
     }

@@ -132,7 +132,7 @@ mod tests {
         let (data, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let fsyncs = Arc::new(Fsyncs::new(data.path()));
         let calls = Calls::new([fsyncs.clone() as Arc<dyn Answers>]).unwrap();
-        // Whether a program could save a file there, and how long that took.
+        // Returns whether a program could write and fsync a file in the folder, and how long that took.
         let save = |folder: &tempfile::TempDir| {
             let mut command = Command::new("dd");
             command.args(["if=/dev/zero", "of=file", "bs=1k", "count=1", "conv=fsync", "status=none"]);
@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(fsyncs.set(Profile::default(), 0), Counts::default());
     }
 
-    /// They waited to the end of their time, seconds after the fault was healed.
+    /// Regression: delayed fsyncs waited for their full delay, until seconds after the fault was healed.
     #[test]
     fn fsyncs_that_wait_go_on_when_the_fault_is_healed() {
         let data = tempfile::tempdir().unwrap();
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(fsyncs.set(Profile::default(), 0), Counts::default());
     }
 
-    /// Answers as another does, where no thread can be started.
+    /// Wraps `Fsyncs`, but lets delayed calls pass at once, as happens when no thread can be spawned.
     struct NoThreads(Arc<Fsyncs>);
 
     impl Answers for NoThreads {
@@ -199,7 +199,7 @@ mod tests {
         }
     }
 
-    /// One for which no thread could be started passed at once, and was told as delayed until healing.
+    /// Regression: an fsync that passed at once for lack of a thread was reported as delayed until the healing.
     #[test]
     fn an_fsync_for_which_there_is_no_thread_was_not_delayed() {
         let data = tempfile::tempdir().unwrap();

@@ -43,7 +43,7 @@ pub use self::profile::Profile as DiskProfile;
 use self::server::{Answer, Ask, Server};
 use self::state::Counts;
 
-/// The kind of the fault, as packages ask for it.
+/// The name under which nemeses request this fault from an agent.
 pub const DISK: &str = "disk";
 
 /// The probe argument that requires the FUSE file system. A null argument only requires that some disk fault works.
@@ -57,7 +57,7 @@ pub(crate) const FADE: &str = "fade";
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskArgs {
-    /// Fail like this until healed.
+    /// Fail or delay calls according to `profile`, until healed.
     Fail {
         /// Which calls fail or are delayed.
         profile: DiskProfile,
@@ -71,7 +71,7 @@ pub enum DiskArgs {
     },
 }
 
-/// Disk faults on a node: see the module.
+/// Injects disk faults on one node. The module documentation describes the file system.
 #[derive(Default)]
 pub struct Disk {
     data: PathBuf,
@@ -150,7 +150,7 @@ impl NodeFault for Disk {
         if let Some(means) = &self.means {
             return means.suffice(args);
         }
-        // Not the pid: agents in containers can have the same pid and the same /tmp.
+        // Name the directory randomly, not by pid: agents in containers can have the same pid and the same /tmp.
         let unique = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
         let place = std::env::temp_dir().join(format!("squall-fuse-{unique:x}"));
         std::fs::create_dir_all(&place).with_context(|| format!("making {}", place.display()))?;
@@ -254,8 +254,8 @@ fn has_own_mounts() -> Result<()> {
     Err(Unavailable::new(what, "run the agent as root (with sudo)").into())
 }
 
-/// The receipt is confirmed if at least one requested effect occurred, and no effect that was almost certain is
-/// missing. (Not all are required: many programs never read back their writes.)
+/// Builds the receipt of a disk fault. It is confirmed if at least one requested effect occurred, and none is missing
+/// that was almost certain to occur. (Not all are required: many programs never read back their writes.)
 fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
     let [fsyncs, reads, writes] = counts.held;
     let fail = |share: f64, of: u64| (share > 0.0).then_some(share * of as f64);
@@ -276,7 +276,7 @@ fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
         ),
         (wait(profile.slow_read_ms, profile.eio_read, counts.reads), "read", "delayed", reads, counts.reads),
         (wait(profile.slow_write_ms, profile.eio_write, let_in), "write", "delayed", writes, counts.writes),
-        // Expect no refusals, because overwrites need no free space.
+        // A full disk need not refuse any write, because overwrites need no free space.
         (profile.room_mib.map(|_| 0.0), "write", "refused", counts.refused, counts.writes),
     ];
     let (mut words, mut happened, mut failed) = (Vec::new(), false, false);

@@ -45,11 +45,11 @@ const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user ope
 pub(super) enum Ask {
     /// Mount the file system at this path. Always the first request.
     Mount(PathBuf),
-    /// Fail like this from now on.
+    /// Fail or delay calls according to `profile` from now on.
     Set { profile: Profile, seed: u64 },
     /// The power is about to fail.
     Fade,
-    /// Discard unsaved data. With a seed, tear it instead.
+    /// Discard unsaved data. With a seed, a random part of it survives, as in a torn write.
     Lose { tearing: Option<u64> },
 }
 
@@ -83,7 +83,7 @@ impl Server {
             .context("starting the file system")?;
         let mut server = Server { child, line: Some(BufReader::new(own)) };
         if supervision::is_active() {
-            // The server needs one turn, in which it leaves the schedule.
+            // In a deterministic run, the server must be scheduled once to ask the supervisor to stop scheduling it.
             std::thread::sleep(Duration::from_millis(10));
         }
         match server.ask(&Ask::Mount(data.to_owned()))? {
@@ -152,7 +152,7 @@ fn answer(mounted: &mut Option<Mounted>, ask: Ask) -> Result<Answer> {
             Answer::Mounted
         }
         Ask::Set { profile, seed } => Answer::Was(disk?.set(profile, seed)),
-        // In a deterministic run no fsync is in progress while the agent has its turn, and none may be held.
+        // In a deterministic run, no fsync is in progress while the agent runs, and none may be blocked.
         Ask::Fade if supervision::is_active() => Answer::Fades,
         Ask::Fade => {
             disk?.fade();
@@ -179,7 +179,7 @@ impl Mounted {
         let device = OpenOptions::new().read(true).write(true).open("/dev/fuse").map_err(|error| {
             Unavailable::new(format!("there is no FUSE here: opening /dev/fuse: {error}"), REMEDY)
         })?;
-        // Containers may have /dev/null there.
+        // Check the device number: a container may have /dev/null at the path /dev/fuse.
         let number = device.metadata().context("looking at /dev/fuse")?.rdev();
         if (major(number), minor(number)) != FUSE {
             let what = "there is no FUSE here: /dev/fuse is not the FUSE device";
@@ -219,7 +219,7 @@ impl Drop for Mounted {
     }
 }
 
-/// Half of the memory that is free, since files are kept there.
+/// The size of the disk: half of the available memory, where its files are kept, but at least 1 GiB.
 fn capacity() -> u64 {
     const LEAST: u64 = 1 << 30;
     let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();

@@ -58,7 +58,7 @@ pub(super) struct State {
     /// The current capacity in bytes. `capacity` is the capacity without a fault.
     limit: u64,
     capacity: u64,
-    /// How often the power failed.
+    /// The number of power failures so far.
     failures: u64,
     /// When the coming power failure was announced.
     fades: Option<Instant>,
@@ -119,7 +119,7 @@ impl State {
         self.counts.held_us += self.waiting.end_all().as_micros() as u64;
     }
 
-    /// Saves a file or a directory, or fails to.
+    /// Makes a file or a directory durable, or simulates a failed fsync if `fails` is set.
     pub(super) fn fsync(&mut self, number: u64, fails: bool) -> Result<(), Errno> {
         if fails {
             self.tree.abandon(number);
@@ -152,7 +152,7 @@ impl Disk {
         Disk { state: Arc::new(Mutex::new(state)), changed: Arc::default() }
     }
 
-    /// Nothing panics while it holds the lock.
+    /// Locks the state. Poisoning is ignored, because no code panics while holding the lock.
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -198,7 +198,8 @@ impl Disk {
         if delay.is_zero() {
             return done(&mut state, false);
         }
-        // In a deterministic run the caller keeps its turn while it waits here, so it is delayed afterwards.
+        // In a deterministic run, waiting here would block all other threads too. So the supervisor delays the caller
+        // after the call instead.
         if supervision::is_active() && supervision::tell(&Request::DelayCaller(delay)).is_ok() {
             state.counts.held[deed as usize] += 1;
             state.counts.held_us += delay.as_micros() as u64;

@@ -1,4 +1,4 @@
-//! The file system through a real mount, as root and without.
+//! Tests of the faulty file system through a real FUSE mount, with and without root.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
@@ -24,7 +24,7 @@ fn in_namespaces(test: &str, body: impl FnOnce()) {
     }
 }
 
-/// A mounted disk.
+/// A test fixture: a faulty disk that is mounted on a temporary directory.
 struct Bench {
     mounted: Option<Mounted>,
     folder: tempfile::TempDir,
@@ -62,7 +62,7 @@ impl Bench {
         &self.mounted.as_ref().unwrap().disk
     }
 
-    /// Returns when a call has been held back for 50 ms.
+    /// Waits until a call has been delayed for 50 ms.
     fn until_held(&self) {
         while self.disk().lock().waiting.is_empty() {
             std::thread::sleep(Duration::from_millis(1));
@@ -70,7 +70,7 @@ impl Bench {
         std::thread::sleep(Duration::from_millis(50));
     }
 
-    /// As the agent does it.
+    /// Simulates a power failure as the agent does: flushes the page cache to the disk, then drops unsaved data.
     fn lose(&self, tearing: Option<u64>) -> Lost {
         syncfs(File::open(self.folder.path()).unwrap()).unwrap();
         self.disk().lose(tearing)
@@ -79,7 +79,7 @@ impl Bench {
 
 impl Drop for Bench {
     fn drop(&mut self) {
-        // The folder is empty again, so that it can be deleted.
+        // Unmount first, so that the folder can be deleted.
         self.mounted = None;
     }
 }
@@ -100,7 +100,7 @@ fn what_was_not_fsynced_is_gone_and_all_else_is_there() {
         assert_eq!(fs::metadata(bench.path("f")).unwrap().len(), 5);
         assert_eq!(bench.lose(None), Lost::default());
 
-        // Each way to save.
+        // Try each way of making data durable.
         for (name, flags) in [("sync", libc::O_SYNC), ("dsync", libc::O_DSYNC)] {
             let mut options = OpenOptions::new();
             let mut file =
@@ -117,7 +117,7 @@ fn what_was_not_fsynced_is_gone_and_all_else_is_there() {
         assert_eq!(bench.read("data").unwrap(), b"fdatasync");
         assert_eq!(bench.read("d/f").unwrap(), b"", "the name is saved with its directory, the data is not");
 
-        // O_DIRECT goes past the kernel's cache, not past the disk's.
+        // O_DIRECT bypasses the kernel's page cache but not the disk's cache, so the data is not durable.
         let direct =
             OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(bench.path("sync")).unwrap();
         let aligned: Vec<u8> = vec![b'x'; 8192];
@@ -134,7 +134,7 @@ fn what_was_not_fsynced_is_gone_and_all_else_is_there() {
 fn it_is_a_file_system() {
     in_namespaces("faults::disk::tests::it_is_a_file_system", || {
         let bench = Bench::new();
-        // Renames replace, as one step.
+        // A rename replaces the destination atomically.
         bench.file("f", b"old").sync_all().unwrap();
         bench.file("f.new", b"new").sync_all().unwrap();
         fs::rename(bench.path("f.new"), bench.path("f")).unwrap();
@@ -149,14 +149,14 @@ fn it_is_a_file_system() {
         bench.lose(None);
         assert_eq!((bench.read("f").unwrap(), bench.read("f.new")), (b"new".to_vec(), None));
 
-        // Links, of both kinds.
+        // Hard links and symbolic links.
         fs::hard_link(bench.path("f"), bench.path("hard")).unwrap();
         symlink("hard", bench.path("soft")).unwrap();
         assert_eq!(fs::metadata(bench.path("f")).unwrap().nlink(), 2);
         assert_eq!(bench.read("soft").unwrap(), b"new");
         assert_eq!(fs::read_link(bench.path("soft")).unwrap(), Path::new("hard"));
 
-        // A file without a name lives on while it is open.
+        // An unlinked file stays usable while it is open.
         let mut file = bench.file("ghost", b"boo");
         fs::remove_file(bench.path("ghost")).unwrap();
         file.seek(SeekFrom::Start(0)).unwrap();
@@ -165,7 +165,7 @@ fn it_is_a_file_system() {
         assert_eq!(text, "boo");
         assert!(File::options().create_new(true).write(true).open(bench.path("f")).is_err());
 
-        // Sizes, holes and room.
+        // File sizes, holes and free space.
         let file = bench.file("big", b"");
         file.set_len(1 << 20).unwrap();
         file.write_all_at(b"data", 500_000).unwrap();
@@ -256,7 +256,7 @@ fn calls_fail_and_wait_as_they_are_told_to() {
         assert_eq!(counts.held, [1, 0, 0]);
         assert!(counts.held_us >= 150_000, "{counts:?}");
 
-        // Healing lets go at once what waits, and a power failure keeps from saving what was under way.
+        // Healing releases delayed calls at once. A power failure makes a delayed fsync fail without saving.
         file.write_all_at(b"late", 0).unwrap();
         std::thread::scope(|scope| {
             let (begin, waiting) = (Instant::now(), scope.spawn(|| file.sync_all()));
@@ -267,7 +267,7 @@ fn calls_fail_and_wait_as_they_are_told_to() {
             bench.fail("slow-fsync=4s");
             let waiting = scope.spawn(|| file.sync_all());
             bench.until_held();
-            // It was held, though not to its end, and no later receipt tells of it.
+            // The fsync is released early. It counts as delayed under this profile, and under no later one.
             let counts = bench.fail("slow-fsync=4s+eio-fsync=100%");
             waiting.join().unwrap().unwrap();
             assert!(begin.elapsed() < Duration::from_secs(4));
@@ -309,14 +309,14 @@ fn a_write_that_waits_for_the_disk_is_one_fsync() {
     });
 }
 
-/// The thread of the file system that could not start another one panicked, and with it ended the disk.
+/// Regression: the file system panicked when it could not spawn a thread for a delayed call, and the disk was gone.
 #[test]
 fn a_call_for_which_there_is_no_thread_is_not_held_back() {
     in_namespaces("faults::disk::tests::a_call_for_which_there_is_no_thread_is_not_held_back", || {
         let bench = Bench::new();
         let mut file = bench.file("f", b"");
         bench.fail("slow-fsync=5s");
-        // No room for the stack of another thread.
+        // Limit the address space, so that the stack of another thread cannot be allocated.
         let status = fs::read_to_string("/proc/self/status").unwrap();
         let has = status.lines().find_map(|line| line.strip_prefix("VmSize:")).unwrap();
         let has: u64 = has.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10;
@@ -328,7 +328,7 @@ fn a_call_for_which_there_is_no_thread_is_not_held_back() {
         setrlimit(Resource::RLIMIT_AS, hard, hard).unwrap();
         synced.unwrap();
         assert!(begin.elapsed() < Duration::from_secs(4), "{:?}", begin.elapsed());
-        // Calls for which there is one are still held.
+        // Once threads can be spawned again, calls are delayed as usual.
         let counts = bench.fail("slow-fsync=100ms");
         assert_eq!((counts.fsyncs, counts.held, counts.held_us), (1, [0; 3], 0));
         file.sync_all().unwrap();
@@ -339,7 +339,7 @@ fn a_call_for_which_there_is_no_thread_is_not_held_back() {
     });
 }
 
-/// Calls that were late did not prove that any failed, where many should have.
+/// Delayed calls must not confirm a fault that should also have failed many calls but failed none.
 #[test]
 fn what_never_came_about_is_not_confirmed_by_what_did() {
     let base = Counts { fsyncs: 50, held: [50, 0, 0], ..Counts::default() };
@@ -364,7 +364,7 @@ fn run(program: &str, args: &[&str]) -> Output {
     Command::new(program).args(args).output().unwrap()
 }
 
-/// A map of memory is written back when it is synced, and by the kernel when it likes: also after its process has died.
+/// A memory map is written back by msync, and by the kernel at any time, even after its process has died.
 #[test]
 fn what_is_written_through_a_memory_map_is_saved_by_msync() {
     if !has(&["python3"]) {
@@ -390,8 +390,8 @@ fn what_is_written_through_a_memory_map_is_saved_by_msync() {
     });
 }
 
-/// sqlite3 promises that what was committed with `synchronous=EXTRA` is there after a power failure. (With FULL the
-/// last commit may be undone in mode `delete`, since nobody saves the directory then; and it was, here.)
+/// sqlite3 guarantees that a commit with `synchronous=EXTRA` survives a power failure. (With FULL, the last commit can
+/// be rolled back in journal mode `delete`, because the directory is not fsynced. That does happen on this disk.)
 #[test]
 fn sqlite_keeps_what_it_committed() {
     if !has(&["sqlite3"]) {
@@ -432,7 +432,7 @@ fn sqlite_keeps_what_it_committed() {
                 if tearing.is_none() {
                     assert_eq!(lines, ["ok", "100", "100"], "{output:?}");
                 } else if mode == "wal" {
-                    // A log that is not synced ends where it is torn; the other modes may break then, as they say.
+                    // An unsynced WAL just ends where it is torn. The other modes may be corrupted, as documented.
                     assert_eq!((lines[0], lines[2]), ("ok", "100"), "{output:?}");
                 }
             }
@@ -440,7 +440,7 @@ fn sqlite_keeps_what_it_committed() {
     });
 }
 
-/// Starts redis, sets 200 keys, kills it, lets the power fail, and tells how many keys there are after another start.
+/// Starts redis, sets 200 keys, kills it and simulates a power failure. Returns the number of keys after a restart.
 fn redis(fsync: &str) -> usize {
     let bench = Bench::new();
     let socket = bench.folder.path().with_extension("sock").display().to_string();
@@ -494,15 +494,15 @@ fn redis_keeps_what_it_always_syncs_and_loses_what_it_syncs_each_second() {
     let name = "faults::disk::tests::redis_keeps_what_it_always_syncs_and_loses_what_it_syncs_each_second";
     in_namespaces(name, || {
         assert_eq!(redis("always"), 200);
-        // The second may end just after the last key.
+        // Retry, because the once-per-second fsync may happen just after the last key is set.
         let kept = (0..5).map(|_| redis("everysec")).find(|kept| *kept < 200);
         assert!(kept.is_some(), "nothing was lost in five tries");
         println!("everysec kept {kept:?} of 200");
     });
 }
 
-/// A node whose fsync had failed was started again, read its log from the page cache, acknowledged what it found there
-/// and lost it with the power: the pages count as written, so that no later fsync writes them.
+/// Regression: after a failed fsync and a restart, a node read its log from the page cache, acknowledged those entries,
+/// and lost them in a power failure. A failed fsync marks the pages clean, so no later fsync writes them.
 #[test]
 fn what_refkv_reads_at_its_start_is_on_disk() {
     use squall_refkv::catalog::Bugs;
@@ -534,7 +534,7 @@ fn what_refkv_reads_at_its_start_is_on_disk() {
     });
 }
 
-/// Prints what the file system costs. `cargo test -p squall-nemeses --lib disk::tests::figures -- --nocapture`
+/// Prints the overhead of the file system. `cargo test -p squall-nemeses --lib disk::tests::figures -- --nocapture`
 #[test]
 fn figures() {
     in_namespaces("faults::disk::tests::figures", || {

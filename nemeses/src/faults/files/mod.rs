@@ -28,7 +28,7 @@ const PLACES_MAX: usize = 16;
 /// Files above this size are equally likely to be damaged.
 const LARGE: u64 = 1 << 20;
 
-/// The extensions of configuration files, which are damaged only if they are named or there are no others.
+/// The extensions of configuration files, which are damaged only if the fault names them or no other files exist.
 const CONFIGURATION: [&str; 7] = ["conf", "cfg", "cnf", "ini", "toml", "yaml", "yml"];
 
 /// The arguments of a file fault.
@@ -117,7 +117,7 @@ impl Files {
             .filter(|(path, _)| damage.file.as_ref().is_none_or(|file| glob(file, &path.to_string_lossy())))
             .collect();
         fitting.sort();
-        // A node that cannot parse its configuration just does not start, which shows nothing.
+        // Avoid configuration files: a node that cannot parse one just does not start, which reveals no bug.
         let is_state = |(path, _): &(PathBuf, u64)| {
             !CONFIGURATION.iter().any(|it| path.extension() == Some(it.as_ref()))
         };
@@ -183,7 +183,7 @@ impl Files {
     fn copy(&mut self, path: PathBuf, bytes: u64, rng: &mut ChaCha8Rng) -> Result<Receipt> {
         let file = open(&self.data.join(&path))?;
         let size = file.metadata()?.len();
-        // Two places that do not overlap, in blocks of that size; a small file has smaller blocks.
+        // Pick a source block and a different destination block. A small file gets smaller blocks.
         let used = used_size(&self.data.join(&path))?;
         let block = bytes.min(used / 2).max(1);
         let blocks = used / block;
@@ -272,7 +272,7 @@ impl Files {
     }
 }
 
-/// Adds the file and the byte ranges that were changed, in the form that a power failure uses too.
+/// Adds the file and its changed byte ranges to a receipt, in the same format as for a power failure.
 fn with_ranges(receipt: Receipt, file: &Path, ranges: impl IntoIterator<Item = [u64; 2]>) -> Receipt {
     let ranges: Vec<_> = ranges.into_iter().filter(|[from, to]| from < to).collect();
     match ranges.is_empty() {

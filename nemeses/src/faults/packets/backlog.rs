@@ -1,4 +1,4 @@
-//! The packets that wait for one receiver. The netfilter queue and the switch both shape packets with it.
+//! The delayed packets of one receiver. Used by both the netfilter queue and the switch to apply packet faults.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -60,8 +60,8 @@ impl<P> Backlog<P> {
         self.lines.start().elapsed()
     }
 
-    /// Shapes these flows and no others from now on, and returns the counts so far. A flow whose profile is unchanged
-    /// keeps its state. Held packets become due sooner where less delay is asked for, and keep their order.
+    /// Replaces the set of shaped flows, and returns the counts so far. A flow whose profile is unchanged keeps its
+    /// state. If a flow's delay shrinks, its held packets become due sooner, in the same order.
     pub(in crate::faults) fn set(&mut self, flows: &[Flow], seed: u64) -> BySender {
         let before = self.lines.set(Shaper::of_flows(flows, seed));
         let (changed, now) = (self.lines.changed(), self.now());

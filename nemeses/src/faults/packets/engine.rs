@@ -1,4 +1,4 @@
-//! Holds packets back in user space: a thread that reads a netfilter queue and answers when each packet is due.
+//! Delays packets in user space: a thread reads a netfilter queue and accepts each packet when it is due.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,7 @@ pub(super) struct Engine {
 
 struct Shared {
     stop: AtomicBool,
-    /// Each packet with whether it was corrupted.
+    /// The delayed packets, each with a flag that says whether it was corrupted.
     backlog: Mutex<Backlog<(Caught, bool)>>,
 }
 

@@ -22,7 +22,7 @@ pub(super) struct Line {
     pub(super) shaper: Shaper,
     /// All counters except the holding time, which is in `held`.
     pub(super) counts: Counts,
-    /// The holding time, by the era in which the packets arrived.
+    /// The holding time, by the configuration number (`era`) under which the packets arrived.
     held: BTreeMap<u64, Tally>,
 }
 
@@ -62,7 +62,7 @@ impl Lines {
         self.era += 1;
         for (from, shaper) in shapers {
             let mut line = match before.remove(&from) {
-                // Packets in flight still occupy the link.
+                // Keep the state: packets in flight still occupy the rate-limited link.
                 Some(line) if line.shaper.profile() == shaper.profile() => line,
                 Some(line) => {
                     self.changed.insert(from);
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(held_us(&lines.counts(SECOND * 21)), 19_000_000 + 19_000_000);
     }
 
-    /// A change for another sender must not reset the line, which would let it exceed its rate.
+    /// A change for another sender must not reset this sender's state, which would let it exceed its rate limit.
     #[test]
     fn a_line_that_stays_as_it_was_is_no_sooner_free() {
         let mut lines = Lines::new();
@@ -187,12 +187,12 @@ mod tests {
         lines.set(shaper("rate=8kbit"));
         assert_eq!(arrives(&mut lines), SECOND * 3);
         assert_eq!(lines.changed(), HashSet::from([other]));
-        // Another profile is another line.
+        // A different profile starts with an idle link.
         lines.set(shaper("rate=16kbit"));
         assert_eq!(arrives(&mut lines), SECOND / 2);
     }
 
-    /// A sender that is left alone and comes back is counted from nothing.
+    /// If a sender's flow is removed and later added again, its counters restart at zero.
     #[test]
     fn what_a_sender_said_before_it_was_left_alone_is_forgotten() {
         let mut lines = Lines::new();

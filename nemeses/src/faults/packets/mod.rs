@@ -178,8 +178,8 @@ const EFFECTS: [Effect; 4] = [
     },
 ];
 
-/// The receipt is confirmed if at least one requested effect occurred, and no effect that was almost certain is
-/// missing. (A rare effect may not occur among few packets.)
+/// Builds the receipt of a packet fault. It is confirmed if at least one requested effect occurred, and none is missing
+/// that was almost certain to occur. (A rare effect may not occur among few packets.)
 fn told(done: &[(Profile, Counts)]) -> Receipt {
     let mut counts = Counts::default();
     done.iter().for_each(|(_, flow)| counts += flow.clone());

@@ -211,7 +211,7 @@ impl Drop for Netem {
     fn drop(&mut self) {
         let senders: Vec<IpAddr> = self.lines.keys().copied().collect();
         for from in senders {
-            // Ignore errors: the line may have been set up only in part.
+            // Ignore errors: this sender's filter and device may have been set up only in part.
             let _ = self.remove(&from);
         }
         for (device, made) in &self.ready {

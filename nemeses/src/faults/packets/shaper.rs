@@ -67,7 +67,7 @@ impl Shaper {
         at_ns.min(self.passes_line(now_ns, bytes) + delay_ns)
     }
 
-    /// The fate of a packet that came at `now_ns` and has `bytes`, of which `payload` follow the IP header.
+    /// Decides the fate of a packet that came at `now_ns`. `bytes` is its size with the IP header, `payload` without.
     pub(in crate::faults) fn fate(&mut self, now_ns: u64, bytes: usize, payload: usize) -> Fate {
         if self.loses() {
             return Fate::Lost;
@@ -121,7 +121,7 @@ impl Shaper {
             Spread::Normal => self.normal(),
             Spread::Pareto => pareto(1.0 - self.rng.random::<f64>()),
             Spread::ParetoNormal => {
-                // Both at the same quantile, as in the table `paretonormal.dist`.
+                // Take both distributions at the same quantile, as iproute2's table `paretonormal.dist` does.
                 let normal = self.normal();
                 0.25 * normal + 0.75 * pareto(share_above(normal))
             }
@@ -255,7 +255,7 @@ mod tests {
         assert_eq!(sooner("delay=40ms", &[1000, 1039, 1041, 9000, 21_000]), [1000, 1039, 1040, 1040, 1040]);
         assert_eq!(sooner("delay=40ms+jitter=5ms", &[1042, 9000]), [1042, 1045]);
         assert_eq!(sooner("loss=5%", &[1001, 9000]), [1000, 1000]);
-        // 8 ms for each on the line, none of them later than it was to be.
+        // Each packet takes 8 ms at this rate, but none arrives later than originally scheduled.
         assert_eq!(sooner("rate=1000kbit", &[1005, 9000, 9000]), [1005, 1016, 1024]);
     }
 }

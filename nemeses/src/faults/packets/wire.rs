@@ -44,8 +44,8 @@ impl Wire {
         wire
     }
 
-    /// Runs `act` in the network of the target. A container has a new one after each start; the mechanism in the old
-    /// one is then closed. While the container is down, the old one is used, never that of the machine.
+    /// Runs `act` in the target's network namespace. A container gets a new namespace at each start, and the mechanism
+    /// in the old one is then closed. While the container is down, the old namespace is used, never the host's.
     pub(super) fn at_target<T: Send>(
         &mut self,
         act: impl FnOnce(&mut Wire) -> Result<T> + Send,
@@ -171,7 +171,7 @@ impl Wire {
 }
 
 impl Drop for Wire {
-    /// A mechanism removes its rules from the network of the thread that drops it.
+    /// Drops the mechanism inside the target's network namespace, because it removes its rules from the current one.
     fn drop(&mut self) {
         if let Some((network, mechanism)) =
             self.network.as_ref().and_then(|it| Some((it, self.acting.take()?)))

@@ -33,7 +33,7 @@ pub struct Route {
 
 /// The decision about one segment.
 pub enum Fate {
-    /// It arrives, later by this much than without faults.
+    /// The segment arrives, possibly later than it would without faults.
     Arrives {
         /// The additional delay.
         delay_ns: u64,
@@ -52,7 +52,7 @@ enum Change {
         how: CutOptions,
     },
     EngageCut(bool),
-    /// Returns each pair with the number of segments that it has dropped.
+    /// Returns each cut pair with the number of segments dropped for it.
     ReadCut,
     /// Returns the counts from before the change.
     SetFlows {
@@ -67,13 +67,13 @@ enum Change {
 
 #[derive(Default, Serialize, Deserialize)]
 struct ClockReading {
-    /// The errors of the real-time clock and of the monotonic clock.
+    /// The offsets of the real-time clock and of the monotonic clock from the true time.
     errors_ns: [i64; 2],
-    /// How often the target has read a time that the present skew had changed.
+    /// How many times the target has read a time that the current skew had changed.
     wrong_reads: u64,
 }
 
-/// The active faults of all nodes, each by the number of the node whose agent has set it.
+/// The active faults of all nodes, keyed by the number of the node whose agent set them.
 #[derive(Default)]
 pub struct Faults {
     cuts: BTreeMap<u8, Cut>,
@@ -100,7 +100,7 @@ impl Cut {
 struct SkewedClock {
     skew: Skew,
     since_ns: u64,
-    /// The error of the monotonic clock when the skew began. That clock keeps it, because it never goes back.
+    /// The offset of the monotonic clock when the skew began. The clock keeps that offset, because it never goes back.
     lead_ns: i64,
     wrong_reads: u64,
 }
@@ -180,7 +180,7 @@ impl Faults {
         self.drop_segment(Route { from: to, to: from }).is_none()
     }
 
-    /// Decides about a segment with this many bytes of data.
+    /// Decides whether and when a TCP segment with this many bytes of data arrives.
     pub fn fate(&mut self, now_ns: u64, route: Route, bytes: usize) -> Fate {
         if let Some(cut) = self.drop_segment(route) {
             return if cut.how.reset { Fate::Refused } else { Fate::Lost };
@@ -200,7 +200,7 @@ impl Faults {
             counts.lost += 1;
             return Fate::Lost;
         };
-        // TCP discards a copy, and a segment with a wrong checksum.
+        // Duplicates and corruption are counted, but TCP discards a duplicate and any segment with a bad checksum.
         counts.doubled += u64::from(twice);
         counts.corrupted += u64::from(flipped.is_some());
         if let Some(held_us) = counts.held_us.last_mut().filter(|_| at_ns > now_ns) {
@@ -215,7 +215,8 @@ impl Faults {
         self.clocks.get(&node).is_some_and(|clock| clock.skew != Skew::default())
     }
 
-    /// The error of a clock that a process of the target reads on this node.
+    /// The offset from the true time that a target process sees when it reads a clock on this node. Counts the read if
+    /// the skew affects it.
     pub fn read_clock(&mut self, node: u8, is_monotonic: bool, now_ns: u64) -> i64 {
         let Some(clock) = self.clocks.get_mut(&node) else { return 0 };
         let error_ns = clock.errors_ns(now_ns)[usize::from(is_monotonic)];

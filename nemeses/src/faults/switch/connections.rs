@@ -26,7 +26,7 @@ impl Direction {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sender {
     pub(super) ip: IpAddr,
-    /// The sequence number after the highest that it sent.
+    /// The sequence number that follows the last byte sent.
     pub(super) next: u32,
     /// Its last acknowledgement.
     pub(super) ack: u32,
@@ -64,7 +64,8 @@ impl Connections {
         }
     }
 
-    /// Removes the connections that have a chosen direction. Returns that direction, its sender and its receiver.
+    /// Removes each connection with a direction that satisfies `is_chosen`. Returns those directions, each with the
+    /// states of its sender and its receiver.
     pub(super) fn take(&mut self, is_chosen: impl Fn(&Direction) -> bool) -> Vec<(Direction, [Sender; 2])> {
         let chosen: Vec<Direction> = self.0.keys().copied().filter(is_chosen).collect();
         let both = |direction| {

@@ -43,7 +43,7 @@ impl Filter for SwitchFilter {
     }
 
     fn set(&mut self, pairs: &[Pair], how: &CutOptions) -> Result<()> {
-        // A pair that cannot be cut is left out, so that the receipt is not confirmed.
+        // Leave out pairs whose addresses are not on this switch, so that the receipt is not confirmed.
         let ports = self.0.ports.iter();
         let nodes: HashSet<IpAddr> = ports.flat_map(|port| [port.ip.into(), port.ip6.into()]).collect();
         let pairs = pairs.iter().filter(|(from, to)| nodes.contains(from) && nodes.contains(to));
@@ -131,7 +131,7 @@ impl SwitchPackets {
         format!("{SWITCH}-{kind}")
     }
 
-    /// The receipts of the nodes in a receipt of this fault, in the order of `names`.
+    /// Splits a receipt of this fault into one receipt per node, in the order of `names`.
     pub(crate) fn by_node(receipt: &Receipt, names: &[String]) -> Result<Vec<(String, Receipt)>> {
         let of = |name: &String| {
             let own = receipt
@@ -179,7 +179,7 @@ impl NodeFault for SwitchPackets {
     }
 
     fn heal(&mut self, pids: &[i32]) -> Result<Receipt> {
-        // Every agent heals every fault when it ends, which must not start a switch.
+        // An exiting agent heals every kind of fault, even unused ones. That must not start the switch.
         let Some(switch) = self.switch.if_running() else {
             return Ok(Receipt::unconfirmed("no packet was touched"));
         };
@@ -189,7 +189,8 @@ impl NodeFault for SwitchPackets {
     }
 }
 
-/// The kind `switch-trace`: an injection starts to record packets, `observe` hands the records over, and healing stops.
+/// The pseudo-fault `switch-trace`: injecting starts recording packets, `observe` returns the records, and healing
+/// stops the recording.
 pub(crate) struct Tracing(pub(in crate::faults) Switch);
 
 #[derive(Deserialize)]

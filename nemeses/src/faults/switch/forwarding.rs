@@ -39,10 +39,10 @@ pub(super) struct Forwarding {
     buffer: Vec<u8>,
 }
 
-/// The partition that is set.
+/// The active partition.
 #[derive(Default)]
 pub(super) struct Cuts {
-    /// The directions, each with the number of packets that it dropped.
+    /// The cut directions, each with the number of packets dropped in it.
     pub(super) dropped: HashMap<Pair, u64>,
     pub(super) how: CutOptions,
     /// Whether a flapping cut lets packets pass at the moment.
@@ -227,7 +227,7 @@ impl Forwarding {
     }
 }
 
-/// The addresses of one IP version of two nodes.
+/// The IPv4 or IPv6 addresses of two nodes.
 fn pair(ports: &[Port], nodes: [usize; 2], is_ipv4: bool) -> Pair {
     nodes.map(|node| if is_ipv4 { ports[node].ip.into() } else { IpAddr::from(ports[node].ip6) }).into()
 }

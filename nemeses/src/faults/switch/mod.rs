@@ -41,8 +41,8 @@ const REMEDY: &str =
 
 /// A handle to the switch, shared by the faults of one agent.
 ///
-/// As a [`NodeFault`], a probe starts it, `observe` returns its counters, and the injection `"kernel"` keeps it from
-/// starting, so that nftables, iptables and tc make the faults.
+/// As a [`NodeFault`], a probe starts the switch and `observe` returns its counters. Injecting `"kernel"` disables the
+/// switch, so that network faults use nftables, iptables and tc instead.
 #[derive(Clone, Default)]
 pub(crate) struct Switch(Arc<Mutex<State>>);
 

@@ -44,7 +44,7 @@ impl Pcap {
             body.extend(words([0]));
         }
         if self.bytes >= BYTES_MAX || self.block(ENHANCED_PACKET, &body).is_err() {
-            // Nothing may follow a torn block.
+            // A partly written block may end the file, so treat the file as full.
             self.bytes = BYTES_MAX;
             self.omitted += 1;
         }

@@ -1,4 +1,4 @@
-//! The behaviour that only the switch has, on real packets. The tests of cuts and packet faults run with it too.
+//! Tests of behaviour that only the switch has, with real packets. The cut and packet tests also run on the switch.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
@@ -163,13 +163,13 @@ fn frames_that_find_no_room_are_counted() {
         assert!(net.reaches(1, 2, 4));
         let (sender, receiver) = (udp(&net, 1, 4), udp(&net, 2, 4));
         let to = receiver.local_addr().unwrap();
-        // The switch cannot read while its state is in use.
+        // The switch cannot read frames while we hold its state, so the ring overflows.
         let flood = |state: &mut forwarding::Forwarding| {
             (0..state.ring.slots() + 100).for_each(|_| assert_eq!(sender.send_to(&[0], to).unwrap(), 1));
         };
         switch_of(&net).running().unwrap().with(flood).unwrap();
         let overflowed = switch_of(&net).observe(&[]).unwrap()["overflowed"].as_u64().unwrap();
-        // The nodes' own IPv6 probes may take some slots.
+        // The nodes' own IPv6 control packets may occupy some slots of the ring.
         assert!((100..130).contains(&overflowed), "{overflowed}");
         assert!(net.reaches(1, 2, 4));
     });

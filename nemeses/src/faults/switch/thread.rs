@@ -20,13 +20,13 @@ use super::forwarding::Forwarding;
 /// The number of frames that the thread handles before it yields to a request from the agent.
 const BATCH: usize = 64;
 
-/// A running switch. Dropping it returns the forwarding to the bridge.
+/// A running user-space switch. When it is dropped, the kernel's bridge forwards the frames again.
 pub(super) struct Running {
     pub(super) ports: Vec<Port>,
     shared: Arc<Shared>,
     /// Whether calls of [`with`](Running::with) leave waiting frames to the thread.
     is_in_batch: AtomicBool,
-    /// A byte makes the thread look at its timers again; the end of the stream stops it.
+    /// Writing a byte makes the thread recheck its timers; closing the stream stops the thread.
     wake: UnixStream,
     thread: Option<JoinHandle<()>>,
 }
@@ -38,7 +38,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// `None` after a panic.
+    /// Locks the state. `None` if a thread has panicked while holding it.
     fn lock(&self) -> Option<MutexGuard<'_, Forwarding>> {
         let _turn = self.turnstile.lock().ok()?;
         self.state.lock().ok()
@@ -46,8 +46,8 @@ impl Shared {
 }
 
 impl Running {
-    /// Takes the forwarding between these ports over from their bridge. A packet that is sent just then may arrive
-    /// twice, so runs start the switch before the target.
+    /// Starts forwarding between these ports in place of the kernel's bridge. A packet that is sent during the handover
+    /// may arrive twice, so runs start the switch before the target.
     pub(super) fn start(ports: Vec<Port>) -> Result<Running> {
         let forwarding = Forwarding::open(ports.clone()).context("opening a packet socket")?;
         let socket = forwarding.ring.as_fd().try_clone_to_owned()?;
@@ -60,7 +60,7 @@ impl Running {
             let _ = std::fs::write("/proc/self/autogroup", "-15");
         }
         let (own, isolated) = (shared.clone(), Isolated::new(ports.clone()).context("isolating the ports")?);
-        // The thread inherits this network namespace, and ends the isolation there however it exits.
+        // The thread inherits this network namespace. It owns `isolated`, so the bridge takes over however it exits.
         let thread = Builder::new().name("switch".into()).spawn(move || {
             let _isolated = isolated;
             crate::sys::prefer_this_thread();
@@ -121,7 +121,7 @@ impl Isolated {
 
 impl Drop for Isolated {
     fn drop(&mut self) {
-        // One by one, because the ports of nodes that have ended are gone.
+        // Restore each port separately, because the ports of nodes that have exited no longer exist.
         self.0.chunks(1).for_each(|port| drop(Port::isolate(port, false)));
     }
 }

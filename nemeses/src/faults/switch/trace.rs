@@ -36,7 +36,7 @@ impl Fate {
         matches!(self, Fate::Cut | Fate::Reset | Fate::Lost | Fate::Overflowed)
     }
 
-    /// The comment on such a packet in a capture.
+    /// The comment that a capture file attaches to a packet with this fate.
     pub(super) fn comment(self) -> Option<&'static str> {
         Some(match self {
             Fate::Forwarded => return None,
@@ -66,7 +66,7 @@ pub(super) struct Trace {
     capacity: usize,
     /// Records that were overwritten since the last [`take`](Trace::take).
     missed: u64,
-    /// All records so far.
+    /// The number of records made so far.
     pub(super) total: u64,
 }
 

@@ -29,7 +29,7 @@ use crate::sys::PacketRing;
 /// The kind of the request that controls the counting.
 pub(crate) const TRAFFIC: &str = "switch-traffic";
 
-/// The length of an interval at first. It doubles whenever there are more than [`COUNTERS_MAX`] counters.
+/// The initial length of a counting interval. It doubles whenever there are more than [`COUNTERS_MAX`] counters.
 const INTERVAL: Duration = Duration::from_millis(100);
 const COUNTERS_MAX: usize = 50_000;
 
@@ -114,7 +114,7 @@ impl Drop for Tap {
 fn tap(mut ring: PacketRing, ports: &[Port], traffic: &Traffic, stopped: &mpsc::Receiver<()>) {
     let (captures, mut frame) = (traffic.lock().pcap.is_some(), Vec::new());
     loop {
-        // A capture needs the time of each frame.
+        // Wake for each frame when capturing, so that its timestamp is accurate.
         if captures {
             let _ = poll(&mut [PollFd::new(ring.as_fd(), PollFlags::POLLIN)], TAP_EVERY_MS);
         }
@@ -131,7 +131,7 @@ fn tap(mut ring: PacketRing, ports: &[Port], traffic: &Traffic, stopped: &mpsc::
     }
 }
 
-/// The kind `switch-traffic`: an injection starts to count, healing stops, and `observe` returns the counters.
+/// The pseudo-fault `switch-traffic`: injecting starts counting, healing stops it, and `observe` returns the counters.
 pub(crate) struct Counting {
     switch: Switch,
     traffic: Option<Traffic>,

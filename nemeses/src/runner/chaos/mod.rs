@@ -41,14 +41,14 @@ pub struct Chaos(Arc<Mutex<State>>);
 
 struct State {
     drivers: Vec<Driver>,
-    /// Chooses the nodes that several faults share.
+    /// Chooses the nodes for faults that are injected together on the same nodes.
     rng: ChaCha8Rng,
     journal: Journal,
     cluster: Cluster,
     target: Arc<dyn Target>,
     /// The crash point at which the current operation injects its faults.
     hit: Option<Hit>,
-    /// The node and the arm of each call that a [`Hold`] delays.
+    /// The node and the crash point's arm id for each system call that a [`Hold`] delays.
     delayed: Vec<(NodeHandle, u64)>,
     /// Hides the secrets in the name of a crash point's file.
     hide: fn(String) -> String,
@@ -95,7 +95,7 @@ impl Chaos {
         target: Arc<dyn Target>,
         seed: u64,
     ) -> Result<Chaos> {
-        // Some faults go through the nodes one by one.
+        // Scale the time-out with the cluster, because some faults handle the nodes one by one.
         let step_max = STEP_MAX * cluster.nodes.len().div_ceil(node_names::FEW).max(1) as u32;
         let mut drivers: Vec<Driver> = Vec::new();
         for nemesis in nemeses {
@@ -251,7 +251,7 @@ impl State {
         }))
     }
 
-    /// The nodes that faults pause, without those of the driver that is being `healed`.
+    /// The nodes that are paused by a fault, ignoring the faults of the driver with the index `healed`.
     fn paused(&self, healed: Option<usize>) -> BTreeSet<String> {
         let drivers = self.drivers.iter().enumerate();
         let pausing = drivers.filter(|(at, driver)| driver.nemesis.pauses() && Some(*at) != healed);
@@ -402,7 +402,7 @@ impl State {
         let driver = &mut self.drivers[at];
         let began_ns = self.journal.now_ns();
         if driver.nemesis.fault() == Hold::KIND {
-            // A phase may end before the delay does.
+            // Release the held system calls now, because a phase may end before their delay does.
             for (node, arm) in std::mem::take(&mut self.delayed) {
                 node.points::<()>(PointsRequest::Release { arm, after_ms: 0 }).await?;
             }
@@ -450,7 +450,7 @@ fn failures(value: &Value) -> Option<String> {
     (!failed.is_empty()).then(|| failed.join("; "))
 }
 
-/// The receipt with the nodes that were down, if any were.
+/// Adds the nodes that were down, if any, to the receipt under the key `when`.
 fn noting(receipt: Receipt, when: &str, down: Map<String, Value>) -> Receipt {
     if down.is_empty() { receipt } else { receipt.with(when, down) }
 }

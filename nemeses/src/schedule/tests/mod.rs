@@ -276,7 +276,7 @@ fn a_swarm_is_a_choice_of_the_seed_once_or_phase_by_phase() {
     assert!(once.windows(2).all(|pair| pair[0].1 == pair[1].1), "{once:?}");
     assert!(each.windows(2).any(|pair| pair[0].1 != pair[1].1), "{each:?}");
     assert_eq!(phases(7), phases(7));
-    // Each is on in about half of the runs, and never none.
+    // Each fault is enabled in about half of the runs, and at least one always is.
     let with_kill =
         (0..200).filter(|&seed| phases(seed)[0].split("; ").next().unwrap().contains("kill")).count();
     assert!((80..=130).contains(&with_kill), "{with_kill} of 200");
@@ -314,7 +314,7 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
     assert_eq!(played(list, 3), played(file(r#"swarm = "all""#), 3));
 }
 
-/// A machine where clocks cannot be skewed had no swarm, with half of the seeds.
+/// Regression: on a machine that cannot skew clocks, a swarm failed for every seed that enabled the clock fault.
 #[tokio::test]
 async fn what_cannot_act_is_left_out_of_a_swarm_and_nothing_else_changes() {
     let (cluster, target, _) = crate::testing::cluster(3, true);
@@ -383,7 +383,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
              pick, nodes, when",
         ),
         ("mix = [\"kill\", \"kill:one\"]", "1:16: kill is there twice"),
-        // It was found out when the second was injected.
+        // This conflict must be reported when the file is parsed, not when the second fault is injected.
         (
             "[[step]]\nfault = \"clock:hour\"\n[[step]]\nfault = \"clock:hour+machine\"",
             "4:9: clock:hour+machine uses a different mechanism than clock:hour: a run can have only one of them",

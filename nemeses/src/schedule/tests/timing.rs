@@ -45,7 +45,7 @@ fn a_journal_is_done_again_with_its_plans_at_its_times() {
     let error = Schedule::of_journal(&strange, &SETTING, &registry::ALL).err().unwrap();
     assert_eq!(error.to_string(), "no nemesis is available for the recorded fault flood");
 
-    // On fewer nodes some of its faults failed one by one, and the run passed.
+    // Regression: a replay on too few nodes passed, although its faults on the missing nodes all failed.
     let small = Setting { nodes: 3, ..SETTING };
     let far = [FaultEvent { nodes: vec!["n4".to_owned()], ..event(1, 0, Progress::Intent, "kill", None) }];
     assert!(Schedule::of_journal(&far, &SETTING, &registry::ALL).is_ok());
@@ -53,8 +53,8 @@ fn a_journal_is_done_again_with_its_plans_at_its_times() {
     assert!(error.starts_with("the journal has a kill at n4, and there are 3 nodes: replay it"), "{error}");
 }
 
-/// When a schedule injects and heals partitions in seconds, each as the operation is completed and begun, where every
-/// other injection takes `slow` and all else no time.
+/// The start and end of each partition in seconds, from the completion of its injection to the invocation of its
+/// healing. Kills and restarts take `slow`, and all other operations take no time.
 fn partitions(schedule: Schedule, slow: Duration) -> Vec<(f64, f64)> {
     let player = schedule.compose(1).generator.time_limit(Duration::from_secs(1000));
     let reply = |op: &Op, _: &mut _| {
@@ -69,7 +69,7 @@ fn partitions(schedule: Schedule, slow: Duration) -> Vec<(f64, f64)> {
     cut.into_iter().zip(whole).collect()
 }
 
-/// A partition that had to wait for another injection was healed when it would have been without the wait: after 0.1 s.
+/// Regression: a partition that was delayed by another injection was healed at its original time, after only 0.1 s.
 #[test]
 fn a_fault_lasts_as_long_as_planned_from_when_it_is_injected() {
     let steps = "[[step]]\nat = \"1s\"\nfault = \"restart\"\n[[step]]\nat = \"2s\"\nfor = \"3s\"\nevery = \"20s\"\n\
@@ -102,8 +102,8 @@ fn a_fault_lasts_as_long_as_planned_from_when_it_is_injected() {
     assert_eq!(partitions(again(), slow), [(5.0, 11.0)], "as long as it was");
 }
 
-/// A journal's fault was asked about as any of its kind: one of a machine's clock prepared processes for another, and a
-/// full disk was found to be impossible in the middle of the run.
+/// Regression: replayed faults were probed and prepared without their settings. So a machine clock skew prepared for a
+/// per-process skew, and a full disk turned out to be unavailable only in the middle of the run.
 #[test]
 fn a_journal_asks_for_what_its_faults_take() {
     let event = |id, fault: &str, args: Value| FaultEvent {
@@ -146,8 +146,8 @@ fn what_would_begin_after_the_end_is_told() {
     assert!(told.contains("never    kill:one at 50s"), "{told}");
 }
 
-/// Only the first time of a step was looked at, and the first round: what was to come again was not told, nor that a
-/// fault with a long interval would not come at all.
+/// Regression: only a step's first injection and the first round were checked. There was no warning about later
+/// repetitions, nor about a fault whose interval is too long for it ever to occur.
 #[test]
 fn what_would_come_again_after_the_end_is_told_and_what_comes_and_goes() {
     let never = |text: &str, limit_s| file(text).forecast(3, Duration::from_secs(limit_s)).never;
@@ -174,7 +174,7 @@ fn what_would_come_again_after_the_end_is_told_and_what_comes_and_goes() {
     assert_eq!(never(rounds, 25), [&[short.to_owned()], &cut[..]].concat());
     assert_eq!(never(&rounds.replace("repeat = 3", "repeat = true"), 25), [short], "without an end");
 
-    // The warnings about a mixture name the faults that its player leaves out.
+    // The warnings about a `mix` must name exactly the faults that are never injected.
     let mix = "interval = \"20s\"\nmix = [\"kill\", \"pause\"]";
     for text in [mix, &format!("repeat = true\n[[phase]]\nfor = \"12s\"\n{mix}")] {
         let mut told = [0; 3];

@@ -87,12 +87,12 @@ pub(super) struct Seen {
     pub(super) node: String,
     /// A readable description: `n2 became leader`.
     pub(super) what: String,
-    /// For a crash point, the arm under which the node holds its call.
+    /// For a crash point, the armed point at which the node holds its system call.
     pub(super) held: Option<Armed>,
 }
 
 impl Seen {
-    /// An event of any node, for a forecast.
+    /// A made-up event on an unspecified node, for a forecast.
     pub(super) fn foreseen(trigger: &Trigger, time_ns: u64) -> Seen {
         Seen { time_ns, node: EVENT.to_owned(), what: trigger.told("a node"), held: None }
     }
@@ -121,7 +121,7 @@ struct Board {
 struct Waiting {
     /// Whether its phase has begun.
     begun: bool,
-    /// Whether an event came in time.
+    /// Whether an event has triggered the step.
     met: bool,
     last: Option<Arc<Seen>>,
     armed: Option<Armed>,

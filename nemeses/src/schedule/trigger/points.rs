@@ -1,4 +1,4 @@
-//! The crash points that steps have armed, and the calls that agents hold at them.
+//! The crash points that steps have armed, and the system calls that agents hold at them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,7 +7,7 @@ use squall_targets::agent::points::{Arm, Pattern};
 
 use super::{Seen, Trigger, Triggers};
 
-/// The state of a step whose point is armed.
+/// The state of a step whose crash point is armed, so that agents hold the next matching system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::schedule) struct Armed {
     pub(in crate::schedule) id: u64,
@@ -29,7 +29,7 @@ impl Triggers {
         .collect()
     }
 
-    /// Reports that a node holds a call for an arm, at the point with this key. Only the first report counts.
+    /// Reports that a node holds a system call at the crash point `key`, armed as `arm`. Only the first report counts.
     #[doc(hidden)]
     pub fn reached(&self, time_ns: u64, node: &str, arm: u64, key: &str) {
         for step in self.steps().iter_mut().filter(|step| step.last.is_none()) {

@@ -28,10 +28,10 @@ fn read(text: &str) -> Result<Schedule, String> {
     schedule.map_err(|error| format!("{error:#}"))
 }
 
-/// Something that is reported at a time in milliseconds.
+/// A simulated event: its time in milliseconds, and the function that reports it.
 type Report = (u64, fn(&Triggers, u64));
 
-/// A schedule's generator, and somebody who watches the nodes.
+/// A schedule's generator, together with a simulated watcher that reports events on the nodes.
 struct Watched {
     generator: Box<dyn Generator>,
     triggers: Triggers,
@@ -253,7 +253,7 @@ fn a_name_stands_for_the_leader_and_events_keep_their_nodes() {
         leader = "n1"
         step = [{ at = "1s", fault = "partition:{n1>n2,n3}" }, { when = "leader", fault = "kill@event" }]
     "#;
-    // n3 is found to lead after a second; its election is no event of the phase.
+    // n3 is identified as leader after a second. Its election came earlier, so it does not trigger the step.
     let reports: [Report; 2] =
         [(500, |board, at| board.leads(at, "n3")), (3000, |board, at| board.leads(at, "n1"))];
     let expected = [

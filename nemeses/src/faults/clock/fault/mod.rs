@@ -58,7 +58,7 @@ pub struct Clock {
 struct Acting {
     shared: Arc<Shared>,
     keeper: JoinHandle<()>,
-    /// Whether the fault is over, and only the lead of the monotonic clock is kept.
+    /// Whether the fault is healed. The monotonic clock then keeps its offset, because it must never go back.
     is_healed: bool,
 }
 
@@ -80,7 +80,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// Skews the processes in `pids` that still exist, and returns their ids.
+    /// Skews the processes in `pids` that still exist, and returns their ids. `stands`: they are already stopped.
     fn skew(&self, pids: &[i32], stands: bool) -> Result<Vec<i32>> {
         let lease_ns = LEASE.as_nanos() as i64;
         let until = now().map(|now| now + lease_ns);
@@ -261,13 +261,13 @@ impl Shared {
 }
 
 impl Clock {
-    /// Stops the keeper, and returns how far the monotonic clock must stay ahead so that it does not go back.
+    /// Stops the lease-renewing thread. Returns how far the monotonic clock must stay ahead so as not to go back.
     fn lead_ns(&mut self) -> Result<i64> {
         let Some(shared) = self.stop_keeper()? else { return Ok(0) };
         Ok(shared.skews[1].map_or(0, |skew| skew.lead_ns(now()[1] - shared.since[1])))
     }
 
-    /// Replaces the present skew, without a moment of true time in between. Returns the processes that it reached.
+    /// Replaces the current skew without exposing the true time in between. Also returns the skewed processes.
     fn begin(
         &mut self,
         skews: Skews,

@@ -13,7 +13,7 @@ use super::*;
 
 const READER: &str = "faults::clock::fault::tests::a_process_that_tells_the_time";
 
-/// The target of these tests: run in a process of its own, it answers each line with its two clocks.
+/// The target of these tests, run as a child process: prints its wall clock and monotonic clock for each input line.
 #[test]
 fn a_process_that_tells_the_time() {
     if !squall_testkit::is_child("SQUALL_TEST_CLOCK") {
@@ -52,7 +52,7 @@ impl Reader {
         self.0.id() as i32
     }
 
-    /// How far its clocks are ahead, in milliseconds.
+    /// How far the process's wall clock and monotonic clock are ahead, in milliseconds.
     fn ahead_ms(&mut self) -> [f64; 2] {
         let before = now();
         self.0.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
@@ -62,7 +62,7 @@ impl Reader {
             assert!(self.1.read_line(&mut line).unwrap() > 0, "the reader lives");
         }
         let after = now();
-        // The reading is only as exact as the exchange was short.
+        // A slow round trip makes the reading imprecise, so try again.
         if after[1] - before[1] > 200_000_000 {
             return self.ahead_ms();
         }
@@ -82,7 +82,7 @@ fn skew(text: &str) -> Value {
     serde_json::to_value(text.parse::<Skew>().unwrap()).unwrap()
 }
 
-/// It is seen already, or said to be seen later.
+/// Asserts that an injection is either confirmed already or pending until the skew becomes visible.
 fn begins(receipt: Receipt) {
     assert!(receipt.confirmed != receipt.pending, "{receipt:?}");
 }
@@ -121,7 +121,7 @@ fn a_process_sees_the_clock_that_it_is_given() {
         assert!(receipt.confirmed, "{receipt:?}");
         near(one.ahead_ms()[0], 0.0, 500.0);
         assert!(!clock.heal(&[one.pid()]).unwrap().confirmed, "healed is healed");
-        // The monotonic clock keeps its lead, whatever comes next. Setting it back stopped etcd's timers.
+        // The monotonic clock stays ahead through later skews and healings. Setting it back stops etcd's timers.
         for text in ["offset=-1h+clock=both", "offset=1s"] {
             clock.inject(&skew(text), &[one.pid()]).unwrap();
             near(one.ahead_ms()[1], 5e3, 500.0);
@@ -151,7 +151,7 @@ fn a_process_sees_the_clock_that_it_is_given() {
         });
         assert!((5..=55).contains(&jumps.count()), "it jumps there and back");
 
-        // The other one is a process of the target too: the keeper finds it. One that starts later as well.
+        // The background thread also skews target processes that were not listed, or that start later.
         clock.inject(&skew("offset=1h"), &[one.pid()]).unwrap();
         let mut late = Reader::start();
         let seen = |reader: &mut Reader| {
@@ -168,8 +168,8 @@ fn a_process_sees_the_clock_that_it_is_given() {
     });
 }
 
-/// A clock that had not begun to drift or jump was where it should be, and so confirmed, whatever came later; and
-/// one that was skewed in a process that started later was not.
+/// Regression: a drift or strobe was confirmed before it had changed the clock, even if it never did. And a skew of a
+/// process that started after the injection was never confirmed.
 #[test]
 fn a_skew_is_confirmed_once_it_was_seen() {
     in_namespaces("faults::clock::fault::tests::a_skew_is_confirmed_once_it_was_seen", || {
@@ -204,7 +204,7 @@ fn a_skew_is_confirmed_once_it_was_seen() {
     });
 }
 
-/// Regression: the keeper and a receipt traced one process at once, and the receipt lost its reading.
+/// Regression: the background thread and a receipt ptraced one process at once, so the receipt's clock read failed.
 #[test]
 fn two_threads_read_a_clock_in_turns() {
     in_namespaces("faults::clock::fault::tests::two_threads_read_a_clock_in_turns", || {
@@ -219,7 +219,7 @@ fn two_threads_read_a_clock_in_turns() {
     });
 }
 
-/// Regression: where `clock_gettime` is a jump of 5 bytes to another function, no clock could be skewed.
+/// Regression: no clock could be skewed on kernels whose `clock_gettime` is only a 5-byte jump to another function.
 #[test]
 fn a_clock_function_that_is_a_jump_is_replaced_too() {
     in_namespaces("faults::clock::fault::tests::a_clock_function_that_is_a_jump_is_replaced_too", || {
@@ -265,7 +265,8 @@ fn c_program(source: &str) -> (Running, impl FnMut(&str) -> String + use<>) {
     (Running(child), ask)
 }
 
-/// Regression: healing removed the code that the handler returned to. Go handles every signal, SIGCONT too.
+/// Regression: healing removed our clock stub while a signal handler was about to return into it. Go programs are prone
+/// to this, because they handle every signal, even SIGCONT.
 #[test]
 fn a_signal_handler_that_interrupted_a_clock_read_survives_the_healing() {
     const PROGRAM: &str = r#"
@@ -292,7 +293,7 @@ fn a_signal_handler_that_interrupted_a_clock_read_survives_the_healing() {
     for _ in 0..20 {
         hook.skew(&"offset=1h".parse::<Skew>().unwrap().by_clock(0), now(), [0; 2], false).unwrap();
         assert_eq!(ask("\n"), "go");
-        // Time to enter our function, where it then spends most of its time.
+        // Let the program enter our clock stub, where it then spends most of its time.
         thread::sleep(Duration::from_millis(5));
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(program.pid()), nix::sys::signal::SIGUSR1).unwrap();
         assert_eq!(ask(""), "in");
@@ -301,7 +302,7 @@ fn a_signal_handler_that_interrupted_a_clock_read_survives_the_healing() {
     }
 }
 
-/// Regression: the reading wrote 1 KiB below the stack pointer, which in Go is the stack of another goroutine.
+/// Regression: reading the clock wrote 1 KiB below the stack pointer, which in Go is another goroutine's stack.
 #[test]
 fn a_reading_leaves_the_memory_below_a_small_stack_alone() {
     const PROGRAM: &str = r#"

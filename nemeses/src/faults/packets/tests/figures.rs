@@ -6,7 +6,7 @@ fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len().max(1) as f64
 }
 
-/// The figures of every mechanism against what was asked.
+/// Compares the measured delays, losses and rates with the requested ones.
 fn figures(by: By) {
     let net = TestNet::by(by, 2);
     for mut fault in by_each(&net, 2) {
@@ -97,7 +97,7 @@ fn gbit(net: &TestNet) -> f64 {
     })
 }
 
-/// The throughput under a fault that hardly ever acts.
+/// Measures the throughput under a fault that affects almost no packets.
 fn throughput(by: By) {
     let net = TestNet::by(by, 2);
     println!("throughput without a fault: {:.2} Gbit/s", gbit(&net));
@@ -114,13 +114,13 @@ fn throughput(by: By) {
 }
 by_both!(throughput);
 
-/// The same with netem, in a machine whose kernel has it: root and rootless.
+/// Runs the packet tests with netem, in a virtual machine whose kernel has it, with and without root.
 #[test]
 fn netem_does_the_same_in_a_guest_that_has_it() {
     const TEST: &str = "faults::packets::tests::figures::netem_does_the_same_in_a_guest_that_has_it";
     in_guest(TEST, &[], || {
         with_netfilter(TEST, || {
-            // Everything takes long in an emulated machine.
+            // An emulated machine is slow, so split the tests between the root run and the rootless run.
             if nix::unistd::getuid().is_root()
                 && std::fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| map.contains("4294967295"))
             {

@@ -21,19 +21,19 @@ fn args(from: usize, version: u8, profile: &str) -> Value {
     serde_json::to_value(PacketArgs { seed: 5, flows }).unwrap()
 }
 
-/// `packets` of a node, by whichever mechanism there is.
+/// A `packets` fault that uses whichever kernel mechanism is available.
 fn packets() -> Packets {
     let [packets, _] = Packets::both();
     packets
 }
 
-/// `packets` of node 2, by the mechanism of the network.
+/// The `packets` fault of node 2, using the test network's mechanism (switch or kernel).
 fn packets_of(net: &TestNet) -> Packets {
     let [packets, _] = net.packets(2);
     packets
 }
 
-/// `packets` and `regions` of node 2, by a mechanism whose fates come from the seed: not by netem.
+/// The `packets` and `regions` faults of node 2, using a mechanism whose decisions follow the seed (so not netem).
 fn seeded(net: &TestNet) -> [Packets; 2] {
     let both = net.packets(2);
     if net.switch.is_none() {
@@ -42,7 +42,8 @@ fn seeded(net: &TestNet) -> [Packets; 2] {
     both
 }
 
-/// `packets` of a node by the switch, or by each mechanism of its kernel. In the guest there must be both of those.
+/// One `packets` fault per available mechanism: the switch, or else the netfilter queue and netem. The test VM must
+/// have both of the latter.
 fn by_each(net: &TestNet, node: usize) -> Vec<Packets> {
     if net.switch.is_some() {
         return vec![packets_of(net)];
@@ -63,8 +64,8 @@ fn by_each(net: &TestNet, node: usize) -> Vec<Packets> {
     all.into_iter().flatten().map(with).collect()
 }
 
-/// The packets from node 1 that reached node 2, sent one or five per millisecond: their numbers, when they came,
-/// and how long they took. (Not all at once: without root, few may wait until a busy machine looks at them.)
+/// Sends one or five packets per millisecond from node 1 to node 2. Returns the number, arrival time and latency of
+/// each that arrives. (A burst could overflow the queue's buffer on a busy machine, because without root it is small.)
 fn exchange(net: &TestNet, version: u8, bytes: usize, paced: bool) -> Vec<(u32, Duration, Duration)> {
     let (sender, receiver) = (net.udp(1, version, 0), net.udp(2, version, 0));
     receiver.set_read_timeout(Some(Duration::from_millis(700))).unwrap();
@@ -87,7 +88,7 @@ fn exchange(net: &TestNet, version: u8, bytes: usize, paced: bool) -> Vec<(u32, 
         let mut arrived = Vec::new();
         let mut packet = vec![0; bytes];
         loop {
-            // Silence means the end only if everything was sent before it began.
+            // A receive time-out ends the exchange only if all packets were sent before the wait began.
             let is_sent = sending.is_finished();
             match receiver.recv(&mut packet) {
                 Ok(_) => {}
@@ -102,7 +103,7 @@ fn exchange(net: &TestNet, version: u8, bytes: usize, paced: bool) -> Vec<(u32, 
     })
 }
 
-/// A profile while it lasts, and the receipt of its healing.
+/// Runs a function while a profile is injected. Returns its result and the receipt of the healing.
 fn under<T: Send>(
     net: &TestNet,
     fault: &mut Packets,
@@ -129,7 +130,7 @@ fn under<T: Send>(
     (done, receipt)
 }
 
-/// Every effect, seen from outside, by whichever mechanism there is.
+/// Checks each kind of packet fault with real packets, using whichever mechanism is available.
 fn every_effect(by: By) {
     let net = TestNet::by(by, 2);
     let all = PACKETS as usize;
@@ -161,7 +162,7 @@ fn every_effect(by: By) {
         let (arrived, _) = under("delay=20ms+reorder=50%");
         assert!(arrived.windows(2).any(|pair| pair[0].0 > pair[1].0), "some overtake");
 
-        // The checksum gives a flipped bit away, and the kernel drops the packet.
+        // The kernel detects the flipped bit by the checksum, and drops the packet.
         let (arrived, receipt) = under("corrupt=50%");
         let corrupted = receipt.measured["corrupted"].as_u64().unwrap() as usize;
         assert!(
@@ -184,7 +185,7 @@ fn every_effect(by: By) {
 }
 by_both!(every_effect);
 
-/// `regions` and `packets` on one wire, one after the other and at once.
+/// Injects `regions` and `packets` on the same node, first separately and then together.
 fn both_at_once(by: By) {
     let net = TestNet::by(by, 2);
     let [mut packets, mut regions] = net.packets(2);
@@ -228,8 +229,8 @@ fn what_waited_before_is_not_counted(by: By) {
 }
 by_both!(what_waited_before_is_not_counted);
 
-/// The receipt stated the delay that was asked for, of packets that were held for a part of it; and what the fault that
-/// was healed held was held on to its end, where another remained.
+/// Regression: the receipt reported the requested delay even for packets that were released early. And if another fault
+/// stayed active, the packets of a healed fault were held for their full delay.
 fn what_is_told_is_how_long_packets_were_held_and_what_was_healed_holds_none(by: By) {
     let net = TestNet::by(by, 2);
     let [mut packets, mut regions] = seeded(&net);
@@ -252,7 +253,7 @@ fn what_is_told_is_how_long_packets_were_held_and_what_was_healed_holds_none(by:
         send(0..20);
         std::thread::sleep(Duration::from_secs(1));
         if !with_regions {
-            // Packets that `packets` holds stay held.
+            // Healing `regions` must not release the packets that the `packets` fault delays.
             let receipt = net.on(2, || regions.heal(&[])).unwrap();
             println!("regions: {}", receipt.evidence);
         }
@@ -268,7 +269,7 @@ fn what_is_told_is_how_long_packets_were_held_and_what_was_healed_holds_none(by:
 }
 by_both!(what_is_told_is_how_long_packets_were_held_and_what_was_healed_holds_none);
 
-/// A fault on another sender set the line free: what waited for it and what came then shared it twice.
+/// Regression: a fault on another sender reset the rate limit, so that queued and new packets each got the full rate.
 fn a_rate_is_kept_while_another_fault_comes_and_goes(by: By) {
     const EACH: u32 = 15;
     let net = TestNet::by(by, 2);
@@ -276,7 +277,7 @@ fn a_rate_is_kept_while_another_fault_comes_and_goes(by: By) {
     let (sender, receiver) = (net.udp(1, 4, 0), net.udp(2, 4, 0));
     let to = receiver.local_addr().unwrap();
     receiver.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    // With their headers they take 80 ms each.
+    // At 100 kbit/s, each packet takes 80 ms, including its headers.
     let send = || (0..EACH).for_each(|_| assert_eq!(sender.send_to(&[0; 972], to).unwrap(), 972));
 
     net.on(2, || regions.inject(&args(1, 4, "rate=100kbit"), &[])).unwrap();
@@ -361,7 +362,7 @@ fn bits_are_flipped_where_the_kernel_notices(by: By) {
 }
 by_both!(bits_are_flipped_where_the_kernel_notices);
 
-/// Kills a process that holds a fault, and sweeps the remains.
+/// Kills a process that has injected a fault, and checks that `sweep` removes what it left behind.
 fn death() {
     const AGENT: &str = "SQUALL_TEST_AGENT";
     if std::env::var_os(AGENT).is_some() {
@@ -386,7 +387,7 @@ fn death() {
     let start = Instant::now();
     agent.kill().unwrap();
     agent.wait().unwrap();
-    // A queue goes with its process; rules and devices are for the guard of the agent, where the network outlives it.
+    // The netfilter queue vanishes with its process. Rules and devices stay in the network until they are swept.
     assert_eq!(net.on(2, || packets().sweep()).unwrap().len(), 1);
     println!("swept {:.0} ms after SIGKILL", start.elapsed().as_secs_f64() * 1e3);
     assert!(net.reaches(1, 2, 4));
@@ -419,7 +420,7 @@ fn what_is_queued_goes_on_when_it_is_healed_and_when_it_is_dropped(by: By) {
 }
 by_both!(what_is_queued_goes_on_when_it_is_healed_and_when_it_is_dropped);
 
-/// A packet that is late does not prove that any is lost, where many should be.
+/// Delayed packets must not confirm a fault that should also have dropped many packets but dropped none.
 #[test]
 fn what_never_came_about_is_not_confirmed_by_what_did() {
     let told = |profile: &str, counts: Counts| told(&[(profile.parse().unwrap(), counts)]).confirmed;

@@ -78,7 +78,7 @@ enum Does {
     Lacks,
 }
 
-/// Looks into the journal at the moment at which it acts.
+/// A nemesis that reads the journal at the moment when it injects or heals.
 struct Scripted {
     path: PathBuf,
     inject: Does,
@@ -297,7 +297,7 @@ async fn pauses_are_resumed_where_they_were_made() {
     );
 }
 
-/// A pause of two nodes of which one was dead counted like a pause of both.
+/// Regression: a pause of two nodes was confirmed although one of them was dead.
 #[tokio::test]
 async fn a_fault_that_bit_on_some_of_its_nodes_does_not_count_and_names_the_others() {
     let nemeses: Vec<Box<dyn Nemesis>> = vec![
@@ -382,7 +382,7 @@ async fn faults_together_strike_the_same_nodes_and_one_that_fails_keeps_no_other
     let value = stage.ok("together", torn).await;
     assert!(value.contains("{n1,n2} | {n3,n4,n5} (reset)") && value.contains(r#""what":"n1,n2""#), "{value}");
 
-    // Whichever is chosen, it is the same for all.
+    // Whichever node is chosen at random, both faults get the same one.
     for _ in 0..5 {
         let value =
             stage.ok("together", json!({"nodes": "one", "faults": [["kill", ""], ["pause", ""]]})).await;
@@ -391,7 +391,7 @@ async fn faults_together_strike_the_same_nodes_and_one_that_fails_keeps_no_other
     }
 }
 
-/// Takes until all that wait for each other have begun.
+/// A nemesis whose injection blocks at a barrier, so it completes only if another runs concurrently.
 struct Waits(&'static str, Arc<Barrier>);
 
 #[async_trait]
@@ -410,7 +410,7 @@ impl Nemesis for Waits {
     }
 }
 
-/// A partition that waited until a leader had handed over came too late to keep the news from it.
+/// Regression: a partition started only after a simultaneous leader transfer had finished, too late to disrupt it.
 #[tokio::test]
 async fn faults_together_strike_at_the_same_moment_and_those_of_a_kind_one_after_the_other() {
     let barrier = Arc::new(Barrier::new(2));

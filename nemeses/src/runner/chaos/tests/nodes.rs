@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// It went on and took the whole cluster down, node by node.
+/// Regression: a rolling restart continued past a node that did not come back, and took the whole cluster down.
 #[tokio::test]
 async fn a_rolling_restart_stops_at_a_node_that_does_not_come_back_and_at_no_other() {
     let stage = stage(4, true, vec![Box::new(Restart::rolling())]);
@@ -36,7 +36,7 @@ async fn what_a_fault_found_dead_is_not_its_to_start() {
     }
 }
 
-/// Waiting for a restart, or putting flags back, started what a kill held down.
+/// Regression: healing a restart or a flags fault started nodes that a kill fault was keeping down.
 #[tokio::test]
 async fn what_another_fault_has_killed_since_is_left_down() {
     let nemeses: Vec<Box<dyn Nemesis>> = vec![
@@ -66,7 +66,7 @@ async fn what_another_fault_has_killed_since_is_left_down() {
     let summary = stage.chaos.summary().await.to_string();
     assert!(summary.ends_with("all confirmed"), "{summary}");
 
-    // A restart starts the nodes that it left dead itself.
+    // If a restart failed to start a node, healing starts it.
     stage.target.unstartable.lock().unwrap().insert("n1".to_owned());
     let error = stage.op("restart", "n1").await.error.unwrap();
     assert!(error.ends_with("starting n1 again: no such program"), "{error}");
@@ -76,7 +76,7 @@ async fn what_another_fault_has_killed_since_is_left_down() {
     assert_eq!(take(&stage.calls), ["n1: start"]);
 }
 
-/// Each fault started what it had ended, whatever another one was doing there, and as it is started without faults.
+/// Regression: healing restarted nodes even if another fault kept them down, and without the flags of a `flags` fault.
 #[tokio::test]
 async fn a_node_runs_when_no_fault_holds_it_down_and_as_all_of_them_want_it() {
     let nemeses: Vec<Box<dyn Nemesis>> = vec![
@@ -115,7 +115,7 @@ async fn a_node_runs_when_no_fault_holds_it_down_and_as_all_of_them_want_it() {
     assert_eq!(take(&stage.calls), ["n1: start", "n2: start", "n3: start"]);
 }
 
-/// A fault that waited for a node to be a member again started it, too.
+/// Regression: while waiting for a node to rejoin, `replace` started it although a kill was keeping it down.
 #[tokio::test]
 async fn what_another_fault_has_killed_joins_when_that_has_started_it() {
     let stage = stage(3, true, vec![Box::new(Replace::default()), Box::new(Kill::default())]);
@@ -133,7 +133,7 @@ async fn what_another_fault_has_killed_joins_when_that_has_started_it() {
     assert_eq!(take(&stage.calls), ["n1: start"]);
 }
 
-/// Only the first of the others was asked, dead or not.
+/// Regression: only the first remaining node was asked to remove the old member, even if it was dead.
 #[tokio::test]
 async fn a_node_is_replaced_by_the_first_that_agrees() {
     let stage = stage(3, true, vec![Box::new(Replace::default())]);
