@@ -1,7 +1,7 @@
 //! Measures the cost of polling a generator for an operation and passing it both events.
 //!
-//! The controller asks from one thread, so this is a lower bound on its time for an operation: at 200,000 operations a
-//! second it has 5 µs in all.
+//! The controller polls from one thread, so this is a lower bound on its time per operation. At 200,000 operations a
+//! second, its whole budget is 5 µs.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use rand_chacha::rand_core::SeedableRng as _;
 use squall_workloads::generator::{GeneratorExt as _, Threads, clients, clients_and_nemesis, forever};
 use squall_workloads::{Context, Generator, Next, Op, Options, Process, Type, append, register, set};
 
-/// Workers, of whom the longest busy one completes whenever none is free: a saturated run.
+/// A simulated run at full load: whenever no worker is free, the oldest open operation completes.
 struct Run {
     generator: Box<dyn Generator>,
     rng: ChaCha8Rng,
@@ -36,7 +36,7 @@ impl Run {
         }
     }
 
-    /// One operation: asked for, invoked, and another one completed.
+    /// Completes the oldest operation if no worker is free, and then polls for a new operation and invokes it.
     fn step(&mut self) {
         self.time_ns += 5_000;
         let mut ctx = Context {

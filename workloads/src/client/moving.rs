@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// Writes down where it is; the second node is down.
+    /// A test client that records which node it is on. The second node is down.
     #[derive(Clone, Default)]
     struct Traveller {
         at: String,

@@ -103,7 +103,7 @@ mod tests {
     use super::super::test_node;
     use super::*;
 
-    /// Takes this long for everything.
+    /// A test client whose every call takes this long.
     struct Slow(Duration);
 
     #[async_trait]
@@ -143,7 +143,7 @@ mod tests {
         client.close().await;
     }
 
-    /// Needs this long until it answers for the first time.
+    /// A test client that needs this long to load before its first answer.
     struct Loads(Duration, bool);
 
     #[async_trait]
@@ -164,7 +164,7 @@ mod tests {
         }
     }
 
-    /// A client that loaded for 6 s was started again and again: its first operation had timed out after 5 s.
+    /// Regression: a client that took 6 s to load was restarted forever, because its first operation timed out at 5 s.
     #[tokio::test(start_paused = true)]
     async fn what_a_client_needs_to_load_is_not_held_against_its_first_operation() {
         let read = &Op::new("read");

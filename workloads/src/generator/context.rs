@@ -130,7 +130,7 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// The same moment as seen by a generator that may use only `threads`.
+    /// A copy of this context for a generator that may use only `threads`.
     pub fn restrict(&mut self, threads: &Threads) -> Context<'_> {
         Context {
             time_ns: self.time_ns,
@@ -141,7 +141,7 @@ impl Context<'_> {
         }
     }
 
-    /// The same moment with another source of randomness.
+    /// A copy of this context with another source of randomness.
     pub fn with_rng<'b>(&'b self, rng: &'b mut ChaCha8Rng) -> Context<'b> {
         Context {
             time_ns: self.time_ns,
@@ -164,7 +164,7 @@ impl Context<'_> {
     pub fn thread(&self, process: Process) -> Option<usize> {
         match process {
             Process::Nemesis => Some(Threads::NEMESIS),
-            // Workers take new process ids in steps of the concurrency, so the remainder names the worker.
+            // A worker's process id grows by the number of workers each time, so the remainder identifies the worker.
             Process::Client(id) => {
                 let worker = id as usize % self.processes.len().max(1);
                 (self.processes.get(worker) == Some(&id)).then_some(worker + 1)
@@ -182,7 +182,7 @@ impl Context<'_> {
         Some(self.process(thread))
     }
 
-    /// The operation, to be invoked now by a random free process; `None` when no thread is free.
+    /// Assigns the operation to a random free process at the current time. `None` if no thread is free.
     pub fn fill(&mut self, op: Op) -> Option<Op> {
         let process = self.pick_process()?;
         Some(Op { time_ns: self.time_ns, process, ..op })

@@ -85,7 +85,7 @@ impl<F: FnMut(&mut Context<'_>) -> Op + Send> Generator for FromFn<F> {
 #[derive(Clone, Debug)]
 pub struct Log(Option<String>);
 
-/// A line in the history, once: an `info` event of the nemesis with `f` `log` and the text as its value.
+/// Writes one log line to the history: an `info` event of the nemesis, with `f` set to `log` and the text as its value.
 ///
 /// No worker performs this event, so it needs no free client thread. If the context includes the nemesis, it waits
 /// until the nemesis is idle, so that the line cannot be mistaken for the completion of a fault.

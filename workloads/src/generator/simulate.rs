@@ -21,7 +21,7 @@ pub struct Reply {
 }
 
 impl From<Completion> for Reply {
-    /// This completion after a millisecond.
+    /// A reply that gives this completion after one millisecond.
     fn from(completion: Completion) -> Reply {
         Reply { after: Duration::from_millis(1), completion }
     }
@@ -227,7 +227,7 @@ impl<G: Generator, R: FnMut(&Op, &mut ChaCha8Rng) -> Reply> Run<G, R> {
         self.record(op);
     }
 
-    /// Completes the operation that ends soonest, if that is at `by_ns` at the latest.
+    /// Completes the operation that ends soonest, unless it ends after `by_ns`. Returns whether one was completed.
     fn complete(&mut self, by_ns: u64) -> bool {
         let Some(first) = self.open.first_entry().filter(|first| first.key().0 <= by_ns) else {
             return false;

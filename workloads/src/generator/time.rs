@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn little_debt_is_caught_up_and_much_is_forgotten() {
-        // The first operation blocks the only thread for 100 ms, 49 turns. Those of the last 10 ms are made up for.
+        // The first operation blocks the only thread for 100 ms, so 49 are missed. Only the last 10 ms are caught up.
         let mut first = true;
         let schedule = Simulation::new(1)
             .run_with(clients(forever(Op::new("read")).delay(2 * MS).limit(12)), |_, _| {

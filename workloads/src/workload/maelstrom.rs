@@ -76,7 +76,7 @@ fn g_set(options: &Options) -> Workload {
     elements("g-set", "add", options).op_set("set")
 }
 
-/// Each element is added once.
+/// A workload that adds unique elements with the function `f`, and reads them.
 fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
     let (added, mut last_read_ns) = (Arc::new(AtomicU64::new(0)), 0);
     let add = move |added: &AtomicU64| Op::new(f).value(added.fetch_add(1, Ordering::Relaxed));

@@ -140,8 +140,8 @@ impl Workload {
         self
     }
 
-    /// Takes the checkers from the table of built-in workloads. The same table picks the checkers from a history's
-    /// header.
+    /// Adds the checkers that the table of built-in workloads lists for this workload. A stored history gets its
+    /// checkers from the same table, by the workload named in its header.
     fn built_in(self) -> Workload {
         Workload {
             checkers: checkers::of_workload(&self.name).expect("the table lists the workload"),

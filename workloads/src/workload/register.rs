@@ -50,7 +50,8 @@ use crate::generator::{
 /// The number of recent values that a `cas` may expect.
 const RECENT: usize = 3;
 
-/// How many observations back a `cas` looks. An entry is picked uniformly, so the latest value is twice as likely.
+/// How many observations ago the value that a `cas` expects was seen. One entry is picked uniformly, so the latest
+/// value is twice as likely as each other.
 const LOOK_BACK: [usize; 4] = [0, 0, 1, 2];
 
 /// The maximum number of threads on one key. The cost of checking grows exponentially with their number.

@@ -161,7 +161,7 @@ mod tests {
             let names = |workload: Workload| -> Vec<String> {
                 workload.checkers.iter().map(|checker| checker.name().to_owned()).collect()
             };
-            // A stored run is judged by the workload of its name.
+            // A stored run gets its checkers by workload name, so a variant must have the same checkers.
             assert_eq!(names(workload), names((variant.build)(&options)));
         }
         assert!(ALL.is_sorted_by_key(|entry| entry.name));

@@ -32,8 +32,8 @@ use crate::generator::{GeneratorExt as _, any, forever, from_fn};
 /// Mean time between reads during the run.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this many seconds, the time between reads grows with the run. All reads together then return about this many
-/// times the elements of the set, so that the history grows linearly.
+/// After this many seconds, the interval between reads grows in proportion to the run's length. All reads together then
+/// return each element about this many times, so that the history grows only linearly.
 const FREQUENT_READS_S: u64 = 30;
 
 /// The share of reads in `set-reads` while the set is small.

@@ -1,4 +1,4 @@
-//! Workloads played on a store inside the process, and judged.
+//! Tests that run workloads against an in-process store and check the resulting histories.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,9 +16,10 @@ pub(super) fn test_options(concurrency: usize, nodes: usize, ops_per_key: usize)
     Options { concurrency, nodes, ops_per_key }
 }
 
-/// Both phases against the store, with this many operations at this rate in the first; and the verdict.
+/// Runs a workload's main phase (`ops` operations at `ops_per_s`) and its final phase against the store. Returns the
+/// events and the verdict.
 ///
-/// The store performs an operation when it is invoked; it completes up to 2 ms later, one in fifty with `info`.
+/// The store applies an operation when it is invoked. The operation completes up to 2 ms later, one in fifty as `info`.
 pub(super) fn simulate(
     options: &Options,
     workload: Workload,
@@ -36,7 +37,7 @@ pub(super) fn simulate(
             let after = Duration::from_micros(rng.random_range(1..2000));
             let unknown = rng.random_ratio(1, 50);
             if unknown && workload.op_set == "queue" && op.f == "dequeue" {
-                // Nothing was received, so nothing was acknowledged: the element comes again.
+                // The client received nothing and so acknowledged nothing: the element will be redelivered.
                 return Reply { after, ..Reply::fail() };
             }
             let reply = Reply { after, ..Reply::from(client.apply(op)) };
@@ -88,7 +89,7 @@ fn each_workload_passes_a_right_store_and_finds_what_breaks_its_promise() {
     let options = test_options(10, 5, 100);
     let judge = |entry: &Entry, fault| {
         let store = AtomClient::with_fault(fault).serving(entry.op_set);
-        // Where values change often, none is old for seconds.
+        // `staleness` needs a low rate: if values change often, even a stale one is never seconds old.
         let rate = if entry.name == "staleness" { 2.0 } else { 100.0 };
         simulate(&options, (entry.build)(&options), &store, rate, 1500).1
     };
@@ -109,8 +110,8 @@ fn each_workload_passes_a_right_store_and_finds_what_breaks_its_promise() {
     }
 }
 
-/// Runs may end at their first violation: so what is wrong in the beginning of a history must be wrong in all of it,
-/// with every checker that says so of itself.
+/// A run may stop at its first violation. So if a checker that claims to judge prefixes finds a prefix invalid, the
+/// whole history must be invalid too.
 #[test]
 fn no_beginning_of_a_valid_history_is_invalid() {
     let options = test_options(10, 5, 50);
@@ -135,7 +136,7 @@ fn no_beginning_of_a_valid_history_is_invalid() {
             }
         }
         let judged = early((entry.build)(&options)).next().is_some();
-        // That of counters reads only at the end.
+        // `convergence-counter` reads only at the end, so no prefix can show a violation.
         let is_found = found > 0 || entry.name == "convergence-counter";
         assert!(!judged || valid > 0 && is_found, "{}: {valid} valid, {found} found early", entry.name);
     }

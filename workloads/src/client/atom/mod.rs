@@ -85,7 +85,7 @@ impl Client for AtomClient {
     }
 }
 
-/// Something with a present and a previous value.
+/// A value together with its previous version, which a stale read returns.
 #[derive(Clone, Debug, Default)]
 struct Cell<T> {
     now: T,

@@ -142,7 +142,7 @@ impl Objects {
         Some(Completion::value(id))
     }
 
-    /// A store that forgets the new term has two leaders in the old one.
+    /// Answers a leader query. If the write of a new term is lost, the old term gets two leaders.
     fn leader(&mut self, mistakes: &mut Mistakes) -> Option<Completion> {
         let leaders = &mut self.leaders;
         if leaders.asked.is_multiple_of(REIGN) {
@@ -154,7 +154,7 @@ impl Objects {
         Some(Completion::value(json!({"term": leaders.term, "leader": leader})))
     }
 
-    /// A store that forgets the copy computes the value again at once.
+    /// Reads the cached value. If the write of the cache entry is lost, the next read computes the value again.
     fn cached(&mut self, op: &Op, mistakes: &mut Mistakes) -> Option<Completion> {
         let (computed, good_until_ns) = &mut self.cached;
         if *computed == 0 || op.time_ns >= *good_until_ns {
@@ -185,7 +185,7 @@ impl Objects {
         done.map(Completion::value)
     }
 
-    /// The messages that follow for a client, by key.
+    /// Returns the next messages for a client, by log key, and advances its positions.
     fn poll(&mut self, process: Process) -> Map<String, Value> {
         let (keys, positions) = self.consumers.entry(process).or_default();
         let mut polled = Map::new();

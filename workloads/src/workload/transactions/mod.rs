@@ -28,7 +28,7 @@ const WRITES_MAX: u64 = 256;
 /// The number of keys that are read at the end.
 const FINAL_KEYS: u64 = 32;
 
-/// Writes to each active key so far, and the key that comes next.
+/// The active keys, each with its number of writes so far, and the next unused key.
 #[derive(Debug)]
 struct Keys {
     /// The micro-operation that writes: `append` or `w`.
@@ -40,7 +40,7 @@ struct Keys {
 
 impl Keys {
     fn mop(&mut self, ctx: &mut Context<'_>) -> Value {
-        // Slot i is chosen by 2^i of the numbers from 1 to 2^10 - 1.
+        // Slot i has weight 2^i: that many of the numbers from 1 to 2^10 - 1 have the integer logarithm i.
         let slot = ctx.rng.random_range(1..1_u64 << WINDOW).ilog2() as usize;
         let (key, writes) = &mut self.active[slot];
         if ctx.rng.random_bool(0.5) {
@@ -80,7 +80,7 @@ pub(super) fn read(key: u64) -> Value {
     Value::Array(vec!["r".into(), key.into(), Value::Null])
 }
 
-/// A workload of random transactions that write with this micro-operation; it ends with reads of the youngest keys.
+/// A workload of random transactions that write with this micro-operation. It ends by reading the newest keys.
 pub(super) fn transactions(name: &str, write: &'static str, options: &Options) -> Workload {
     let writes_max = (options.ops_per_key as u64 / 2).clamp(1, WRITES_MAX);
     let active = (0..WINDOW).map(|key| (key, 0)).collect();
