@@ -184,7 +184,7 @@ impl Stage<'_> {
         // The process was dead before the power failure, so `power-on` does not start it.
         let on = self.perform("power-on", "").await?;
         ensure!(on.evidence == "n3: held down by another fault", "what was dead before is started: {on:?}");
-        // Starting any process by hand clears the hold on the node, so the target may run again.
+        // Starting any process by hand clears the hold left by a manual kill, so the target may run again.
         ensure!(self.sh("n3", "ls", "ls -A").await? == "");
         Writer.start(self.cluster, node).await?;
         self.progress("n3").await
