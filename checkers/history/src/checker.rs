@@ -4,9 +4,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::{Budget, History, Type, Valid, Value, Verdict};
 
-/// Judges a history. A checker is a pure function: the same bytes give the same verdict.
+/// Decides whether a history satisfies a property. A checker is pure: the same history gives the same verdict.
 pub trait Checker: Send + Sync {
-    /// Its name, as `squall check --checker NAME` takes it.
+    /// The checker's name, as passed to `squall check --checker NAME`.
     fn name(&self) -> &str;
 
     /// Checks the history within the budget. An `Unknown` verdict must have a reason. Must not panic on any history.
@@ -24,8 +24,9 @@ pub trait Checker: Send + Sync {
         false
     }
 
-    /// Like `judges_prefixes`, but for the history of a running system, in which no value is read before its write is
-    /// invoked. Consistency models without real time allow such reads, so their checkers can judge only these prefixes.
+    /// Like `judges_prefixes`, but only for the history of a running system, in which no value is read before its write
+    /// is invoked. Consistency models without real time allow a later write to explain a read, so their checkers can
+    /// judge a prefix only under this assumption.
     fn judges_live_prefixes(&self) -> bool {
         self.judges_prefixes()
     }
@@ -82,12 +83,13 @@ impl Properties {
     }
 }
 
-/// The reason why the age of a stale read is unknown.
+/// The reason given in an unknown verdict when reads are stale but the history has no timestamps to measure their age.
 #[doc(hidden)]
 pub const NO_TIMES: &str =
     "some reads are stale, and the events have no times to say by how much: record `time`";
 
-/// The unknown verdict of a checker that needs the real-time order, or `None` if the history has that order.
+/// The unknown verdict that a checker returns if it needs the real-time order and the history lacks it. `None` if the
+/// history has that order.
 #[doc(hidden)]
 pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     let reason = "the history has no real-time order: its format records what each session did, not when; check a \
@@ -95,7 +97,8 @@ pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     (!history.has_real_time()).then(|| Verdict::unknown(name, reason))
 }
 
-/// Post-processes a verdict for callers. A checker from another crate may have left markup in its sentences.
+/// Prepares a verdict for callers: renders any sentence markup that a checker from another crate has left in it, and
+/// turns a vacuously valid verdict into unknown.
 fn finished(mut verdict: Verdict, history: &History) -> Verdict {
     let has_markup = verdict.texts_mut().any(|text| text.contains(crate::sentence::OPEN));
     seen(judged(if has_markup { verdict.rendered() } else { verdict }, history), history)
@@ -156,7 +159,7 @@ impl<F: Fn(&History) -> Verdict + Send + Sync> Checker for FromFn<F> {
     }
 }
 
-/// A checker from a function.
+/// Wraps a function as a checker with this name.
 pub fn from_fn<F>(name: impl Into<String>, check: F) -> Box<dyn Checker>
 where
     F: Fn(&History) -> Verdict + Send + Sync + 'static,

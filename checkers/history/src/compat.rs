@@ -50,7 +50,7 @@ impl Format {
         Format::of(FileFormat::detect(text)?)
     }
 
-    /// `FileFormat::ALL` begins with these formats.
+    /// Converts to the current type. Indexing works because `FileFormat::ALL` begins with the same formats in order.
     pub(super) fn today(self) -> FileFormat {
         FileFormat::ALL[self as usize]
     }

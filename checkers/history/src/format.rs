@@ -12,9 +12,10 @@ pub enum FileFormat {
     JsonArray,
     /// Jepsen's EDN: maps or `[process type f value]` tuples, bare or in one vector or list.
     Edn,
-    /// EDN maps with a `:key` beside the value, as Porcupine's kv test data has.
+    /// EDN maps with a separate `:key` field, as in Porcupine's key-value test data.
     KvEdn,
-    /// Jepsen's console log, of 2014 (`INFO  jepsen.util - PROCESS :type :f VALUE`) or of today, and its `history.txt`.
+    /// Jepsen's console log, in the current or the 2014 layout (`INFO  jepsen.util - PROCESS :type :f VALUE`), and
+    /// Jepsen's `history.txt`.
     JepsenLog,
     /// AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, dashes between transactions, equals signs between
     /// sessions.
@@ -27,7 +28,7 @@ pub enum FileFormat {
     DbcopJson,
     /// dbcop's text: `[x:=1 y==2]`, dashes between sessions.
     DbcopText,
-    /// fastlin's rows on one object, under a header such as `# queue`: `METHOD VALUE START END`.
+    /// fastlin's format: a header that names one object type (`# queue`), then `METHOD VALUE START END` rows.
     Fastlin,
     /// Jepsen's `test.jepsen`: the whole test in blocks of Fressian.
     JepsenTest,

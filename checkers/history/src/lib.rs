@@ -123,7 +123,7 @@ struct Record {
     value: PackedValue,
     /// Client id, or `u32::MAX` for the nemesis.
     process: u32,
-    /// Type, function and error.
+    /// The interned id of the event's type, function and error.
     label: u32,
 }
 
@@ -202,7 +202,7 @@ impl History {
         self.canonical.take();
     }
 
-    /// The kind of object that the operations are on, where the file says so: `queue`, `stack` …
+    /// The kind of object that the operations act on (`queue`, `stack` …), if the file declares one.
     pub fn object(&self) -> Option<&str> {
         self.about.object.as_deref()
     }
@@ -213,12 +213,12 @@ impl History {
         self.canonical.take();
     }
 
-    /// The run that recorded it, if its header says so.
+    /// The run that recorded this history, if the file's header names one.
     pub fn origin(&self) -> Option<&Origin> {
         self.about.origin.as_ref()
     }
 
-    /// The fields of its file that were not read.
+    /// The names of the fields in the history's file that the reader ignored.
     pub fn skipped_fields(&self) -> &[String] {
         &self.about.skipped
     }
@@ -229,7 +229,7 @@ impl History {
         !self.about.is_reordered
     }
 
-    /// The time from which reads are final, if its recorder marks final reads as Maelstrom does.
+    /// The time at which the final reads begin, if the recording tool marks final reads as Maelstrom does.
     #[doc(hidden)]
     pub fn final_reads_ns(&self) -> Option<u64> {
         self.about.final_reads_ns
@@ -247,7 +247,7 @@ impl History {
         self.canonical.take();
     }
 
-    /// Whether the file or the user said that there are keys.
+    /// Whether the file or the user explicitly declared that values are `[key, value]`.
     #[doc(hidden)]
     pub fn keys_are_stated(&self) -> bool {
         self.about.keyed == Some(true)
@@ -272,8 +272,8 @@ impl History {
         self.canonical.take();
     }
 
-    /// A copy that begins with these synthetic events instead of an initial value. Messages still refer to the other
-    /// events by their original numbers.
+    /// A copy in which these synthetic events come first and replace the initial value. Messages still refer to the
+    /// other events by their original numbers.
     #[doc(hidden)]
     pub fn after(&self, events: impl IntoIterator<Item = Op>) -> History {
         let mut history = self.clone();
@@ -445,7 +445,7 @@ impl<'a> OpRef<'a> {
         self.history.event_name(self.index)
     }
 
-    /// The process of the event, as the markup of a [`sentence`]: `process 3`.
+    /// Names the event's process (`process 3`) for use in a verdict's text, as [`sentence`] markup.
     #[doc(hidden)]
     pub fn actor(self) -> String {
         if self.index < self.history.about.synthetic {
@@ -469,19 +469,19 @@ impl<'a> OpRef<'a> {
         }
     }
 
-    /// Invocation, or how it completed.
+    /// The event's type: `invoke`, `ok`, `fail` or `info`.
     #[inline]
     pub fn kind(self) -> Type {
         self.history.labels.kind(self.record().label)
     }
 
-    /// The function.
+    /// The operation's function, such as `read` or `write`.
     #[inline]
     pub fn f(self) -> &'a str {
         self.history.labels.f(self.record().label)
     }
 
-    /// The number of its type, function and error in [`History::labels`].
+    /// The index in [`History::labels`] of this event's combination of type, function and error.
     #[inline]
     #[doc(hidden)]
     pub fn label(self) -> usize {

@@ -13,7 +13,7 @@ const SHOWN: usize = 4;
 pub fn order(name: &str) -> (&str, Option<u64>) {
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
     match name[stem.len()..].parse() {
-        // `n01` is not `n1`.
+        // Split off the number only if it has no leading zeros, so that `n01` stays distinct from `n1`.
         Ok(number) if format!("{stem}{number}") == name => (stem, Some(number)),
         _ => (name, None),
     }

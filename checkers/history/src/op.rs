@@ -47,7 +47,7 @@ impl Type {
         }
     }
 
-    /// The type of that name, if there is one.
+    /// Parses `invoke`, `ok`, `fail` or `info`.
     pub fn from_name(name: &str) -> Option<Type> {
         Some(match name {
             "invoke" => Type::Invoke,
@@ -68,7 +68,7 @@ pub struct Op {
     pub time_ns: u64,
     /// The process that performed the operation.
     pub process: Process,
-    /// Invocation, or how it completed.
+    /// The event's type: `invoke`, `ok`, `fail` or `info`.
     pub kind: Type,
     /// The function, such as `read` or `write`.
     pub f: Cow<'static, str>,

@@ -21,7 +21,7 @@ const CLOSE: char = '\u{2}';
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Part {
-    /// The words that a person reads.
+    /// The text that is shown to the user.
     pub text: String,
     /// The data behind the words; `None` for connecting words.
     #[serde(flatten)]
@@ -54,29 +54,29 @@ pub enum Mark {
     Detail,
     /// The colon between the violated property and what happened.
     Finding,
-    /// Begins a step that only describes one operation. It has no text.
+    /// Marks the start of a proof step that only describes one operation. This mark has no text.
     Operation,
 }
 
 impl Part {
-    /// A part with any wording.
+    /// A part with this text and meaning.
     pub fn new(text: impl Into<String>, meaning: Option<Meaning>) -> Part {
         Part { text: text.into(), meaning }
     }
 
-    /// `process 3`.
+    /// A part that names a process: `process 3`.
     pub fn process(process: Process) -> Part {
         let id = if let Process::Client(id) = process { Some(id) } else { None };
         Part::new(format!("process {process}"), id.map(Meaning::Process))
     }
 
-    /// `process 3's transaction`.
+    /// A part that names a process's transaction: `process 3's transaction`.
     pub fn transaction(process: Process) -> Part {
         let Part { text, meaning } = Part::process(process);
         Part::new(text + "'s transaction", meaning)
     }
 
-    /// `key "x"`.
+    /// A part that names a key: `key "x"`.
     pub fn key(key: &Value) -> Part {
         Part::new(format!("key {key}"), Some(Meaning::Key(key.clone())))
     }
@@ -144,13 +144,13 @@ impl Sentence {
         }
     }
 
-    /// Like `halves`, but with the finding first, for a page that already shows the violated property.
+    /// Like `halves`, but puts what happened first, for a report page that already shows the violated property.
     pub fn headline(&self) -> (String, String) {
         let (first, second) = self.halves();
         if matches!(self.colon(), Some((_, Mark::Finding))) { (second, first) } else { (first, second) }
     }
 
-    /// The first colon. The one after a key counts only if there is no other.
+    /// Finds the main colon: the first one, except that a colon after a key counts only if there is no other.
     fn colon(&self) -> Option<(usize, Mark)> {
         let colons = self.0.iter().enumerate().filter_map(|(at, part)| match part.meaning {
             Some(Meaning::Mark(mark)) if mark != Mark::Operation => Some((at, mark)),
@@ -160,7 +160,7 @@ impl Sentence {
     }
 }
 
-/// The plain text of markup, for a text that is stored without its parts.
+/// Strips the markup from a text, for places that store only plain text.
 pub fn plain(markup: impl AsRef<str>) -> String {
     Sentence::from_markup(markup.as_ref()).text()
 }
@@ -169,12 +169,12 @@ fn text(parts: &[Part]) -> String {
     parts.iter().map(|part| part.text.as_str()).collect()
 }
 
-/// Sentences by their plain text.
+/// A map from the plain text of sentences to their structured form.
 #[derive(Clone, Debug, Default)]
 pub struct Sentences(BTreeMap<String, Sentence>);
 
 impl Sentences {
-    /// The sentences that a verdict and its parts store.
+    /// Collects the sentences stored in a verdict and its sub-verdicts.
     pub fn of(verdict: &Verdict) -> Sentences {
         let stored =
             verdict.stats.get(Verdict::SENTENCES).and_then(|list| Vec::<Sentence>::deserialize(list).ok());
@@ -194,7 +194,7 @@ impl Sentences {
         self.0.get(text)
     }
 
-    /// The sentence with this text, or else the text as plain words.
+    /// The stored sentence with this text, or else a new sentence that holds just the plain text.
     pub fn sentence(&self, text: &str) -> Sentence {
         self.get(text).cloned().unwrap_or_else(|| Sentence(vec![Part::new(text, None)]))
     }
@@ -205,7 +205,7 @@ impl Verdict {
     #[doc(hidden)]
     pub const SENTENCES: &str = "sentences";
 
-    /// The summary, the reason, and the sentence and steps of each anomaly; not those of the verdict's parts.
+    /// The verdict's texts: its summary, its reason, and each anomaly's sentence and steps. Excludes sub-verdicts.
     #[doc(hidden)]
     pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
         let anomalies =

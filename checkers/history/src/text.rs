@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Display;
 
-/// `1204` as `1,204`.
+/// Formats a number with thousands separators: `1204` as `1,204`.
 pub fn thousands(n: impl Display) -> String {
     let digits = n.to_string();
     let mut out = String::with_capacity(digits.len() * 4 / 3);
@@ -38,7 +38,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     text.chars().map(shown).collect::<String>().into()
 }
 
-/// Markdown that shows the text as it is, on one line.
+/// Escapes a text so that Markdown renders it literally, on one line.
 pub fn markdown(text: &str) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let mut shown = String::with_capacity(line.len());
@@ -49,7 +49,7 @@ pub fn markdown(text: &str) -> String {
     shown
 }
 
-/// `1 key`, `1,204 keys`, `2 anomalies`, `2 processes`. The number is an integer without a sign.
+/// Formats a non-negative integer with a singular or plural noun: `1 key`, `1,204 keys`, `2 anomalies`, `2 processes`.
 pub fn count(n: impl Display, noun: &str) -> String {
     let n = thousands(n);
     match noun.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o', 'u'])) {
@@ -60,14 +60,14 @@ pub fn count(n: impl Display, noun: &str) -> String {
     }
 }
 
-/// `n1`, `n1 and n2`, `n1, n2 and n3`.
+/// Joins items as an English list: `n1`, `n1 and n2`, `n1, n2 and n3`.
 pub fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     let last = items.pop().unwrap_or_default();
     if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
-/// `pid 7`, `pids 7, 9`.
+/// Formats process ids: `pid 7`, `pids 7, 9`.
 pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
     let list: Vec<String> = pids.into_iter().map(i32::to_string).collect();
     format!("{} {}", if list.len() == 1 { "pid" } else { "pids" }, list.join(", "))

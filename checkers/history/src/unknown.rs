@@ -87,7 +87,7 @@ mod tests {
             unknown("regster").to_string(),
             "there is no workload `regster`, did you mean `register`? There are: append, register, set"
         );
-        // Regression: a typo listed all 80 names.
+        // With 80 known names, the message for a typo must not list them all.
         let many: Vec<String> = (0..80).map(|n| format!("checker-{n}")).collect();
         let text = Unknown::new("checker", "checkr-77", many.iter().map(String::as_str)).to_string();
         assert!(text.contains("did you mean `checker-77`? There are: checker-77, checker-7, "), "{text}");

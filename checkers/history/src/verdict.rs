@@ -58,9 +58,9 @@ impl<'de> Deserialize<'de> for Valid {
 pub struct Verdict {
     /// The checker's name.
     pub checker: String,
-    /// The answer.
+    /// Whether the history satisfies the property.
     pub valid: Valid,
-    /// The subject and the result, in one line.
+    /// A one-line summary of what was checked and of the result.
     pub summary: String,
     /// Why the answer is unknown, and what would resolve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,12 +81,12 @@ pub struct Verdict {
 pub struct Anomaly {
     /// The standard name of the anomaly, such as `stale-read` or `lost-write`.
     pub kind: String,
-    /// The independent key it happened on.
+    /// The key on which the anomaly occurred, in a history with independent keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
     /// The anomaly, in one plain sentence with operations and times.
     pub sentence: String,
-    /// Indices of the events that show it: a sub-history that itself fails.
+    /// The indices of the events that show the anomaly. These events alone form a history that fails the check.
     pub witness: Vec<usize>,
     /// The proof, step by step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -103,7 +103,7 @@ pub struct Edge {
     pub from: usize,
     /// Index of the later operation's event.
     pub to: usize,
-    /// Why it is earlier: `session order`, `reads from`, `real time`, `conflict` …
+    /// Why `from` precedes `to`: `session order`, `reads from`, `real time`, `conflict` …
     pub kind: String,
 }
 
@@ -129,7 +129,7 @@ impl Relation {
         ["ww", "wr", "rw", "real time", "session order", "reads from", "conflict", "causal"][self as usize]
     }
 
-    /// The stored name with the object that the ordering concerns: `reads from, key 2`.
+    /// The text for [`Edge::kind`] that also names the object that the ordering concerns: `reads from, key 2`.
     pub fn on(self, object: &str) -> String {
         format!("{}, {object}", self.name())
     }
@@ -150,7 +150,7 @@ impl Edge {
 }
 
 impl Anomaly {
-    /// An anomaly that these events show.
+    /// Creates an anomaly with these events as its witness.
     pub fn new(
         kind: impl Into<String>,
         sentence: impl Into<String>,
@@ -172,7 +172,7 @@ impl Verdict {
     /// value lists some of their indices, separated by spaces.
     pub const ALSO_AT: &str = "also_at";
 
-    /// Names in `stats`, each with its spelling in the first release. [`Verdict::stat`] sets both.
+    /// Renamed keys of `stats`, each with its spelling in the first release. [`Verdict::stat`] sets both spellings.
     #[doc(hidden)]
     pub const RENAMED: [(&str, &str); 3] = [
         ("also_found", "also found"),
@@ -275,7 +275,7 @@ impl Verdict {
 }
 
 impl fmt::Display for Verdict {
-    /// `INVALID  register: key 4 is not linearizable …`, and each further anomaly on a line of its own.
+    /// Prints `INVALID  register: key 4 is not linearizable …`, then each further anomaly on its own line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut anomalies = self.anomalies.iter().map(|anomaly| anomaly.sentence.as_str());
         let first = anomalies.next().or(self.reason.as_deref()).unwrap_or(&self.summary);

@@ -52,7 +52,7 @@ pub fn is_guest() -> bool {
     var_os(IN_GUEST).is_some()
 }
 
-/// Re-runs a test through the wrapper command `by`, which exits with 77 if it cannot run the test.
+/// Re-runs a test through the wrapper command `by`, which exits with code 77 if it cannot run the test.
 fn again(test: &str, by: &mut Command) {
     by.arg(current_exe().expect("this program"))
         .args(["--exact", test, "--nocapture"])

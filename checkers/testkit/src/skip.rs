@@ -1,4 +1,4 @@
-//! The one way to skip a test, and the usual reasons for it.
+//! The only supported way to skip a test, and checks for the usual prerequisites.
 //!
 //! Rust's test harness has no outcome for a test that finds out at run time that it cannot run. Such a test calls
 //! [`skip`] and returns. `.ci/test` finds the line that `skip` prints and counts the test as skipped.
@@ -19,11 +19,11 @@ const CHILD_ENTRY: &str = "NOT A TEST: the entry point of a child process";
 /// Reports that the current test, or a part of it, cannot run here. The caller then returns.
 pub fn skip(why: impl Display) {
     let line = format!("\n{MARK}{}: {}\n", test_name(), why.to_string().replace('\n', " "));
-    // The harness captures `eprintln!` and hides it when a test passes; it does not capture this.
+    // Write to stderr directly: the test harness captures `eprintln!`, and hides its output when a test passes.
     std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
 }
 
-/// The reasons for skipping in the output of a test process.
+/// Extracts the reasons for skipping from the output of a test process.
 pub fn reasons_in(output: &str) -> impl Iterator<Item = &str> {
     output.lines().filter_map(|line| Some(line.strip_prefix(MARK)?.split_once(": ")?.1))
 }

@@ -1,11 +1,11 @@
-//! The runner of `.ci/test`, run on this very binary: its counts, its list of skipped tests and its exit code.
+//! Tests the runner behind `.ci/test` by running it on this binary, and checks its counts, skipped tests and exit code.
 
 use std::env;
 use std::process::{Command, ExitCode};
 
 use squall_testkit::{harness, has, is_child, skip};
 
-/// With this variable the binary holds the sample tests.
+/// If this environment variable is set, the binary offers the sample tests instead of its real ones.
 const SAMPLES: &str = "SQUALL_TEST_SAMPLES";
 
 const SAMPLE_TESTS: [(&str, fn()); 8] = [
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     })
 }
 
-/// The runner's exit code and output.
+/// Runs the sample tests through the runner, and returns its exit code and output.
 fn run_samples(filters: &[&str]) -> (i32, String) {
     let artifact = serde_json::json!({
         "executable": env::current_exe().unwrap(),

@@ -15,7 +15,7 @@ const CRASH: &str = "crash";
 pub struct Crash {
     /// The node.
     pub node: String,
-    /// The name of the process, which is also that of its log.
+    /// The name of the process, which is also the name of its log.
     pub process: String,
     /// Nanoseconds since the start of the run. The event is recorded a little later.
     pub time_ns: u64,
@@ -27,7 +27,7 @@ pub struct Crash {
     pub exit_code: Option<i32>,
     /// The log lines that name the cause.
     pub log: Vec<String>,
-    /// Why this is correct behaviour, such as `during a disk fault`. Without it the crash is a finding.
+    /// Why the crash is acceptable, such as `during a disk fault`. If this is `None`, the crash is a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excused: Option<String>,
 }
@@ -52,7 +52,7 @@ impl Crash {
         let events = history.iter().filter(|event| !event.is_client() && event.f() == CRASH);
         let decoded =
             events.filter_map(|event| Some((event.index(), serde_json::from_value(event.value()).ok()?)));
-        // Nemeses of other tools use the same function name for the kills that they inject.
+        // Require a node and a process name, because other tools' nemeses also use `crash` for injected kills.
         decoded
             .filter(|(_, crash): &(_, Crash)| !crash.node.is_empty() && !crash.process.is_empty())
             .collect()

@@ -8,7 +8,8 @@ use serde_json::{Map, Value};
 pub struct Receipt {
     /// Whether the measurement shows an effect. A passing run proves nothing about a fault that had no effect.
     pub confirmed: bool,
-    /// Whether the effect can only be measured once the fault is over. If so, the receipt written at healing decides.
+    /// Whether the effect can only be measured once the fault is over. If so, the receipt that is written when the
+    /// fault is healed decides whether it took effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
     /// The measurement in words: `1,204 packets dropped`, `pid 17 in state T`.
@@ -24,7 +25,7 @@ impl Receipt {
     /// Like `DOWN_BEFORE`, but measured after the fault was healed.
     pub const DOWN_AFTER: &str = "down_after";
 
-    /// The evidence that `squall heal` writes for a fault whose run was killed.
+    /// The `evidence` text that `squall heal` records for a fault that was still active when its run was killed.
     pub const VANISHED: &str = "vanished with its cluster";
 
     /// A measurement that shows an effect.
@@ -53,7 +54,7 @@ impl Receipt {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
-    /// Written before anything is touched.
+    /// The fault is about to be injected. This line is written before anything is changed.
     #[default]
     Intent,
     /// The fault is active.
@@ -73,16 +74,16 @@ pub struct FaultEvent {
     pub time_ns: u64,
     /// The stage that the fault has reached.
     pub phase: Phase,
-    /// Its kind: `partition`, `kill`, `pause` …
+    /// The kind of fault: `partition`, `kill`, `pause` …
     pub fault: String,
     /// A human-readable description of the effect: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
     /// The affected nodes.
     pub nodes: Vec<String>,
-    /// For an intent: the additional arguments needed to replay the fault.
+    /// In phase `Intent`: the additional arguments needed to replay the fault.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub args: Value,
-    /// For a healing: when the healing began, in nanoseconds since the start of the run.
+    /// In phase `Healed`: when the healing began, in nanoseconds since the start of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ns: Option<u64>,
     /// The measured effect.

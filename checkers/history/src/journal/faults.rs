@@ -11,17 +11,17 @@ use crate::{FaultEvent, Phase, Receipt, node_names};
 /// A fault from its injection to its healing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Fault {
-    /// Its number, from 1.
+    /// The fault's number, from 1.
     pub id: u64,
-    /// `partition`, `kill` …
+    /// The kind of fault: `partition`, `kill` …
     pub fault: String,
     /// A human-readable description of the effect: `{n1} | {n2,n3}`, `n2`.
     pub what: String,
     /// The affected nodes.
     pub nodes: Vec<String>,
-    /// When the fault was injected, or the time of its intent if it never was.
+    /// When the fault was injected or, if it never was, when the intent to inject it was recorded.
     pub start_ns: u64,
-    /// When it was healed or failed, or the end of the run.
+    /// When the fault was healed or its injection failed; otherwise the end of the run.
     pub end_ns: u64,
     /// Whether the receipts prove that the fault was active: both the receipt of the injection (unless that is pending)
     /// and, if the fault was healed, the receipt of the healing.
@@ -29,11 +29,11 @@ pub struct Fault {
     /// Whether the effect could not yet be measured at injection.
     #[serde(skip)]
     pub pending: bool,
-    /// Whether it could not be injected.
+    /// Whether the injection failed.
     pub failed: bool,
     /// Whether the journal records that the fault was healed.
     pub healed: bool,
-    /// The receipts, in the order of the journal.
+    /// The descriptions of the fault's measured effects (its receipts), in journal order.
     pub receipts: Vec<String>,
 }
 
@@ -43,7 +43,7 @@ impl Fault {
         !self.failed && self.start_ns <= end_ns && start_ns <= self.end_ns
     }
 
-    /// Its receipts in one line.
+    /// The descriptions of the fault's measured effects, joined into one line.
     pub fn evidence(&self) -> String {
         if self.receipts.is_empty() { "no receipt".to_owned() } else { self.receipts.join("; ") }
     }
@@ -119,7 +119,7 @@ pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
 /// How many faults took effect. As text: `6 partitions, 4 kills, all confirmed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultSummary {
-    /// By kind.
+    /// The counts for each kind of fault.
     pub kinds: BTreeMap<String, FaultCount>,
 }
 
@@ -135,14 +135,14 @@ pub struct FaultCount {
 }
 
 impl FaultCount {
-    /// How many there were.
+    /// The total number of faults of this kind.
     pub fn total(&self) -> u64 {
         self.confirmed + self.unconfirmed + self.failed
     }
 }
 
 impl FaultSummary {
-    /// Counts faults.
+    /// Counts these faults by kind and outcome.
     pub fn of(faults: &[Fault]) -> FaultSummary {
         let mut summary = FaultSummary::default();
         for fault in faults {
@@ -186,7 +186,7 @@ impl FaultSummary {
         crate::text::count(count, noun)
     }
 
-    /// How many took effect.
+    /// The number of faults that were confirmed to take effect.
     pub fn confirmed(&self) -> u64 {
         self.kinds.values().map(|count| count.confirmed).sum()
     }
@@ -280,7 +280,7 @@ mod tests {
         assert!(!faults(&journal, 25)[0].confirmed);
     }
 
-    /// `squall heal` changed what was said of a killed run: its faults were not confirmed any more, and over at once.
+    /// When `squall heal` cleans up after a killed run, the run's faults must stay confirmed and keep their end time.
     #[test]
     fn a_fault_that_vanished_with_its_run_stays_what_it_was() {
         let mut journal = vec![

@@ -18,7 +18,7 @@ pub struct Recovery {
     pub silent: BTreeMap<String, String>,
 }
 
-/// The recovery at the end of a run, which the verdict judges.
+/// The recovery at the end of a run. It counts towards the run's verdict.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FinalRecovery {
     /// Which nodes answered, and when.
@@ -34,7 +34,7 @@ pub struct FinalRecovery {
 pub struct Expected {
     /// The time limit for recovery, in seconds.
     pub within_s: f64,
-    /// For each node, the event after which it should answer, as in "since it was started again".
+    /// For each node, the event from which its time limit counts, worded to follow "since": "it was started again".
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub since: BTreeMap<String, String>,
     /// Nodes that need not answer, and why: "its files were damaged".
@@ -48,7 +48,7 @@ pub struct Expected {
     pub allowed: bool,
 }
 
-/// The decoded reason of a node in [`Recovery::silent`], which histories store as text.
+/// Why a node did not answer: the decoded form of a reason in [`Recovery::silent`], which histories store as text.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Silence<'a> {

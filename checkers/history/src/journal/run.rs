@@ -6,13 +6,13 @@ use crate::{History, Op, Origin, Process, Type};
 const CUT_OFF: &str = "cut-off";
 
 impl History {
-    /// Names the run that recorded this history, as the header of its file does.
+    /// Sets the run that recorded this history. In a file, the header holds this information.
     #[doc(hidden)]
     pub fn set_origin(&mut self, origin: Origin) {
         self.about.origin = Some(origin);
     }
 
-    /// Whether this is the history of a run, and not an external history or an excerpt such as a witness.
+    /// Whether this is the full history of a squall run, as opposed to an imported history or an excerpt (a witness).
     #[doc(hidden)]
     pub fn is_of_run(&self) -> bool {
         self.about.origin.is_some() && !self.about.is_excerpt
@@ -21,7 +21,7 @@ impl History {
     /// Whether the run was interrupted or killed before its final reads were over.
     #[doc(hidden)]
     pub fn is_cut_off(&self) -> bool {
-        // The event is normally the last one.
+        // Search backwards, because the cut-off marker is normally the last event.
         let mut events = (0..self.len()).rev().map(|index| self.get(index));
         self.labels().any(|label| label.f == CUT_OFF)
             && events.any(|event| !event.is_client() && event.f() == CUT_OFF)

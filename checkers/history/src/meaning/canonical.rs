@@ -1,4 +1,5 @@
-//! Rewrites recorder conventions that can only be detected from the whole history into the form that checkers expect.
+//! Normalizes the conventions of other recording tools into the form that checkers expect. These conventions can only
+//! be detected from the whole history.
 //!
 //! Reading a file does not apply these rewrites, because a custom specification may need the events as they were
 //! recorded.
@@ -15,7 +16,7 @@ use crate::{CAS_MISMATCH, History, Kind, Op, OpRef, Raw, Type, adds, split_input
 /// The canonical history, and a warning for each convention that was rewritten.
 pub(crate) type Rewritten = (History, Vec<&'static str>);
 
-/// A change of the event with this index.
+/// A change to the history. The `usize` is the index of the event to change.
 enum Edit {
     Value(usize, Value),
     /// Turns the event into a `fail` with this error and value.
@@ -60,7 +61,7 @@ impl History {
         self.rewritten().map_or(self, |rewritten| &rewritten.0)
     }
 
-    /// A warning for each unusual form of its operations, such as a cas that is ok with the result `false`.
+    /// One warning for each unusual recording convention in the history, such as an `ok` cas with the result `false`.
     pub fn habits(&self) -> &[&'static str] {
         self.rewritten().map_or(&[], |rewritten| &rewritten.1)
     }
@@ -111,7 +112,7 @@ impl History {
         self.iter().take(len).filter(move |event| wanted[event.label()] && event.is_client())
     }
 
-    /// Each of these events with its counterpart, if it has one.
+    /// Pairs each of these events with the other event of its operation (invocation or completion), if there is one.
     fn paired<'h>(
         &'h self,
         events: impl Iterator<Item = OpRef<'h>>,
@@ -211,7 +212,7 @@ fn stored_values(history: &History) -> Vec<Edit> {
     {
         return Vec::new();
     }
-    // Each acknowledged write takes the value of its ok. The value of any other write is unknown.
+    // An acknowledged write takes the value that its `ok` event returned. The value of any other write is unknown.
     let edit = |write: OpRef<'_>| {
         let key = split_input(history.is_keyed(), write.f(), write.raw()).0;
         Edit::Value(write.index(), key.map_or(Value::Null, |key| json!([key.to_value(), null])))
@@ -234,8 +235,8 @@ fn includes(result: &Value, argument: &Value) -> bool {
     }
 }
 
-/// Handles `{"key": "x", "value": 1}`, and `{"key": "x", "from": 1, "to": 2}` for a cas, if reads are also invoked with
-/// such a map.
+/// Rewrites `{"key": "x", "value": 1}`, and `{"key": "x", "from": 1, "to": 2}` for a cas, as `[key, value]`. Applies
+/// only if reads are also invoked with such a map.
 fn keys_in_maps(history: &History) -> Vec<Edit> {
     const FIELDS: [&str; 6] = ["key", "value", "from", "to", "old", "new"];
     let is_request = |event: &OpRef<'_>| {
@@ -265,7 +266,7 @@ fn keys_in_maps(history: &History) -> Vec<Edit> {
     TYPES.into_iter().flat_map(of_registers).filter_map(edit).collect()
 }
 
-/// `cas [key, old, new]`, as wrappers of key-value stores record it.
+/// Rewrites `cas [key, old, new]`, as wrappers of key-value stores record it, to `cas [key, [old, new]]`.
 fn flat_cas(history: &History) -> Vec<Edit> {
     let edit = |event: OpRef<'_>| {
         let mut items = event.raw().items()?;
@@ -280,7 +281,7 @@ fn flat_cas(history: &History) -> Vec<Edit> {
     TYPES.into_iter().flat_map(edits).collect()
 }
 
-/// Handles a `put "x"` that completes as `["x", 5]`, if reads name their keys.
+/// Handles writes that are invoked with only a key: `put "x"` completes as `["x", 5]`. Applies if reads have keys too.
 fn named_writes(history: &History) -> Vec<Edit> {
     let names_keys =
         || history.events(Type::Invoke, reads).next().is_some_and(|read| read.raw() != Raw::Null);
@@ -297,7 +298,8 @@ fn named_writes(history: &History) -> Vec<Edit> {
     named().map(|write| Edit::Value(write.index(), json!([write.value(), null]))).collect()
 }
 
-/// `[key, [["r", x, null]]]`, as `jepsen.independent` records transactions.
+/// Handles `[key, [["r", x, null]]]`, as `jepsen.independent` records transactions, by moving the outer key into each
+/// micro-operation: `[["r", [key, x], null]]`.
 fn keyed_transactions(history: &History) -> Vec<Edit> {
     let clients = || history.iter().filter(|event| event.is_client());
     if !clients().next().and_then(|event| event.raw().pair()).is_some_and(|(_, mops)| mops.is_transaction()) {
@@ -336,7 +338,8 @@ fn bare_lists(history: &History) -> Vec<Edit> {
     };
     let is_bare = |(key, ok): (Raw<'_>, OpRef<'_>)| split_output(true, Some(key), ok.raw()).1 == ok.raw();
     let with_key = |(key, ok): (Raw<'_>, OpRef<'_>)| json!([key.to_value(), ok.value()]);
-    // One outlier among results that repeat their key is not a convention. A drain never returns a bare element.
+    // Decide by majority: one result without its key, among many that repeat it, is not a convention. A drain never
+    // returns a single element, so its `[key, x]` is a list of two elements.
     let bare = answers().filter(|&answer| is_bare(answer) && answer.1.raw() != Raw::Text(b"[]")).count();
     let is_list = |(_, ok): &(Raw<'_>, OpRef<'_>)| {
         ok.raw().pair().is_some_and(|(_, list)| list == Raw::Null || list.items().is_some())
@@ -357,7 +360,7 @@ fn change(cas: OpRef<'_>) -> Option<(Option<Raw<'_>>, Raw<'_>, Raw<'_>)> {
     change.pair().map(|(old, new)| (key, old, new))
 }
 
-/// Handles a `cas [1, null]` that completes as `[1, 2]`.
+/// Handles a cas whose new value the server chooses: it is invoked as `[1, null]` and completes as `[1, 2]`.
 fn chosen_by_cas(history: &History) -> Vec<Edit> {
     let to_null = |cas: &OpRef<'_>| match cas.raw() {
         Raw::Text(_) => ends_with(cas.raw(), b"null"),
@@ -373,8 +376,8 @@ fn chosen_by_cas(history: &History) -> Vec<Edit> {
     history.paired(history.events(Type::Invoke, |f| f == "cas").filter(to_null)).filter_map(edit).collect()
 }
 
-/// Handles a cas that completes ok with `false`, alone or after its key or its arguments. If its old or new value is
-/// `false`, a result without the arguments may be that value instead.
+/// Turns an `ok` cas with the result `false` into a mismatch. The `false` may stand alone, or follow the key or the
+/// arguments. If the old or new value is itself `false`, it counts as a mismatch only after the arguments.
 fn false_cas(history: &History) -> Vec<Edit> {
     let edit = |(ok, cas): (OpRef<'_>, OpRef<'_>)| {
         let (key, old, new) = change(cas)?;
@@ -387,7 +390,7 @@ fn false_cas(history: &History) -> Vec<Edit> {
     history.paired(history.events(Type::Ok, |f| f == "cas").filter(says_false)).filter_map(edit).collect()
 }
 
-/// Handles a try-lock or an offer to a full queue that completes ok with `false`, alone or after its key.
+/// Turns an `ok` with the result `false` or `[key, false]` into a `fail`: a try-lock, or an offer to a full queue.
 fn false_results(history: &History) -> Vec<Edit> {
     let oks = history
         .events(Type::Ok, |f| matches!(f, "acquire" | "release" | "enqueue" | "enq" | "push" | "offer"));
@@ -413,8 +416,8 @@ fn silent_increments(history: &History) -> Vec<Edit> {
     events().map(|event| Edit::Rename(event.index(), "add")).collect()
 }
 
-/// Handles a `get` that returns `""` inside a transaction, or in a history that also has transactions or register
-/// functions. With only `get` and `put`, the checkers handle `""` themselves and no copy is needed.
+/// Treats `""` from a `get` as a missing key (null), inside a transaction or in a history that also has transactions or
+/// register functions. With only `get` and `put`, the checkers handle `""` themselves and no copy is needed.
 fn empty_strings(history: &History) -> Vec<Edit> {
     fn without(value: Value, depth: usize) -> Value {
         match value {

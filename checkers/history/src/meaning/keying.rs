@@ -18,7 +18,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind of this function.
+    /// Classifies a function name; `None` if it is not a register operation.
     #[doc(hidden)]
     pub fn of(f: &str) -> Option<Kind> {
         match f {
@@ -35,7 +35,7 @@ impl Kind {
 #[doc(hidden)]
 pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
 
-/// Whether the value of an invocation of this function may be a key alone.
+/// Whether this function takes no argument, so that the value of its invocation may be just a key.
 pub(crate) fn takes_no_argument(f: &str) -> bool {
     matches!(f, "read" | "get" | "delete" | "dequeue" | "deq" | "pop" | "poll" | "take" | "receive" | "drain")
         || matches!(f, "acquire" | "release" | "generate" | "inc")
@@ -74,7 +74,7 @@ struct Evidence {
     asks_names: bool,
     /// Reads are invoked with different pairs.
     asks_several: bool,
-    /// A read returned a pair, or something else.
+    /// Some read returned a pair (`returns_pairs`), or something else (`returns_others`).
     returns_pairs: bool,
     returns_others: bool,
     /// A read returned a list that is not a pair.
@@ -177,15 +177,16 @@ impl Evidence {
         self.adds && self.returns_lists && !self.asks_several
     }
 
-    /// Whether pairs are written and read but no read names a key, or reads of a single bare set do name a key.
+    /// Whether the evidence is ambiguous: pairs are written and read but no read names a key, or the history looks like
+    /// a single set although its reads do name a key.
     fn is_ambiguous(&self) -> bool {
         let all_pairs = self.with.is_some() && self.without.is_none() && self.returns_pairs;
         all_pairs && self.asks_pairs.is_none() && !self.asks_names && !self.adds && !self.transactions
             || self.is_one_bare_set() && self.asks_pairs.is_some()
     }
 
-    /// An event with a key and an event without. If no read names a key, this is no conflict: a register may hold both
-    /// pairs and other values.
+    /// Finds conflicting evidence: one event with a key and one without. If no read names a key, this is no conflict,
+    /// because a register may hold both pairs and other values.
     fn clash(&self) -> Option<(usize, usize)> {
         let reads = self.returns_pairs || self.returns_others;
         let with = if reads && !self.asks_names { None } else { self.with };
@@ -193,8 +194,8 @@ impl Evidence {
     }
 }
 
-/// Whether the sole argument of some operation is also the first item of another operation's pair. That is true of a
-/// key, but not of a time-out.
+/// Whether the sole argument of some operation is also the first item of another operation's pair. This suggests that
+/// the argument is a key, and not something else such as a time-out.
 fn names_begin_pairs(history: &History) -> bool {
     let clients = || history.iter().filter(|event| event.is_client());
     let firsts: HashSet<Raw<'_>> = clients()
@@ -235,12 +236,13 @@ impl Keying {
         Keying { keyed: evidence.keyed(history), guessed: evidence.is_ambiguous(), clash: evidence.clash() }
     }
 
-    /// The keying of a history for which it was stated explicitly.
+    /// The keying of a history whose file or user declared whether it has keys.
     pub(crate) fn told(keyed: bool) -> Keying {
         Keying { keyed, guessed: false, clash: None }
     }
 
-    /// Whether the operations fit both one register that holds pairs and a register for each key.
+    /// Whether the keying is only a guess, because the operations fit both one register that holds pairs and one
+    /// register per key.
     #[doc(hidden)]
     pub fn is_guess(self) -> bool {
         self.guessed
@@ -268,7 +270,7 @@ impl Keying {
 pub(crate) fn share_keys(history: &mut History, has_key: impl Fn(usize) -> bool) {
     let pairs = history.pairs();
     let lender = |at: usize| pairs.of(at).filter(|&other| !has_key(at) && has_key(other));
-    // A recorder may write the key beside the value of one event and into the value of the other.
+    // A recording tool may put the key in a separate field in one event, and inside the value in the other.
     let is_inside = history
         .iter()
         .any(|event| lender(event.index()).is_some_and(|other| history.get(other).raw() == event.raw()));

@@ -6,7 +6,7 @@ use super::keying::takes_no_argument;
 use crate::store::intern::Interner;
 use crate::{History, Op, OpenOps, Process, Raw, Type};
 
-/// The key and the argument in the value of an invocation.
+/// Splits the value of an invocation into its key, if any, and its argument.
 #[inline(always)]
 #[doc(hidden)]
 pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
@@ -21,7 +21,7 @@ pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>
     }
 }
 
-/// The result in the value of a completion, and the key if the invocation named none.
+/// Splits the value of a completion into its key (only if the invocation named none) and its result.
 #[inline(always)]
 #[doc(hidden)]
 pub fn split_output<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
@@ -70,7 +70,7 @@ impl History {
     }
 }
 
-/// The number of ok operations on each key, in no order; empty where values carry no key.
+/// The number of `ok` operations on each key, in no particular order. Empty if the history has no keys.
 pub fn oks_by_key(history: &History) -> Vec<u64> {
     let (mut numbers, mut open, mut oks) = (Interner::default(), OpenOps::default(), Vec::new());
     let keyed = history.is_keyed();

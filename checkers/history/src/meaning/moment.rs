@@ -1,12 +1,12 @@
-//! The times of events, as the markup of a [`sentence`](crate::sentence).
+//! Formats the times of events for the text of a verdict, as [`sentence`](crate::sentence) markup.
 
 use crate::sentence::{Meaning, Part};
 use crate::{History, OpRef, Type};
 
-/// The maximum number of neighbouring events examined on each side of an event.
+/// How many events on each side of an event are examined to make its printed time unambiguous.
 const NEAR: usize = 4096;
 
-/// Digits after the point, from the shortest form to nanoseconds.
+/// The numbers of decimal places with which times are printed: milliseconds, microseconds, nanoseconds.
 const DIGITS: [u32; 3] = [3, 6, 9];
 
 /// Formats a time in seconds with `digits` decimal places.
@@ -76,10 +76,11 @@ impl History {
         let own = |other: &OpRef<'_>| other.process() == event.process();
         let before = (0..index).rev().take(NEAR).map(|at| self.get(at)).take_while(close).filter(own);
         let after = (index + 1..self.len()).take(NEAR).map(|at| self.get(at)).take_while(close).filter(own);
-        // The nearest on one side is the other event of the same operation.
+        // Skip the nearest event on one side: it is the other event of the same operation.
         let invocation = event.kind() == Type::Invoke;
         let others = before.skip(usize::from(!invocation)).chain(after.skip(usize::from(invocation)));
-        // The next operation may start exactly when this one ends. That is no clash if both are named by their ends.
+        // The next operation may start exactly when this one ends. That is not ambiguous if both are identified by
+        // their completion times.
         let differs = |other: &OpRef<'_>| {
             other.time_ns() != event.time_ns() || (other.kind() == Type::Invoke) == invocation
         };
@@ -103,7 +104,7 @@ mod tests {
 
     #[test]
     fn operations_of_one_process_have_names_of_their_own() {
-        // "Process 1's transaction of 1234.567 s came before process 1's transaction of 1234.567 s."
+        // Avoid "Process 1's transaction of 1234.567 s came before process 1's transaction of 1234.567 s."
         let quick = history(&[
             (1, Type::Invoke, 1_500_000_000),
             (1, Type::Ok, 1_500_060_000),

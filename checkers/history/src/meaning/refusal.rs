@@ -27,7 +27,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Classifies a client's error. All code must use this one rule.
+    /// Classifies a client's error message. Use this function everywhere, so that all checkers agree on what it means.
     ///
     /// The whole error must be a known phrase, apart from case, punctuation and the object's name. A word inside
     /// another message ("connection pool exhausted") is not enough: a wrong guess would cause a false alarm.
@@ -62,7 +62,7 @@ impl OpRef<'_> {
         self.f() == "cas" && self.refusal() == Some(Refusal::Mismatch)
     }
 
-    /// The fact that this event proves, if it is a failure.
+    /// The fact about the object that this event's error proves, if the event is a `fail`.
     #[doc(hidden)]
     pub fn refusal(&self) -> Option<Refusal> {
         self.error().filter(|_| self.kind() == Type::Fail).and_then(Refusal::of)
@@ -79,8 +79,8 @@ impl History {
         errors.into_iter().max_by_key(|&(error, count)| (count, std::cmp::Reverse(error)))
     }
 
-    /// The advice to give if a read in this witness saw what a failed operation wrote, and the history would be valid
-    /// had that operation been recorded as `info`. A cas that failed with a mismatch is not the client's mistake.
+    /// The advice to print when a read in this witness saw the write of a failed operation: the client should probably
+    /// have recorded `info`. If a cas failed with a mismatch, the client is not at fault, and the text says so instead.
     #[doc(hidden)]
     pub fn blame(&self, witness: &[usize]) -> String {
         match self.compared(witness) {

@@ -19,7 +19,7 @@ pub enum Problem {
     StillOpen {
         /// Index of the second invocation.
         index: usize,
-        /// Index of the first.
+        /// Index of the earlier invocation, which is still open.
         open: usize,
         /// The process.
         process: Process,
@@ -72,7 +72,7 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    /// The invocation that a client has open.
+    /// The index of the client's invocation that has not completed yet, if any.
     #[inline]
     pub(crate) fn open(&self, process: Process) -> Option<usize> {
         let Process::Client(id) = process else { return None };

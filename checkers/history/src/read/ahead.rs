@@ -26,7 +26,7 @@ pub(super) struct Division {
 
 impl Division {
     pub(super) fn for_this_machine() -> Division {
-        /// The parser cannot append events faster than this many threads parse them.
+        /// More workers would not help: this many already parse events as fast as the main parser can append them.
         const WORKERS_MAX: usize = 3;
         let cores = thread::available_parallelism().map_or(1, usize::from);
         Division { serial_bytes: 1 << 20, block_bytes: 1 << 18, workers: (cores - 1).min(WORKERS_MAX) }
@@ -44,7 +44,7 @@ struct Job {
 impl Job {
     fn run(self) {
         let block = self.shapes.parse_block(&self.text, self.offset);
-        // The parser may have stopped at an error.
+        // Ignore a closed channel: the parser may have stopped at an error.
         let _ = self.done.send((self.text, block));
     }
 }
@@ -56,7 +56,7 @@ pub(super) struct ReadAhead<R> {
     parsed: Rc<RefCell<ParsedAhead>>,
     /// The number of bytes that were read from the source.
     offset: u64,
-    /// The end of the source, or its error. The reader reports it after the blocks that came before it.
+    /// Set once the source has ended or failed. This result is reported only after all earlier blocks are consumed.
     end: Option<io::Result<()>>,
     has_workers: bool,
     jobs: Sender<Job>,
@@ -119,7 +119,7 @@ impl<R: Read> ReadAhead<R> {
             if let Ok(done) = result.try_recv() {
                 return done;
             }
-            // An idle worker holds the lock while it waits for a job.
+            // Do not block on the lock: an idle worker holds it while waiting for a job.
             match self.unclaimed.try_lock().ok().and_then(|jobs| jobs.try_recv().ok()) {
                 Some(job) => job.run(),
                 None => return result.recv().expect("parsing a block does not panic"),
@@ -176,7 +176,7 @@ mod tests {
         }
     }
 
-    /// The events with their warnings, or the error; and the number of events that other threads parsed.
+    /// Reads `text`. Returns the events and warnings (or the error), and the number of events that workers parsed.
     fn read(
         text: &str,
         format: FileFormat,
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn threads_change_neither_events_nor_errors() {
         let mut rng = Random::of(1);
-        // The reader of EDN takes 128 KiB at a time.
+        // EDN needs longer inputs, because its reader consumes 128 KiB at a time.
         for (format, operations, rounds) in [(FileFormat::Jsonl, 200, 100), (FileFormat::Edn, 2_500, 12)] {
             let (mut taken, mut errors) = (0, 0);
             for round in 0..rounds {

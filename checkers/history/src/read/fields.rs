@@ -19,10 +19,10 @@ pub(crate) struct Fields<'a> {
     pub(crate) is_whole: bool,
     pub(crate) input: PackedValue,
     pub(crate) end: Option<Stamp>,
-    /// Whether the recorder marks it as a final read.
+    /// Whether the recording tool marked the event as a final read.
     pub(crate) is_final: bool,
     pub(crate) process: Option<Process>,
-    /// The process, where it has a name instead of a number.
+    /// The name of the process, if it has a name instead of a number.
     pub(crate) named: Option<Cow<'a, str>>,
     pub(crate) kind: Option<Type>,
     pub(crate) f: Option<Cow<'a, str>>,
@@ -98,7 +98,7 @@ fn text(value: Value) -> String {
 /// A timestamp as written in a file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stamp {
-    /// In the unit of the file.
+    /// An integer in the file's time unit.
     Number(u64),
     Fraction(f64),
     /// Nanoseconds since 1970.
@@ -146,12 +146,12 @@ pub(crate) enum Field {
     F,
     Value,
     Error,
-    /// In Porcupine's kv data.
+    /// A separate key field, as in Porcupine's key-value test data.
     Key,
 }
 
 impl Field {
-    /// Its bit in a set of fields.
+    /// The field's bit in a bit set of fields.
     pub(crate) fn bit(self) -> u32 {
         1 << self as u32
     }

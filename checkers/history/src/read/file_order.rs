@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::{History, Process, Record, Type};
 
-/// The process of the nemesis in a record.
+/// The process id that stands for the nemesis in a `Record`.
 const NEMESIS: u32 = u32::MAX;
 
 /// Tracks the order of the client events read so far.
@@ -21,7 +21,7 @@ pub(crate) struct FileOrder {
     /// A completion did not directly follow its invocation.
     interleaved: bool,
     backwards: bool,
-    /// The events at which the time ran backwards and a new process began.
+    /// The events at which time went backwards and a new process appeared: possible starts of concatenated files.
     joints: Vec<usize>,
     /// The processes seen in a prefix of the history, and the length of that prefix.
     known: (HashSet<u32>, usize),
@@ -43,7 +43,7 @@ impl FileOrder {
         !self.interleaved
     }
 
-    /// Whether the file was written by such a recorder and its timestamps contradict its line order.
+    /// Whether both events of each operation were written when it ended, and the timestamps contradict the line order.
     pub(crate) fn is_by_end(&self) -> bool {
         !self.interleaved && self.backwards
     }

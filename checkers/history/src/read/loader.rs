@@ -48,7 +48,7 @@ pub(crate) struct Loader {
     /// Whether an operation completed with a different function than it was invoked with.
     renamed: bool,
     order: FileOrder,
-    /// Whether a record was a whole operation.
+    /// Whether some record held a whole operation: both its invocation and its completion.
     has_whole_operations: bool,
     /// Whether the event being appended may be the start of another client's concatenated file.
     is_at_joint: bool,
@@ -126,13 +126,13 @@ impl Loader {
         Misread::new(fields.at, format!("an operation with {}", self.key(name)), got)
     }
 
-    /// The field that a name stands for in every event.
+    /// The field that this name denotes in every event; `None` if the name is unknown or depends on the event.
     #[inline]
     pub(crate) fn field(&self, name: &str) -> Option<Field> {
         self.options.field_of(name)
     }
 
-    /// To be called before an event is parsed.
+    /// Resets the per-event state. Call this before parsing an event.
     pub(crate) fn begin_event(&mut self) {
         self.synonyms.last.clear();
     }
@@ -449,7 +449,8 @@ impl Loader {
                 self.warnings.push(format!("{name} is read as {usual} where that is missing"));
             }
         }
-        // A lone completion has moved up by one, after its inserted invocation. The last event may be torn.
+        // In a file with only completions, each one is at its noted index plus one, after its inserted invocation.
+        // The last index may belong to a truncated event that was never appended.
         let (shift, events) = (usize::from(self.is_alone() && !self.invoked), self.history.len());
         for at in
             wrong.into_iter().flat_map(|used| used.events).map(|at| at + shift).filter(|&at| at < events)

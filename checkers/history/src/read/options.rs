@@ -24,13 +24,13 @@ pub struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Reads the file in this format; `None` detects it.
+    /// Sets the file's format. With `None`, the format is detected from the content.
     pub fn format(self, format: Option<FileFormat>) -> ReadOptions {
         ReadOptions { format, ..self }
     }
 
-    /// Takes `field` from the field that the file calls `name`, and from no other. `a.b` is the entry `b` of the field
-    /// `a`, and an empty name says that the file has no such field.
+    /// Reads `field` only from the field that the file calls `name`. The name `a.b` means the entry `b` of the field
+    /// `a`, and an empty name means that the file has no such field.
     ///
     /// The fields are `process`, `type`, `f`, `key`, `value`, `input`, `output`, `error`, `index`, `time`, `start` and
     /// `end`.
@@ -51,19 +51,19 @@ impl ReadOptions {
         self
     }
 
-    /// States the unit of the file's times, in nanoseconds.
+    /// Sets the unit of the file's timestamps, in nanoseconds.
     pub fn time_unit_ns(self, unit_ns: u64) -> ReadOptions {
         ReadOptions { unit_ns: Some(unit_ns.max(1)), ..self }
     }
 
-    /// Whether the user has named the file's field for `field`.
+    /// Whether the user has specified which of the file's fields holds `field`.
     fn is_stated(&self, field: Field) -> bool {
         self.roles
             .iter()
             .any(|(role, _)| role.field() == field && !matches!(role, Role::Input | Role::Output))
     }
 
-    /// The field that a name stands for in every event.
+    /// The field that this name denotes in every event; `None` if the name is unknown or depends on the event.
     #[inline]
     pub(super) fn field_of(&self, name: &str) -> Option<Field> {
         match self.roles.iter().find(|(_, own)| own == name) {
@@ -72,7 +72,7 @@ impl ReadOptions {
         }
     }
 
-    /// The role that a name may have in an event that lacks the field. Case, `_` and `-` do not matter.
+    /// The role of an alternative field name, used if an event lacks the standard one. Ignores case, `_` and `-`.
     pub(super) fn role_of(&self, name: &str) -> Option<Role> {
         if let Some((role, _)) = self.roles.iter().find(|(_, own)| own == name) {
             return Some(*role);

@@ -1,11 +1,11 @@
-//! Numbers for processes that have names.
+//! Assigns numeric ids to processes that a file identifies by name.
 
 use std::collections::HashMap;
 
 use crate::store::intern::FastBuild;
 use crate::{History, Process};
 
-/// The highest number of a client.
+/// The highest possible client id.
 const LAST: u32 = u32::MAX - 1;
 
 /// The named processes of a file. During reading they get temporary numbers counting down from [`LAST`], because the
@@ -41,7 +41,7 @@ impl Names {
         }
     }
 
-    /// Whether all names fit above the file's own numbers.
+    /// Whether there are enough unused ids above the file's own process numbers for all named processes.
     #[inline]
     pub(crate) fn fit(&self) -> bool {
         self.next.checked_add(self.list.len() as u32).is_some()

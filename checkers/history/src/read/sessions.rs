@@ -34,13 +34,13 @@ impl Txn {
         self.told.is_empty()
     }
 
-    /// Key and value are JSON text.
+    /// Adds a write. `key` and `value` are JSON text.
     pub(crate) fn write(&mut self, key: &[u8], value: &[u8]) {
         push(&mut self.asked, b"[\"w\",", key, value);
         push(&mut self.told, b"[\"w\",", key, value);
     }
 
-    /// Key and value are JSON text; null is the initial value.
+    /// Adds a read. `key` and `value` are JSON text; null stands for the initial value.
     pub(crate) fn read(&mut self, key: &[u8], value: &[u8]) {
         self.reads = true;
         push(&mut self.asked, b"[\"r\",", key, b"null");
@@ -60,7 +60,7 @@ pub(crate) struct Sessions<'l> {
     pub(crate) loader: &'l mut Loader,
     zeros_read: HashSet<Integer>,
     zeros_written: HashSet<Integer>,
-    /// A key and a value as JSON text.
+    /// Scratch buffers for a key and a value as JSON text.
     text: (Vec<u8>, Vec<u8>),
 }
 
@@ -91,7 +91,8 @@ impl Sessions<'_> {
             }
             (false, false) => txn.read(k, v),
             (false, true) => {
-                // `null` is longer than `0`, so `finish` can replace it in place if a transaction wrote 0.
+                // Store a read of 0 as null for now. `null` is longer than `0`, so `finish` can restore the 0 in place
+                // if a transaction turns out to write 0 to this key.
                 txn.read(k, b"null");
                 self.zeros_read.insert(key);
             }
@@ -200,12 +201,12 @@ impl Integer {
         n.filter(fits).ok_or_else(|| c.misread_since(start, "an integer of 64 bits"))
     }
 
-    /// As a client id.
+    /// Converts to a client id, if in range.
     pub(crate) fn client(self) -> Option<u32> {
         u32::try_from(self.0).ok().filter(|&id| id != u32::MAX)
     }
 
-    /// As a time or another non-negative number.
+    /// Converts to a time or another non-negative number, if in range.
     pub(crate) fn unsigned(self) -> Option<u64> {
         u64::try_from(self.0).ok()
     }
@@ -217,7 +218,7 @@ impl Integer {
         }
     }
 
-    /// Appends it as JSON.
+    /// Appends the integer to `out` as JSON.
     pub(crate) fn write(self, out: &mut Vec<u8>) {
         match i64::try_from(self.0) {
             Ok(n) => write_integer(out, n),

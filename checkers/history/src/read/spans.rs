@@ -7,7 +7,7 @@ pub(crate) fn events(
 ) -> impl Iterator<Item = (u64, u32, bool)> {
     let mut events: Vec<(u64, u8, u32)> = Vec::with_capacity(2 * spans.len());
     for (n, (start, end)) in (0..).zip(spans) {
-        // An invocation has an odd rank.
+        // These ranks order events with equal times. Invocations have odd ranks, and completions even ones.
         let (invoked, completed) = if start == end { (1, 2) } else { (3, 0) };
         events.extend([(start, invoked, n), (end, completed, n)]);
     }

@@ -10,7 +10,7 @@ use crate::{Process, Type};
 /// At most this many skipped fields are remembered.
 const SKIPPED_MAX: usize = 32;
 
-/// The fields of one event that do not have the name of a [`Field`].
+/// The fields of one event whose names are not the standard name of a [`Field`].
 #[derive(Default)]
 pub(crate) struct Synonyms(Vec<(String, Value)>);
 
@@ -61,7 +61,7 @@ impl Usage {
         !self.skipped.is_empty()
     }
 
-    /// Whether times were taken from a field of another name.
+    /// Whether timestamps were read from a field with a nonstandard name.
     pub(super) fn has_times(&self) -> bool {
         self.used.iter().any(|used| used.role.field() == Field::Time)
     }
@@ -82,7 +82,7 @@ pub(super) struct Event<'e, 'a> {
     pub(super) values: &'e mut Values,
     /// The bit set of the fields that the event has under their standard names.
     pub(super) named: u32,
-    /// Its position in the history.
+    /// The event's index in the history.
     pub(super) index: usize,
     /// Whether an earlier record was an invocation. If so, no record is a whole operation.
     pub(super) has_invocations: bool,
@@ -91,7 +91,7 @@ pub(super) struct Event<'e, 'a> {
 type Found = (Role, String, Value);
 
 impl Synonyms {
-    /// Notes a field of an unknown name.
+    /// Records a field whose name is not a standard one.
     pub(crate) fn note(&mut self, name: &str, value: Value) {
         self.0.push((name.to_owned(), value));
     }
@@ -100,7 +100,7 @@ impl Synonyms {
         self.0.is_empty()
     }
 
-    /// Fills in the fields that an event lacks.
+    /// Fills in the standard fields that the event lacks from its alternatively named fields.
     pub(super) fn fill(self, mut event: Event<'_, '_>, options: &ReadOptions, usage: &mut Usage) {
         let (mut found, mut skipped) = (Vec::new(), Vec::new());
         for (name, value) in self.unnested(&mut event, options) {
@@ -174,7 +174,7 @@ fn nested_role(name: &str, options: &ReadOptions) -> Option<Role> {
 }
 
 impl Event<'_, '_> {
-    /// Takes a field other than the key and the value. Returns its name if it is skipped.
+    /// Stores a field other than the key and the value in the event. Returns the field's name if it is skipped.
     fn take_field(&mut self, (role, name, value): Found, usage: &mut Usage) -> Option<String> {
         let (fields, field) = (&mut *self.fields, role.field());
         let is_client = fields.process != Some(Process::Nemesis);
@@ -189,7 +189,7 @@ impl Event<'_, '_> {
             _ if self.named & field.bit() != 0 => false,
             _ => {
                 let is_taken = fields.set(field, value).is_ok();
-                // The next event may have a value that fits.
+                // If the value was rejected, keep using the full parser: the next event may have an acceptable one.
                 fields.needs_parser |= !is_taken;
                 usage.last.extend(is_taken.then(|| (name.clone(), field)));
                 is_taken
@@ -203,7 +203,7 @@ impl Event<'_, '_> {
         None
     }
 
-    /// Takes the key and the value. Returns the names of the fields that are skipped.
+    /// Stores the key and the value in the event. Returns the names of the fields that are skipped.
     fn take_values(&mut self, found: Vec<Found>, options: &ReadOptions, usage: &mut Usage) -> Vec<String> {
         let (fields, values) = (&mut *self.fields, &mut *self.values);
         let f = options.function_of(fields.f.as_deref().unwrap_or_default()).to_ascii_lowercase();
@@ -217,7 +217,8 @@ impl Event<'_, '_> {
         for (role, name, found) in found {
             // Some recorders always write every field, with null for the unused ones.
             let is_in_place = values.value.is_null() && (returns || found.is_null());
-            // In a whole operation with an argument, the value is that argument.
+            // In a record of a whole operation that takes an argument, `value` is the argument, so `output` is not a
+            // duplicate.
             let is_only_result = role == Role::Output && (is_in_place || (fields.is_whole && !returns));
             let is_beside = self.named & role.field().bit() != 0 && !is_only_result && !options.names(&name);
             if is_beside && !usage.unrelated.contains(&name) {
@@ -236,7 +237,7 @@ impl Event<'_, '_> {
                 // The completion of a read may repeat its argument, and leave out a result of null.
                 Role::Input if returns => continue,
                 _ if found.is_null() && !returns => continue,
-                // The output of a write is a status.
+                // The output of a write is only a status, so keep the written value.
                 Role::Output
                     if fields.is_whole && matches!(&*f, "write" | "put" | "set" | "append" | "add") => {}
                 Role::Output => values.value = found,

@@ -15,16 +15,16 @@ const UNITS: [(u64, &str, &str); 4] = [
     (1, "nanoseconds", "ns"),
 ];
 
-/// The years 2014 to 2039, in seconds since 1970.
+/// The range of plausible Unix timestamps, in seconds: the years 2014 to 2039.
 const TODAY_S: Range<u64> = 1_400_000_000..2_200_000_000;
 
 /// The longest plausible history, in seconds. If the timestamps span more, their unit must be smaller.
 const SPAN_MAX_S: u64 = 100_000;
 
-/// A larger time in nanoseconds is taken to be a Unix timestamp.
+/// A time above this number of nanoseconds is taken to be a Unix timestamp.
 const SINCE_1970_NS: u64 = 100_000_000 * SECOND_NS;
 
-/// The times of the events so far.
+/// Converts the timestamps of a file's events, and tracks their unit.
 #[derive(Default)]
 pub(super) struct Times {
     /// The unit in nanoseconds, once it is known. Until then numbers are stored as they are.

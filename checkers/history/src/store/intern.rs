@@ -79,8 +79,9 @@ impl Interner {
         id
     }
 
-    /// Integers below this bound go into the table, which then either costs little per value or is small. The second
-    /// case is for sessions recorded one after the other, each of which uses a few values from the whole range.
+    /// Integers below this bound go into the lookup table, which thus either costs little per value or stays small. A
+    /// sparse but small table helps when sessions are recorded one after the other, and each uses a few values from the
+    /// whole range.
     fn tabled_below(&self) -> usize {
         let known = self.ints.len();
         (4 * known + 1024).max((64 * known).min(DENSE_MAX))
@@ -131,9 +132,9 @@ impl Interner {
 #[doc(hidden)]
 pub struct Texts {
     bytes: Vec<u8>,
-    /// Where each text ends, and its number. Numbers ascend.
+    /// For each text: its end offset in `bytes`, and its id. The ids are ascending.
     ends: Vec<(usize, u32)>,
-    /// Positions, as [`probe`] finds them.
+    /// The hash table that [`probe`] searches. Its entries are positions in `ends`.
     table: Vec<u32>,
 }
 
@@ -297,7 +298,7 @@ mod tests {
 
     #[test]
     fn a_value_nested_deeply_comes_back() {
-        // It was parsed by what gives up at 128 levels, so that a checker panicked when it told of such a value.
+        // Checkers print interned values, so decoding must work beyond `serde_json`'s limit of 128 nesting levels.
         let deep = (0..500).fold(json!(1), |value, _| json!([value]));
         let mut interner = Interner::default();
         let id = interner.intern(&deep);

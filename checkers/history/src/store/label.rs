@@ -21,11 +21,11 @@ pub(crate) struct Labels {
 struct Label {
     kind: Type,
     f: u32,
-    /// 1 + index into the names, or 0.
+    /// The error's index in the interned names plus 1, or 0 if there is no error.
     error: u32,
 }
 
-/// No label yet.
+/// The sentinel for a label that has not been interned yet.
 const NONE: u32 = u32::MAX;
 
 impl Labels {

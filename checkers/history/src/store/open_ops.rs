@@ -21,7 +21,7 @@ impl<T> Default for OpenOps<T> {
 }
 
 impl<T> OpenOps<T> {
-    /// Opens an operation; returns the one that was open.
+    /// Records the open operation of a process. Returns the previous one, if that was still open.
     #[inline]
     pub(crate) fn insert(&mut self, process: u32, op: T) -> Option<T> {
         if process >= DENSE_MAX {

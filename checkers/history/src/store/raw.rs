@@ -34,7 +34,7 @@ pub enum Items<'a> {
 }
 
 impl<'a> Raw<'a> {
-    /// The value of a JSON text that [`Value`] printed.
+    /// Builds a view from JSON text in the form that [`Value`] prints.
     #[inline]
     pub(crate) fn of_text(text: &'a [u8]) -> Raw<'a> {
         match text {
@@ -62,7 +62,7 @@ impl<'a> Raw<'a> {
         items.next().is_none().then_some(pair)
     }
 
-    /// The items, if it is an array.
+    /// The items, if this value is an array.
     #[inline]
     pub fn items(self) -> Option<Items<'a>> {
         match self {
@@ -72,7 +72,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The two items, if it is an array of two.
+    /// The two items, if this value is an array of length two.
     #[inline(always)]
     pub fn pair(self) -> Option<(Raw<'a>, Raw<'a>)> {
         match self {
@@ -83,7 +83,7 @@ impl<'a> Raw<'a> {
     }
 
     fn pair_of_text(self) -> Option<(Raw<'a>, Raw<'a>)> {
-        // Most often a key that is a string, with a string or null.
+        // Fast path for the most common case: a string key, followed by a string or null.
         if let Raw::Text([b'[', inner @ .., b']']) = self
             && inner.first() == Some(&b'"')
             && let Some((key, [b',', value @ ..])) = inner.split_at_checked(string_end(inner, 0) + 1)
@@ -112,12 +112,12 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The value of an object under `name`.
+    /// The value of the entry `name`, if this value is an object.
     pub fn entry(self, name: &str) -> Option<Raw<'a>> {
         self.entries()?.find(|(key, _)| key.plain_str() == Some(name)).map(|(_, value)| value)
     }
 
-    /// The characters, if it is a string without an escape.
+    /// The contents, if this value is a string without escape sequences.
     pub fn plain_str(self) -> Option<&'a str> {
         match self {
             Raw::Text([b'"', text @ .., b'"']) if memchr::memchr(b'\\', text).is_none() => {
@@ -127,7 +127,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// The characters, if it is a string.
+    /// The contents, if this value is a string.
     pub fn string(self) -> Option<Cow<'a, str>> {
         match self {
             Raw::Text([b'"', ..]) => match self.plain_str() {
@@ -150,7 +150,7 @@ impl<'a> Raw<'a> {
         }
     }
 
-    /// Appends it as JSON.
+    /// Appends this value to `out` as JSON.
     pub(crate) fn write_json(self, out: &mut Vec<u8>) {
         match self {
             Raw::Text(text) => out.extend_from_slice(text),
@@ -414,7 +414,7 @@ mod tests {
 
     #[test]
     fn only_a_name_that_is_printed_as_an_integer_is_one() {
-        // `07` was the integer 7: two accounts of a bank were one.
+        // `07` must not be parsed as the integer 7, or two different bank accounts would be merged.
         let value = serde_json::json!({"7": 1, "07": 2, "-0": 3, "-7": 4, "0": 5, "+7": 6});
         let history: crate::History = [crate::Op::new("read").value(value)].into_iter().collect();
         let mut names: Vec<serde_json::Value> =

@@ -48,7 +48,7 @@ pub struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// From the start of a text, as [`Raw::Text`] holds it.
+    /// Creates a scanner at the start of a JSON text, as held by [`Raw::Text`].
     #[doc(hidden)]
     pub fn new(text: &'a [u8]) -> Scan<'a> {
         Scan { rest: text }
@@ -96,7 +96,7 @@ impl<'a> Scan<'a> {
     #[inline]
     #[doc(hidden)]
     pub fn begin_mop(&mut self) -> Option<Does> {
-        /// The length of the longest name, and its quote.
+        /// The length of the longest micro-operation name, including its closing quote.
         const NAME_MAX: usize = 8;
         let rest = self.rest.strip_prefix(b"[\"")?;
         let end = rest.iter().take(NAME_MAX).position(|&byte| byte == b'"')?;

@@ -34,7 +34,7 @@ const TAG_ARENA: u64 = 3;
 const INT_MIN: i64 = -(1 << 61);
 const INT_MAX: i64 = (1 << 61) - 1;
 
-/// Halves of a pair are 31-bit: an integer below 2^30 in magnitude, or this for null.
+/// Each half of a packed pair has 31 bits, and holds an integer below 2^30 in magnitude or this value for null.
 const HALF_NULL: i64 = -(1 << 30);
 const HALF_MASK: u64 = (1 << 31) - 1;
 
@@ -127,7 +127,7 @@ impl Arena {
         Some((self.end(at), len))
     }
 
-    /// Begins a pair whose items follow: a key and its value.
+    /// Begins a `[key, value]` pair and returns its offset. Append the two items with `item`, then call `end_pair`.
     pub(crate) fn begin_pair(&mut self) -> usize {
         let at = self.begin();
         self.bytes.push(b'[');
@@ -141,7 +141,7 @@ impl Arena {
         Some(len)
     }
 
-    /// Ends the pair that was begun at this place.
+    /// Finishes the pair that `begin_pair` started at offset `at`.
     pub(crate) fn end_pair(&mut self, at: usize) -> PackedValue {
         *self.bytes.last_mut().expect("two items were appended") = b']';
         self.end(at)
@@ -206,7 +206,7 @@ impl Arena {
         self.store(|bytes| serde_json::to_writer(bytes, value).expect("a Value is always JSON"))
     }
 
-    /// Puts a text of at most the same length in the place of a stored one.
+    /// Overwrites a stored text in place. The new text must not be longer.
     pub(crate) fn shorten(&mut self, word: PackedValue, text: &[u8]) {
         let room = self.stored(word).len();
         assert!(word.0 & 3 == TAG_ARENA && text.len() <= room, "{} bytes into {room}", text.len());
@@ -229,7 +229,8 @@ impl Arena {
     }
 }
 
-/// The word and the length of a null, a boolean, a small integer or a pair of small halves at the start of `text`.
+/// Packs the value at the start of `text` if it is null, a boolean, a small integer, or a pair of nulls or small
+/// integers. Also returns its length in `text`.
 #[inline]
 fn inline_word(text: &[u8], language: Language) -> Option<(PackedValue, usize)> {
     let null = null(language);

@@ -56,7 +56,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// JSON's white space.
+    /// Skips JSON white space.
     #[inline]
     pub(crate) fn skip_space(&mut self) {
         while let Some(b' ' | b'\t' | b'\r' | b'\n') = self.peek() {

@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const SECOND: i128 = 1_000_000_000;
 
-/// Nanoseconds since 1970. There may be a space or a `t` in the place of the `T`; without a zone it is UTC.
+/// Parses a date into nanoseconds since 1970. A space or a `t` may replace the `T`. The default zone is UTC.
 pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
     // `humantime` parses the date and time. It supports neither zones nor decimal commas, and reads a leap second as
     // :59.
@@ -20,7 +20,7 @@ pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
     u64::try_from((seconds - offset(zone)?) * SECOND + nanoseconds).ok()
 }
 
-/// Milliseconds since 1970 as Clojure prints a date: `2026-01-31T12:00:00.250-00:00`.
+/// Formats milliseconds since 1970 as Clojure prints a date: `2026-01-31T12:00:00.250-00:00`.
 pub(crate) fn printed(milliseconds: i64) -> String {
     // `humantime` prints only the years 1970 to 9999, but the calendar repeats every 400 years.
     const CYCLE: i64 = 146_097 * 86_400_000;
@@ -30,7 +30,7 @@ pub(crate) fn printed(milliseconds: i64) -> String {
     format!("{:04}{rest}-00:00", year.parse().unwrap_or(0) + 400 * milliseconds.div_euclid(CYCLE))
 }
 
-/// Seconds that a zone is ahead of UTC.
+/// Parses a time zone into its offset from UTC, in seconds.
 fn offset(zone: &str) -> Option<i128> {
     if matches!(zone, "" | "Z" | "z") {
         return Some(0);

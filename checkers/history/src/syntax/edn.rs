@@ -11,7 +11,7 @@ use super::error::Parse;
 use super::json;
 
 enum Frame {
-    /// A list, vector or set, and what closes it.
+    /// An open list, vector or set: its items so far, and its closing bracket.
     Seq(Vec<Value>, u8),
     Map(Map<String, Value>, Option<String>),
     /// The prefix of the keys of the map that follows, as in `#:db{:code 1}`.
@@ -66,7 +66,7 @@ pub(crate) fn skip_blank(c: &mut Cursor<'_>) {
     }
 }
 
-/// As [`skip_blank`], and over discarded forms.
+/// Like [`skip_blank`], but also skips discarded forms (`#_`).
 pub(crate) fn skip_trivia(c: &mut Cursor<'_>, depth_max: usize) -> Parse<()> {
     loop {
         skip_blank(c);
@@ -131,7 +131,7 @@ fn open(c: &mut Cursor<'_>) -> Parse<Opened> {
     Ok(Opened::Frame(frame))
 }
 
-/// The value that the bracket under the cursor completes.
+/// Consumes the closing bracket under the cursor, and returns the collection that it completes.
 fn close(c: &mut Cursor<'_>, stack: &mut Vec<Frame>) -> Parse<Value> {
     let done = match (stack.pop(), c.peek()) {
         (Some(Frame::Seq(items, close)), Some(found)) if close == found => Value::Array(items),
@@ -163,7 +163,7 @@ fn qualified(namespace: &str, key: String) -> String {
     }
 }
 
-/// A key as text.
+/// Converts a map key to a string, as JSON objects require.
 pub(crate) fn printed(key: Value) -> String {
     match key {
         Value::String(name) => name,

@@ -34,11 +34,11 @@ pub(crate) struct Misread {
     pub(crate) at: usize,
     pub(crate) expected: Cow<'static, str>,
     pub(crate) got: String,
-    /// The text ended where more was expected, as a torn line does.
+    /// Whether the text ended where more was expected, as in a truncated line.
     pub(crate) at_end: bool,
 }
 
-/// Boxed, because the hot paths return it by value.
+/// The result of a parser. The error is boxed to keep the result small, because hot paths return it by value.
 pub(crate) type Parse<T> = Result<T, Box<Misread>>;
 
 impl Misread {

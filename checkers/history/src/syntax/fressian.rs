@@ -68,7 +68,7 @@ impl<'a> Fressian<'a> {
         self.bytes.get(self.at).copied()
     }
 
-    /// Steps into a list, whose elements are then the next values, and returns their number.
+    /// If the next value is a list of known length, enters it and returns the length. Its elements are read next.
     pub(crate) fn enter_list(&mut self) -> Parse<Option<usize>> {
         match self.peek() {
             Some(code @ 0xE4..=0xEC) => {

@@ -5,7 +5,7 @@ use serde_json::{Map, Number, Value};
 use super::date;
 use super::edn::printed;
 
-/// The fields of `jepsen.history.Op` before the map of all others.
+/// The fixed fields of a `jepsen.history.Op` struct, in order. A map of any other fields follows them.
 const OP: [&str; 6] = ["index", "time", "type", "process", "f", "value"];
 
 /// Builds the value of a tagged struct. `None` if the tag is unknown or has unexpected components.

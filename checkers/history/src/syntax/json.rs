@@ -70,7 +70,7 @@ pub(crate) fn value(c: &mut Cursor<'_>, depth_max: usize) -> Parse<Value> {
     }
 }
 
-/// A value of unlimited depth from text that this crate wrote.
+/// Parses JSON text that this crate wrote itself, without a depth limit.
 pub(crate) fn trusted(text: &[u8]) -> Value {
     value(&mut Cursor::new(text), usize::MAX).expect("the arena holds JSON that we wrote")
 }
@@ -177,7 +177,7 @@ fn utf8<'a>(c: &Cursor<'a>, start: usize) -> Parse<&'a str> {
     })
 }
 
-/// As [`utf8`]; where the text ends, a torn character counts as missing input.
+/// Like [`utf8`], but a character that is cut off by the end of the text is reported as missing input.
 fn utf8_so_far<'a>(c: &Cursor<'a>, start: usize) -> Parse<&'a str> {
     match str::from_utf8(&c.text[start..c.at]) {
         Err(e) if e.error_len().is_none() && c.at == c.text.len() => Err(c.misread("a closing quote")),
@@ -205,7 +205,7 @@ fn escape(c: &mut Cursor<'_>) -> Parse<char> {
     Ok(plain)
 }
 
-/// The character after `\u`: two escapes where it is a surrogate pair.
+/// Parses the character after `\u`. For a surrogate pair, this also consumes the second escape.
 pub(crate) fn unicode(c: &mut Cursor<'_>) -> Parse<char> {
     let start = c.at;
     let high = hex4(c)?;
@@ -232,7 +232,7 @@ fn hex4(c: &mut Cursor<'_>) -> Parse<u32> {
     Ok(code)
 }
 
-/// An integer of at most 17 digits as `serde_json` writes it, and its length.
+/// Parses a leading integer of at most 17 digits, in the form that `serde_json` writes. Also returns its length.
 #[inline(always)]
 pub(crate) fn small_integer(text: &[u8]) -> Option<(i64, usize)> {
     const DIGITS_MAX: usize = 17;

@@ -5,7 +5,7 @@ use super::cursor::DEPTH_MAX;
 use super::json::small_integer;
 use crate::{Process, Type};
 
-/// The language of a text.
+/// The notation of the input text: JSON or EDN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Language {
     Json,
@@ -144,7 +144,7 @@ pub(crate) fn name(text: &[u8]) -> Option<&[u8]> {
 /// The most common function names.
 pub(crate) const COMMON_FUNCTIONS: [&str; 7] = ["read", "write", "cas", "get", "put", "append", "txn"];
 
-/// A name as a string. The common functions need no check of their UTF-8.
+/// Converts a name to a string. The common function names skip UTF-8 validation.
 #[inline]
 pub(crate) fn as_str(name: &[u8]) -> Option<&str> {
     COMMON_FUNCTIONS
@@ -182,7 +182,7 @@ pub(crate) fn natural(text: &[u8]) -> Option<(u64, usize)> {
     is_whole.then(|| (text[..len].iter().fold(0, |n, digit| n * 10 + u64::from(digit - b'0')), len))
 }
 
-/// The type of event whose name `text` begins with.
+/// Parses the event type at the start of `text`.
 #[inline]
 pub(crate) fn kind(text: &[u8]) -> Option<Type> {
     match text {
@@ -200,7 +200,7 @@ mod tests {
     use crate::syntax::cursor::Cursor;
     use crate::syntax::{edn, json};
 
-    /// Copies are the same as the whole parser makes.
+    /// The fast path must produce the same JSON text as the full parser.
     #[test]
     fn copies_are_what_serde_json_writes_of_the_value() {
         let both = [

@@ -133,7 +133,7 @@ fn write_key(out: &mut String, key: &str) {
     if integer { out.push_str(key) } else { write_name(out, key) }
 }
 
-/// A keyword, if the name can be one, or else a string.
+/// Writes the name as a keyword if it is a valid one, and otherwise as a string.
 fn write_name(out: &mut String, name: &str) {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.?!*".contains(&b);
     if name.starts_with(|first: char| first.is_ascii_alphabetic()) && name.bytes().all(plain) {

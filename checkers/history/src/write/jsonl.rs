@@ -12,7 +12,7 @@ use crate::{History, Keying, Op, Origin, Process, Raw, Type};
 /// A frame is closed when its text reaches this size.
 const FRAME_BYTES: usize = 64 << 10;
 
-/// The text of a history of a million events shrinks to a tenth at this level, at several hundred MB/s.
+/// The zstd level. It shrinks a history of a million events to a tenth of its size, at several hundred MB/s.
 const LEVEL: i32 = 1;
 
 /// Appends events as JSON lines in independent zstd frames, each handed to the output in one write.
@@ -42,7 +42,7 @@ impl<W: Write> JsonlWriter<W> {
         })
     }
 
-    /// As [`new`](JsonlWriter::new), with a header that names the run. It is written with the first event.
+    /// Like [`new`](JsonlWriter::new), but writes a header that names the run, together with the first event.
     pub fn of_run(out: W, origin: Origin) -> io::Result<JsonlWriter<W>> {
         let (mut writer, mut empty) = (JsonlWriter::new(out)?, History::new());
         empty.about.origin = Some(origin);
@@ -191,7 +191,7 @@ fn write_string(out: &mut Vec<u8>, text: &str) {
 mod tests {
     use super::*;
 
-    /// Counts the writes and fails the one of that number.
+    /// A writer that records the size of each write, and fails write number `fails`.
     struct Output {
         writes: Vec<usize>,
         fails: usize,

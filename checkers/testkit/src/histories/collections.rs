@@ -15,7 +15,7 @@ pub enum Order {
     Lifo,
     /// Least first: a priority queue.
     Least,
-    /// Removal names the value: a set.
+    /// The removal names the value to remove: a set.
     Named,
 }
 

@@ -11,7 +11,7 @@ const CLIENTS: usize = 8;
 /// Writes to a key before it is replaced by a new one.
 const WRITES_PER_KEY: usize = 32;
 
-/// Clients of a store without bugs, for the workload `register`, `append`, `set` or `bank`.
+/// Generates the history of a correct store under the workload `register`, `append`, `set` or `bank`.
 pub struct Endless {
     workload: &'static str,
     rng: Random,
@@ -23,7 +23,7 @@ pub struct Endless {
 }
 
 impl Endless {
-    /// The same seed gives the same history.
+    /// Creates a generator. The same seed gives the same history.
     pub fn new(workload: &'static str, seed: u64) -> Endless {
         let keys = (0..CLIENTS).map(|key| (key, Vec::new())).collect();
         Endless { workload, rng: Random::of(seed), keys, next_key: CLIENTS, elements: 0, time_ns: 0 }

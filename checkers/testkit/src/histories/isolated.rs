@@ -25,7 +25,7 @@ pub struct Load {
     pub txns: usize,
     /// The number of clients.
     pub clients: usize,
-    /// Micro-operations of a transaction.
+    /// The number of micro-operations per transaction.
     pub mops: usize,
     /// The number of keys.
     pub keys: usize,
@@ -67,7 +67,7 @@ impl Versions {
     }
 }
 
-/// A history of clients on a store. Every value is different.
+/// Generates a history of concurrent transactions on this kind of store. Every written value is unique.
 pub fn transactions(rng: &mut Random, load: Load, store: Store) -> History {
     let Load { txns, clients, .. } = load;
     let weights = weights(load);
@@ -104,7 +104,7 @@ pub fn transactions(rng: &mut Random, load: Load, store: Store) -> History {
     history
 }
 
-/// Takes a snapshot, or commits.
+/// Advances a transaction by one step: takes its snapshot, or commits it.
 fn proceed(
     rng: &mut Random,
     versions: &mut Versions,

@@ -9,7 +9,7 @@ use crate::random::Random;
 pub struct Load {
     /// The number of transactions.
     pub txns: usize,
-    /// Micro-operations in each.
+    /// The number of micro-operations per transaction.
     pub mops: usize,
     /// The number of sessions.
     pub sessions: usize,

@@ -29,7 +29,7 @@ pub fn registers(ops: usize, stale: usize) -> History {
             known.push(at);
             ("write", json!(at), json!(at))
         } else {
-            // The first read that begins after the write has ended.
+            // A stale read is planted at turn 4, the first read that begins after the write has ended.
             let old = turn == 4 && known.len() > 1 && left > 0 && (1_000..2_000).contains(&at);
             left -= usize::from(old);
             // Only a read that begins after the write has ended is certain to see it.

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use serde_json::Value;
 use squall_history::{History, Type};
 
-/// A copy in which one read, after nine tenths of the history, returns a value that is `age` writes older. The order of
-/// writes is taken from their completions.
+/// Copies the history and makes one read in its last tenth stale: the read returns a value that is `age` writes older.
+/// The order of writes is taken from their completions.
 pub fn with_stale_read(history: &History, age: usize) -> History {
     let (mut written, mut is_planted) = (HashMap::<Value, Vec<Value>>::new(), false);
     let events = history.iter().map(|event| {

@@ -1,4 +1,4 @@
-//! A cluster of real processes on loopback.
+//! Runs a cluster of refkv, squall's reference key-value store, as real processes on loopback.
 
 pub mod http;
 
@@ -126,7 +126,7 @@ impl Cluster {
         }
     }
 
-    /// The position of the leader, once a node other than `not` claims to be it.
+    /// Waits until a node other than `not` reports itself as leader, and returns its position.
     pub fn leader(&self, not: Option<usize>) -> usize {
         let begin = Instant::now();
         loop {

@@ -1,5 +1,6 @@
-//! AWDIT's test format: `w KEY VALUE` and `r KEY VALUE`, a line of dashes after a transaction, one of equals signs
-//! after a session. Its generator ends with one more session that writes 0 to every key. Nothing aborts.
+//! AWDIT's test format: lines of `w KEY VALUE` and `r KEY VALUE`. A line of dashes ends a transaction, and a line of
+//! equals signs ends a session. AWDIT's generator adds a last session that writes 0 to every key. No transaction
+//! aborts.
 
 use crate::read::lines::{Lines, end_of_line, is_blank};
 use crate::read::loader::Loader;
@@ -11,7 +12,7 @@ pub(crate) struct AwditTest<'l> {
     sessions: Sessions<'l>,
     txn: Txn,
     session: u32,
-    /// Whether the session has a transaction.
+    /// Whether the current session has a transaction yet.
     begun: bool,
 }
 

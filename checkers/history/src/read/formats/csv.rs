@@ -19,7 +19,7 @@ use crate::text::looks_like_formula;
 /// The cell separators that spreadsheets use.
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
 
-/// The separator, if this line is the header of a table of events.
+/// The cell separator, if this line is the header of a table of events.
 pub(crate) fn separator(line: &[u8]) -> Option<u8> {
     separator_with(line, &ReadOptions::default())
 }
@@ -109,7 +109,7 @@ fn plain<'a>(c: &mut Cursor<'a>, separator: u8, is_padded: bool) -> Cow<'a, str>
     String::from_utf8_lossy(if is_padded { cell.trim_ascii_end() } else { cell })
 }
 
-/// The rest of a cell whose first quote has been read.
+/// Parses the rest of a quoted cell, after its opening quote.
 fn quoted<'a>(c: &mut Cursor<'a>) -> Parse<Cow<'a, str>> {
     let mut text = Cow::Borrowed("");
     loop {
@@ -127,7 +127,7 @@ fn quoted<'a>(c: &mut Cursor<'a>) -> Parse<Cow<'a, str>> {
     }
 }
 
-/// The text without the apostrophe that an export puts in front of a formula.
+/// Removes the apostrophe that CSV export puts in front of text that a spreadsheet would run as a formula.
 fn unescaped(cell: &str) -> &str {
     cell.strip_prefix('\'').filter(|text| looks_like_formula(text)).unwrap_or(cell)
 }
@@ -136,7 +136,7 @@ fn read_value(cell: &str) -> Value {
     let c = &mut Cursor::new(cell.trim().as_bytes());
     match json::value(c, DEPTH_MAX) {
         Ok(value) if c.rest().is_empty() => value,
-        // As Python, SQL, Clojure and spreadsheets write them.
+        // Null and booleans as Python, SQL, Clojure and spreadsheets spell them.
         _ if matches!(cell, "None" | "NULL" | "nil") => Value::Null,
         _ if matches!(cell, "True" | "TRUE" | "False" | "FALSE") => Value::Bool(cell.starts_with('T')),
         _ => Value::String(cell.to_owned()),

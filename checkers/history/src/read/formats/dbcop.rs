@@ -1,5 +1,5 @@
-//! dbcop's binary format: its `History` of 2019 as bincode writes it (integers of 8 bytes, little endian, lengths
-//! before sequences and strings, booleans of one byte).
+//! dbcop's binary format: the 2019 version of its `History` struct, serialized with bincode (little-endian 8-byte
+//! integers, length-prefixed sequences and strings, one-byte booleans).
 //!
 //! `{id, nodes, variables, transactions, events, info, start, end, [[{[{write, variable, value, success}],
 //! success}]]}`. The value of an unwritten variable is 0. A write that did not succeed, in a transaction that did, was

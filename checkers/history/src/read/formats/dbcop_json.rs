@@ -1,9 +1,9 @@
-//! dbcop's JSON: an array of sessions, which are arrays of transactions `{"events": [...], "committed": true}`, bare or
-//! as `data` of an object.
+//! dbcop's JSON: an array of sessions, each an array of transactions `{"events": [...], "committed": true}`. The array
+//! is either the whole file or the `data` field of an object.
 //!
-//! An event is `{"Write": {"variable": 0, "version": 1}}` or `{"Read": ...}` with a version or null, or for short
-//! `["w", 0, 1]` or `["r", 0, null]`; in 2019 it was `{"write": true, "variable": 0, "value": 1, "success":
-//! true}`, and 0 the value of an unwritten variable.
+//! An event is `{"Write": {"variable": 0, "version": 1}}`, or `{"Read": ...}` with a version or null. The short forms
+//! are `["w", 0, 1]` and `["r", 0, null]`. The 2019 form is
+//! `{"write": true, "variable": 0, "value": 1, "success": true}`, in which an unwritten variable has the value 0.
 
 use serde_json::Value;
 
@@ -13,10 +13,10 @@ use crate::syntax::cursor::{Cursor, DEPTH_MAX};
 use crate::syntax::error::{Misread, Parse};
 use crate::syntax::json;
 
-/// The keys of the object around the sessions.
+/// The keys of the top-level object that wraps the sessions.
 pub(crate) const KEYS: [&str; 5] = ["params", "info", "start", "end", "data"];
 
-/// Reads a history: the whole text.
+/// Parses the whole text as a history.
 pub(crate) fn history(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     let mut sessions = Sessions::new(loader);
     c.skip_space();

@@ -8,10 +8,10 @@ use crate::syntax::cursor::{Cursor, DEPTH_MAX};
 use crate::syntax::json;
 use crate::{FileFormat, Type};
 
-/// The text before an operation in a console log of 2014.
+/// The logger prefix that precedes an operation in the 2014 layout of Jepsen's console log.
 pub(crate) const LOG_MARK: &str = "jepsen.util - ";
 
-/// The text before an operation in every layout: that of 2014, of `jepsen.log` and of the console.
+/// The logger prefixes that precede an operation in all of Jepsen's log layouts: 2014, `jepsen.log` and console.
 const LOG_MARKS: [&str; 6] =
     [LOG_MARK, "jepsen.util: ", "jepsen.util ", "jepsen.print - ", "jepsen.print: ", "jepsen.print "];
 
@@ -72,7 +72,7 @@ fn is_dbcop_text(text: &[u8]) -> bool {
 
 fn is_dbcop_key(text: &[u8]) -> bool {
     let key = text[1..].split(|&b| b == b'"').next().unwrap_or_default();
-    // An operation in one record may begin with its `start` or `end`, too.
+    // `start` and `end` are also fields of records that hold a whole operation; those records have no `events`.
     let is_operation = matches!(key, b"start" | b"end") && !contains(text, "\"events\"");
     !is_operation && dbcop_json::KEYS.iter().any(|known| known.as_bytes() == key)
 }
@@ -143,7 +143,7 @@ fn is_log(text: &[u8]) -> bool {
 pub(crate) fn is_bare_op(line: &[u8]) -> bool {
     let mut words = line.split(|byte| b" \t".contains(byte)).filter(|word| !word.is_empty());
     let process = words.next().unwrap_or_default();
-    // A log also holds maps that are printed over several lines.
+    // Exclude lines that belong to a map printed over several lines, which a log may also contain.
     let is_name = !process.ends_with(b":type") && !process.iter().any(|byte| b"{[(#\n".contains(byte));
     is_name
         && matches!(words.next(), Some(b":invoke" | b":ok" | b":fail" | b":info"))

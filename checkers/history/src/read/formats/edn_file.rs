@@ -1,5 +1,5 @@
-//! A file of EDN events: bare, in one vector or list, or in a map under `:history`. It is streamed, though events may
-//! span lines.
+//! Reads a file of EDN events, which are at the top level, in one vector or list, or in a map under `:history`. The
+//! file is streamed, even though events may span lines.
 
 use std::io::Read;
 
@@ -13,7 +13,7 @@ use crate::syntax::edn;
 use crate::syntax::error::{LineCounter, Parse, ReadError, unreadable};
 use crate::syntax::plain::Language;
 
-/// Bytes read at a time; more where an event or a line does not fit.
+/// The number of bytes read at a time. More are read if an event or a line does not fit.
 const CHUNK_BYTES: usize = 1 << 17;
 
 /// Reads `source` to its end.
@@ -62,7 +62,7 @@ struct Frame {
 }
 
 impl Frame {
-    /// The next event; after the last one, steps to the end of the text.
+    /// Parses the next event. After the last event, consumes the rest of the text.
     #[inline]
     fn next<'a>(
         &mut self,

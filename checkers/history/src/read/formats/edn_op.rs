@@ -70,7 +70,7 @@ fn map<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a>> {
     Ok(fields)
 }
 
-/// Knossos' short form. The value may be left out.
+/// Parses Knossos' short form of an event, `[process type f value]`. The value may be left out.
 fn tuple<'a>(c: &mut Cursor<'a>, close: u8, loader: &mut Loader) -> Parse<Fields<'a>> {
     let mut fields = Fields::new(c.at);
     c.at += 1;

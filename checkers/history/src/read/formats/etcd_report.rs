@@ -76,7 +76,7 @@ pub(crate) fn read(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     Ok(())
 }
 
-/// A micro-operation as it was invoked.
+/// Derives the invoked form of a completed micro-operation, by replacing the result of a read with null.
 fn asked(done: &Value) -> Value {
     if done[0] == "r" { json!(["r", done[1], null]) } else { done.clone() }
 }
@@ -126,7 +126,7 @@ impl Call {
             revision: output["Revision"].as_i64().unwrap_or(0),
         };
         match input["Type"].as_str()? {
-            // A read at a past revision, or from a single node.
+            // Skip reads at a past revision and reads served by a single node, because they may be stale.
             "range" if input["Range"]["Revision"] != 0 || call.revision < 0 => {}
             "range" => call.steps.extend(range(&input["Range"], &output["Range"])),
             "txn" => call.txn(&input["Txn"], &output["Txn"])?,

@@ -15,14 +15,14 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Misread, Parse};
 use crate::{EVENTS_MAX, Process, Type};
 
-/// The methods that are called with the value.
+/// The methods for which the `VALUE` column is the argument.
 const GIVEN: [&str; 8] =
     ["push", "enq", "insert", "remove", "push_front", "push_back", "contains_true", "contains_false"];
 
-/// The methods that return the value.
+/// The methods for which the `VALUE` column is the result.
 const TAKEN: [&str; 8] = ["pop", "peek", "deq", "poll", "pop_front", "pop_back", "peek_front", "peek_back"];
 
-/// The types of object.
+/// The object types that a header may name.
 pub(crate) const OBJECTS: [&str; 5] = ["stack", "queue", "priorityqueue", "set", "deque"];
 
 pub(crate) struct Fastlin<'l> {

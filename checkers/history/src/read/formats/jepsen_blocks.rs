@@ -23,15 +23,15 @@ const HEADER_BYTES: usize = 28;
 const CHECKSUM: Range<usize> = 8..12;
 const TYPE_AT: usize = 12;
 
-/// How the data of a block are to be read.
+/// The type of a block, which determines how its data is parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Index,
-    /// One value.
+    /// A single Fressian value.
     Fressian,
-    /// The number of the block with the rest of the map, or 0; then a map.
+    /// The number of the block that holds the rest of the map (0 if none), followed by a map.
     PartialMap,
-    /// Values to the end of the block.
+    /// A sequence of values up to the end of the block.
     Stream,
     /// The number of elements (8 bytes); then for each chunk its first element (8) and its block (4).
     BigVector,
@@ -49,9 +49,9 @@ pub(crate) struct Blocks<'a> {
     file: &'a [u8],
     index: Block,
     offsets: HashMap<u32, u64>,
-    /// The number of the block with the test, or 0.
+    /// The number of the block that holds the test map, or 0 if there is none.
     pub(crate) root: u32,
-    /// Whether the file ends before the index that its header names: an older one is used.
+    /// Whether the file ends before the index block that its header points to, so that an older index is used.
     pub(crate) cut: bool,
 }
 
@@ -97,7 +97,7 @@ impl<'a> Blocks<'a> {
     pub(crate) fn unfinished(&self) -> Option<Range<usize>> {
         let at = self.index.data.end;
         let start = at + HEADER_BYTES;
-        // The header is written last.
+        // Jepsen writes a block's header last, so an unfinished block has length 0 and extends to the end of the file.
         let end = match u64_at(self.file, at)? {
             0 => self.file.len(),
             len => at.saturating_add(usize::try_from(len).ok()?).min(self.file.len()),
@@ -146,7 +146,7 @@ fn block_at(file: &[u8], offset: u64) -> Parse<Block> {
     Ok(Block { kind, data: at + HEADER_BYTES..at + block.len() })
 }
 
-/// The error of a file that ends before `what` does.
+/// The error for a file that ends in the middle of `what`.
 fn ends(at: usize, what: &str) -> Box<Misread> {
     let mut misread = Misread::new(at, what.to_owned(), "the end of the file");
     misread.at_end = true;

@@ -45,7 +45,7 @@ impl JepsenLog<'_> {
         JepsenLog { loader, behind: None, dated: false, in_error: false, skipped: false }
     }
 
-    /// The offset of the operation on this line and the mark before it; `None` for a line that is skipped.
+    /// The offset of the operation on this line, and the logger prefix before it; `None` if the line is skipped.
     fn find_op(&mut self, c: &Cursor<'_>, line: usize) -> Parse<Option<(usize, &'static str)>> {
         let text = c.rest();
         if matches!(text.trim_ascii(), [] | [b'#' | b';', ..]) {
@@ -160,7 +160,7 @@ fn op<'a>(c: &mut Cursor<'a>, offset: usize, of_2014: bool, loader: &mut Loader)
         let is_column = if has_tabs { c.text[end..start].contains(&b'\t') } else { end < start };
         let error = match edn::value(c, DEPTH_MAX) {
             Ok(error) if c.rest().trim_ascii().is_empty() => error,
-            // Jepsen prints an error that is a string without quotes.
+            // When the error is a string, Jepsen prints it without quotes.
             _ if is_column => String::from_utf8_lossy(text).into(),
             _ => return Err(c.misread_since(start, "the end of the line, or a tab and an error")),
         };
@@ -174,7 +174,7 @@ fn op<'a>(c: &mut Cursor<'a>, offset: usize, of_2014: bool, loader: &mut Loader)
     Ok(fields)
 }
 
-/// The length of a number in brackets, which some versions write before an operation, with the space after it.
+/// The length of a leading `[ 1345 ] `, which some Jepsen versions write before an operation; 0 if there is none.
 fn stamp(text: &[u8]) -> usize {
     let number = text.strip_prefix(b"[").and_then(|text| text.split(|&byte| byte == b']').next());
     let is_number = |text: &&[u8]| text.iter().all(|byte| byte.is_ascii_digit() || *byte == b' ');
@@ -229,7 +229,7 @@ mod tests {
         );
     }
 
-    /// A log was said to hold no operation: a number stood before each.
+    /// Some Jepsen versions write a number in brackets before each operation. Such operations must still be found.
     #[test]
     fn a_number_in_brackets_is_skipped() {
         let text = "2022-07-28 07:53:02,853{GMT}\tINFO\t[jepsen worker nemesis] jepsen.util: [ 1345 ] \

@@ -52,7 +52,7 @@ pub(crate) fn op<'a>(c: &mut Cursor<'a>, loader: &mut Loader) -> Parse<Fields<'a
     }
 }
 
-/// Reads any field but the value and its key.
+/// Parses a field other than `value` and `key`.
 fn other(c: &mut Cursor<'_>, field: Field, fields: &mut Fields<'_>, loader: &Loader) -> Parse<()> {
     let start = c.at;
     let value = json::value(c, DEPTH_MAX)?;

@@ -30,11 +30,12 @@ pub(crate) struct ParsedBlock {
     events: std::vec::IntoIter<Event>,
     /// The values of the events, until they are moved to the history.
     arena: Arena,
-    /// The position to which they were moved.
+    /// The offset in the history's arena to which the values were moved.
     moved_to: Option<usize>,
 }
 
-/// The fields that a known layout can have, in less space than [`Fields`] and without borrowing the text.
+/// A parsed event. It is smaller than [`Fields`] and does not borrow the text, and has only the fields that the fast
+/// path supports.
 struct Event {
     /// The event's range in its block.
     start: u32,
@@ -60,7 +61,7 @@ enum Name {
 }
 
 impl Name {
-    /// `None` if the name is too far from the start of the event.
+    /// Stores a name without borrowing the event's text. `None` if its offset in the event does not fit in 16 bits.
     fn of(name: Option<&str>, event: &[u8]) -> Option<Name> {
         let Some(name) = name else { return Some(Name::Absent) };
         if !event.as_ptr_range().contains(&name.as_ptr()) {

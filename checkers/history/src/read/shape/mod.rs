@@ -21,7 +21,7 @@ use crate::syntax::plain::{Language, natural};
 /// A writer produces only a few shapes: events with an error or another extra field have a separate one.
 const SHAPES_MAX: usize = 6;
 
-/// Bytes that are compared at once.
+/// The number of bytes that are compared at once.
 const PIECE_BYTES: usize = 16;
 
 /// The shapes that were seen in a file.
@@ -40,7 +40,7 @@ struct Shape {
     keyed: bool,
 }
 
-/// Some bytes between values, and what follows them.
+/// A run of fixed bytes between the values of an event, and the kind of value that follows it.
 #[derive(Clone, PartialEq)]
 struct Piece {
     bytes: u128,
@@ -51,7 +51,7 @@ struct Piece {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Next {
-    /// More bytes, or the end of the event.
+    /// No value follows: either more fixed bytes, or the end of the event.
     Nothing,
     Field(Field),
     /// The value of a field that is not read.
@@ -114,7 +114,7 @@ impl Shapes {
 }
 
 impl Shape {
-    /// Derives the shape of a parsed event. `None` if the event has a value that is not plain.
+    /// Derives the shape of a parsed event. `None` if the event has a value that the fast path cannot copy.
     fn of(event: &[u8], language: Language, field_of: impl Fn(&str) -> Option<Field>) -> Option<Shape> {
         let (quote, keyword) = match language {
             Language::Json => (b'"', false),
@@ -163,7 +163,8 @@ impl Shape {
             from = at + len;
             // The closing quote of a name belongs to the next piece.
             at = from + usize::from(is_name && !keyword);
-            // So does a separator. Matching it confirms that the value in a later event really ends there.
+            // The separator after a value also belongs to the next piece, so that matching the piece in a later event
+            // confirms that the value really ends there.
             event.get(at).filter(|b| b" ,}".contains(b))?;
         }
     }
@@ -291,7 +292,7 @@ mod tests {
     use crate::store::value::PackedValue;
     use crate::syntax::cursor::Cursor;
 
-    /// Events read by their shape are those that the whole parser reads.
+    /// The fast path must produce the same events as the full parser.
     #[test]
     fn a_second_event_of_a_shape_is_read_without_the_parser() {
         let json = [
@@ -334,7 +335,7 @@ mod tests {
         }
     }
 
-    /// The key was lost, so that a delete was one of another key.
+    /// An event with a key but no value must go to the full parser, because the fast path would lose the key.
     #[test]
     fn a_key_needs_a_value_beside_it() {
         assert!(

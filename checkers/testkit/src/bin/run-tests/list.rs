@@ -25,7 +25,7 @@ pub(crate) enum Kind {
 }
 
 pub(crate) struct Test {
-    /// The package's folder, the binary and the test: `harness/e2e run::again_repeats_the_run`.
+    /// The package's folder, the binary and the test's name: `harness/e2e run::again_repeats_the_run`.
     pub(crate) name: String,
     pub(crate) kind: Kind,
     pub(crate) command: Command,
@@ -34,7 +34,7 @@ pub(crate) struct Test {
 pub(crate) struct Selection {
     pub(crate) clusters: bool,
     pub(crate) doc: bool,
-    /// A test runs if its name contains one of these, or if there are none.
+    /// Only tests whose name contains one of these strings run. If the list is empty, all tests run.
     pub(crate) filters: Vec<String>,
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn tests(artifacts: &str, selection: &Selection) -> io::Result<Vec<Te
     Ok(tests)
 }
 
-/// Tests that compute get a lower priority, so that they use the time that the other tests leave.
+/// Builds the command for a test. CPU-bound tests get a lower priority, so that they do not delay the other tests.
 fn command(kind: Kind, program: &Path) -> Command {
     let mut command = Command::new("nice");
     command.args(["-n", if kind == Kind::Computes { "2" } else { "0" }]).arg(program).stdin(Stdio::null());

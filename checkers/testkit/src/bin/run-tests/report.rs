@@ -20,7 +20,7 @@ pub(crate) struct Report {
     began: Instant,
     passed: usize,
     failed: Vec<Ended>,
-    /// The names of the skipped tests by their reasons.
+    /// The names of the skipped tests, grouped by the reason for skipping.
     skipped: BTreeMap<String, BTreeSet<String>>,
     /// The wall-clock time and the CPU time of the tests of each binary.
     times: BTreeMap<String, [Duration; 2]>,

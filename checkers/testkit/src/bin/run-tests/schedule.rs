@@ -9,13 +9,14 @@ use std::{env, thread};
 
 use crate::list::{Kind, Test};
 
-/// The minimum and maximum number of waiting tests per core. More than the minimum run only while there is spare CPU.
+/// The minimum and maximum number of mostly idle tests per core. More than the minimum run only while CPU is spare.
 const WAITING_PER_CORE: [usize; 2] = [2, 6];
 
-/// The overall limit on waiting tests. All clusters share the kernel's neighbour table, however many cores there are.
+/// The overall limit on mostly idle tests. All their clusters share the kernel's neighbour (ARP) table, whose size does
+/// not grow with the number of cores.
 const WAITING_MAX: usize = 16;
 
-/// A further waiting test starts when the machine had this share of its time to spare during one [`LOAD_PERIOD`].
+/// Another mostly idle test starts only if this share of the CPU time was spare during one [`LOAD_PERIOD`].
 const SPARE_MIN: f64 = 0.3;
 const LOAD_PERIOD: Duration = Duration::from_millis(300);
 
@@ -106,7 +107,7 @@ impl Running {
 struct Load {
     at: Instant,
     all: u64,
-    /// Idle, or used by work of low priority.
+    /// The ticks that were idle, or used by low-priority work.
     spare: u64,
 }
 

@@ -4,7 +4,7 @@ use flate2::Crc;
 
 use crate::{FileFormat, Parsed, ReadError, read, read_in};
 
-/// A file, written as Jepsen does.
+/// Builds a `test.jepsen` file in the same way as Jepsen.
 #[derive(Clone)]
 struct File {
     bytes: Vec<u8>,
@@ -65,7 +65,7 @@ fn test() -> Vec<u8> {
     map(&[("name", text("a test")), ("history", block_ref(1)), ("nodes", vec![0xE5, 0xF7])])
 }
 
-/// An operation of a stream: the first one brings the tag.
+/// Encodes an operation in a Fressian stream. The first one defines the struct tag, and later ones refer to it.
 fn op(first: bool, index: u8, kind: &str, value: Vec<u8>) -> Vec<u8> {
     let tag = if first { [vec![0xEF], text("jepsen.history.Op"), vec![7]].concat() } else { vec![0xA0] };
     let more = map(&[("error", keyword("timeout")), ("node", text("n1"))]);
@@ -73,7 +73,7 @@ fn op(first: bool, index: u8, kind: &str, value: Vec<u8>) -> Vec<u8> {
     [tag, vec![index, index], keyword(kind), vec![3], keyword("cas"), value, more].concat()
 }
 
-/// An independent tuple of a key and a change of `from` to 63.
+/// Encodes `[key, [from, 63]]`, the value of a cas, as a `jepsen.independent` tuple.
 fn change(first: bool, from: u8) -> Vec<u8> {
     let tag = if first { [vec![0xEF], text("map-entry"), vec![2]].concat() } else { vec![0xA1] };
     [tag, vec![7, 0xE6, from, 0x3F]].concat()
@@ -90,7 +90,7 @@ fn vector(count: u64, chunks: &[(u64, u32)]) -> Vec<u8> {
     [count.to_be_bytes().to_vec(), chunks.iter().flat_map(chunk).collect()].concat()
 }
 
-/// A test that ended, of which Jepsen stored the history in two chunks.
+/// The file of a completed test whose history is stored in two chunks.
 fn whole() -> File {
     let mut file = File::new(1);
     file.block(1, FRESSIAN, &[0xF7]);
@@ -106,7 +106,7 @@ fn whole() -> File {
     file
 }
 
-/// The same in EDN.
+/// The history of `whole`, in EDN.
 const EDN: &str = "{:index 0, :time 0, :type :invoke, :process 3, :f :cas, :value [7 [1 63]]}
 {:index 1, :time 1, :type :fail, :process 3, :f :cas, :value [7 [1 63]]}
 {:index 2, :time 2, :type :invoke, :process 3, :f :cas, :value [7 [2 63]]}
@@ -179,7 +179,7 @@ fn operations_behind_the_index_are_those_of_a_test_that_crashed() {
     file.index(2);
     let nothing = read(&file.bytes, "test.jepsen").unwrap();
     assert!(nothing.history.is_empty() && nothing.warnings.is_empty());
-    // The header of a block is written when the block is whole.
+    // Jepsen writes a block's header only once the block is complete, so an unfinished block begins with zeros.
     file.bytes.extend([0; 28]);
     let before = file.bytes.len();
     file.bytes.extend(chunks().concat());
@@ -190,13 +190,13 @@ fn operations_behind_the_index_are_those_of_a_test_that_crashed() {
         parsed.warnings,
         ["the file ends early, as after a crash: the 2 events in it were read, later ones may be missing"]
     );
-    // In the middle of an operation, and with zeros where data were to come.
+    // Truncate the file in the middle of an operation, with and without zeros in place of the missing data.
     for bytes in [file.bytes[..len - 1].to_vec(), [&file.bytes[..len - 1], &[0; 99]].concat()] {
         let parsed = read(&bytes, "test.jepsen").unwrap();
         assert!(parsed.torn && parsed.warnings.len() == 1, "{:?}", parsed.warnings);
         assert_eq!(ops(&parsed), edn()[..1]);
     }
-    // Results that were being written are no history.
+    // An unfinished block of test results must not be read as a history.
     for results in [&[0, 0, 0, 0, 0xC0][..], &map(&[("valid?", vec![0xF5])])] {
         let bytes = [&file.bytes[..before], results].concat();
         assert!(read(&bytes, "test.jepsen").unwrap().history.is_empty());
@@ -253,7 +253,7 @@ fn no_change_of_a_byte_makes_the_reader_panic() {
         }
     }
     assert!(errors > file.bytes.len(), "{errors}");
-    // Without checksums the values themselves are reached.
+    // An unfinished block has no checksum, so corrupt bytes in it reach the value parser.
     let mut open = File::new(1);
     open.block(1, FRESSIAN, &[0xF7]);
     open.block(2, FRESSIAN, &test());
