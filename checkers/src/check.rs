@@ -31,7 +31,7 @@ pub fn check(history: &History) -> Verdict {
 /// ```
 /// use squall_checkers::{Valid, check_model, history};
 ///
-/// // Write skew: each read what the other then wrote.
+/// // Write skew: each transaction reads the key that the other one writes.
 /// let text = r#"{"type": "invoke", "process": 0, "f": "txn", "value": [["r", "x", null], ["w", "y", 1]]}
 /// {"type": "invoke", "process": 1, "f": "txn", "value": [["r", "y", null], ["w", "x", 1]]}
 /// {"type": "ok", "process": 0, "f": "txn", "value": [["r", "x", null], ["w", "y", 1]]}
@@ -54,8 +54,8 @@ mod tests {
     use crate::model::Register;
     use crate::{Budget, Causal, CausalModel, Checker, History, Linearizable, Op, Type, Valid};
 
-    /// A register of a million operations was proven linearizable in seconds, and then unknown: the causal checkers
-    /// gave up.
+    /// Once a history is proven linearizable, weaker checkers must be skipped. On a large history they could give up
+    /// and make the verdict unknown.
     #[test]
     fn what_a_valid_verdict_implies_is_not_checked_again() {
         let register = || Linearizable::new("linearizable", Register);

@@ -5,7 +5,7 @@ use crate::checker::check_all;
 use crate::registry::{Facts, begin_with};
 use crate::{Budget, Checker, History, Value, Verdict};
 
-/// A history of which the initial value is known.
+/// A history together with its initial value.
 #[deprecated(note = "use `begin_with`")]
 #[derive(Debug)]
 pub struct Begun {

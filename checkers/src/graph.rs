@@ -13,7 +13,7 @@ pub(crate) type Mask = u8;
 pub(crate) struct Arc {
     pub(crate) from: u32,
     pub(crate) to: u32,
-    /// Exactly one bit.
+    /// The edge's label: a mask with exactly one bit set.
     pub(crate) label: Mask,
     pub(crate) via: u32,
 }
@@ -244,8 +244,7 @@ mod tests {
         Graph::new(nodes, &arcs, budget).unwrap()
     }
 
-    /// Nothing here looked at the budget: a graph of millions of edges was built, searched and walked to the end long
-    /// after the check had been cancelled, and its rows were beyond the memory cap.
+    /// Building and searching a large graph must each stop when the check is cancelled or exceeds its memory limit.
     #[test]
     fn a_budget_ends_each_part_of_the_work() {
         let n = 200_000u32;

@@ -54,7 +54,7 @@ fn parse<'h>(
             let (late, output) =
                 split_output(keyed && (key.is_some() || matches!(input, Raw::Null)), key, c.raw());
             key = key.or(late);
-            // The server chose the value.
+            // A write without an argument that returns a value: the server chose the value to store.
             if matches!(input, Raw::Null) && !matches!(output, Raw::Null | Raw::Bool(_)) && puts(f) {
                 input = output;
             }

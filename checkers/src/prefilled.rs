@@ -8,7 +8,7 @@ use crate::history::Does;
 use crate::history::sentence::Part;
 use crate::{Anomaly, Budget, History, Op, Type, Value, Verdict};
 
-/// Memory for the two events of an insertion, with short values.
+/// The estimated memory in bytes for the two events of one insertion, assuming short values.
 const INSERT_BYTES: usize = 128;
 
 /// Runs `judge`, which assumes that collections start empty. If the history has an initial value, `judge` gets a copy

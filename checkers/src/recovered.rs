@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(check([recovery(silent, expected)]).valid, Valid::False);
     }
 
-    /// Histories of earlier versions, and waits between faults, hold no word of what was expected.
+    /// A `recover` event without expectations is not judged. Older histories and waits between faults have such events.
     #[test]
     fn only_what_was_expected_is_judged_and_only_the_last() {
         let silent = json!({"n3": "503"});

@@ -38,7 +38,7 @@ impl Checker for Stats {
         "stats"
     }
 
-    /// Stats: `ok`, `fail`, `info` and `count` in all, and under `by_f` for each function.
+    /// Stats: `ok`, `fail`, `info` and `count` over all operations, and the same per function under `by_f`.
     fn check_within(&self, history: &History, _budget: &Budget) -> Verdict {
         let mut all = Counts::default();
         let mut by_f: BTreeMap<&str, Counts> = BTreeMap::new();

@@ -2,8 +2,8 @@
 
 pub(crate) use squall_testkit::{Random, cases, chosen};
 
-/// Every interval order of `count` operations, up to isomorphism, as intervals between positions: `a` precedes `b`
-/// where `a` ends before `b` begins. Whether a history is linearizable depends on this order alone.
+/// Every interval order of `count` operations, up to isomorphism, as (start, end) positions: `a` precedes `b` if `a`
+/// ends before `b` begins. Linearizability depends on the timing of operations only through this order.
 ///
 /// These are Fishburn's matrices: upper triangular, without an empty row or column, with the sum `count` (Fishburn
 /// 1970; Dukes & Parviainen 2010). An entry counts the operations with that begin and end.

@@ -38,7 +38,7 @@ const END_NS: u64 = 2_000_000_000;
 pub struct Answered {}
 
 impl Answered {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> Answered {
         Answered::default()
     }
@@ -49,7 +49,7 @@ impl Checker for Answered {
         NAME
     }
 
-    /// Stats: `last`, how many operations count, and `still_refused`, how many of them had no answer.
+    /// Stats: `last` (operations in the final period) and `still_refused` (how many of them did not succeed).
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         judged(NAME, Order::RealTime, history, budget, judge)
     }
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
     use crate::{Op, Process, Type, Valid};
 
-    /// A read every tenth of a second, of which those in these ranges are refused.
+    /// Checks a history with one read every 0.1 s, in which the reads with these indices fail.
     fn check(refused: &[std::ops::Range<u64>]) -> Verdict {
         let mut history = History::new();
         for at in 0..100 {

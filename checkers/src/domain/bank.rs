@@ -192,8 +192,8 @@ struct Read {
 struct Reads<'a> {
     list: Vec<Read>,
     accounts: Interner,
-    /// The accounts of the last read. The next read nearly always has the same ones, so a comparison replaces the
-    /// lookup.
+    /// The accounts of the previous read, with their interned ids. The next read nearly always has the same accounts in
+    /// the same order, so a comparison can replace the hash lookup.
     order: Vec<(Raw<'a>, u32)>,
 }
 
@@ -253,7 +253,7 @@ struct Judge<'a, 'b> {
     total: i128,
     reference: u32,
     known: Vec<bool>,
-    /// All accounts with a lower id exist.
+    /// Every account with an interned id below this one is known to exist.
     strange_from: u32,
     accounts: &'b mut Interner,
     found: Findings<'a>,

@@ -70,7 +70,7 @@ impl<'a> Call<'a> {
         (complete != NONE).then(|| self.history.get(complete as usize))
     }
 
-    /// The event of its acknowledgement, if there is one.
+    /// The operation's `ok` completion, if it has one.
     #[inline]
     pub(super) fn ok(self) -> Option<OpRef<'a>> {
         self.complete().filter(|op| op.kind() == Type::Ok)
@@ -91,7 +91,7 @@ impl<'a> Call<'a> {
         self.ok().is_some()
     }
 
-    /// The argument.
+    /// The operation's argument.
     #[inline]
     pub(super) fn input(self) -> Raw<'a> {
         match self.invoke().raw() {
@@ -184,13 +184,13 @@ impl<'a> Calls<'a> {
         Ok(Calls { history, budget, pairs: history.pairs(), _held: held })
     }
 
-    /// The operation that an event invoked.
+    /// The operation whose invocation has this event index.
     pub(super) fn call(&self, invoke: u32) -> Call<'a> {
         let complete = self.pairs.of(invoke as usize).map_or(NONE, |at| at as u32);
         Call::new(self.history, invoke, complete)
     }
 
-    /// The operation that an event completed; `None` if the index is `NONE`.
+    /// The operation whose completion has this event index; `None` if the index is `NONE`.
     pub(super) fn completed(&self, complete: u32) -> Option<Call<'a>> {
         let invoke = self.pairs.of((complete != NONE).then_some(complete as usize)?)? as u32;
         Some(Call::new(self.history, invoke, complete))

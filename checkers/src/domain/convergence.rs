@@ -51,7 +51,7 @@ const KINDS: [&str; 2] = ["divergence", "lost-update"];
 pub struct Convergence {}
 
 impl Convergence {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> Convergence {
         Convergence::default()
     }
@@ -117,7 +117,8 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     Ok(verdict.stat("final_reads", finals.len()).stat("updates", updates.count))
 }
 
-/// If the list that `read` returned is too long to print, a sentence that names one of its elements that `other` lacks.
+/// If the list that `read` returned is too long to print, describes the difference by naming one of its elements that
+/// the read `other` lacks.
 fn lacking(calls: &Calls<'_>, read: u32, other: u32) -> Option<String> {
     let list = Some(returned(calls, read)).filter(|&list| brief(list).ends_with('…'))?;
     let text = |item: Raw<'_>| item.to_value().to_string();
@@ -244,7 +245,7 @@ mod tests {
     use super::super::testing::{Choice, Whole, agree};
     use super::*;
 
-    /// Both lists were cut off before they differed.
+    /// Long lists are truncated for printing and may then look equal, so the sentence must name a differing element.
     #[test]
     fn long_lists_are_told_apart_by_an_element() {
         let read = |(process, length): (u32, u32)| {

@@ -56,7 +56,7 @@ impl Counter {
         Counter::default()
     }
 
-    /// Many counters: every value is `[key, value]`.
+    /// Checks one counter per key: every value is `[key, value]`.
     pub fn independent(self) -> Counter {
         Counter { independent: true }
     }
@@ -256,7 +256,7 @@ mod tests {
     use super::super::testing::{Whole, agree};
     use super::*;
 
-    /// Tries both for every add that may count or not.
+    /// The naive reference checker. It tries including and excluding every add that a read may or may not have seen.
     fn naive(ops: &[Whole]) -> BTreeSet<&'static str> {
         let mut kinds = BTreeSet::new();
         let reads: Vec<&Whole> = ops.iter().filter(|op| op.f == "read" && op.ok()).collect();
@@ -291,7 +291,7 @@ mod tests {
         agree(&Counter::new(), naive, &choices, [2, 100_000, 9]);
     }
 
-    /// Adds and reads of `[key, n]` were of no counter.
+    /// Adds and reads of `[key, n]` must be checked as one counter per key.
     #[test]
     fn each_key_is_a_counter() {
         let by_key = |ops: &[Whole]| {
@@ -314,7 +314,7 @@ mod tests {
         };
         let mut choices: Vec<_> =
             [("x", 2), ("x", -1), ("y", 1)].map(|(key, n)| ("add", json!([key, n]), json!([key, n]))).into();
-        // A read may name its key at its end alone.
+        // A read may name its key only in its completion.
         choices.extend([("x", 2), ("x", 1), ("y", 2)].map(|(key, n)| ("read", json!(null), json!([key, n]))));
         agree(&Counter::new().independent(), by_key, &choices, [2, 100_000, 9]);
     }

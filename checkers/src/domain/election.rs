@@ -42,7 +42,7 @@ const NAME: &str = "election";
 pub struct Election {}
 
 impl Election {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> Election {
         Election::default()
     }

@@ -47,7 +47,7 @@ const KINDS: [&str; 4] = ["lost", "duplicate", "phantom", "aborted"];
 pub struct ExactlyOnce {}
 
 impl ExactlyOnce {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> ExactlyOnce {
         ExactlyOnce::default()
     }
@@ -82,7 +82,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
 /// The state of one job id.
 #[derive(Clone, Copy)]
 struct Work {
-    /// The first submission that did not fail, and the last that did.
+    /// The first submission that did not fail (`submit`), and the last one that failed (`failed`).
     submit: u32,
     failed: u32,
     /// The submission that was acknowledged first, and its acknowledgement.

@@ -61,7 +61,7 @@ impl Default for Fencing {
 }
 
 impl Fencing {
-    /// A lock that one process holds at a time, with its tokens in `token`.
+    /// Checks a lock that one process holds at a time. Tokens are read from the field `token`.
     pub fn new() -> Fencing {
         Fencing { name: "fencing", field: "token".into(), leases: false }
     }

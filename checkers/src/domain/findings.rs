@@ -32,7 +32,7 @@ pub(super) struct Findings<'a> {
     kinds: &'static [&'static str],
     counts: Vec<usize>,
     anomalies: Vec<(usize, Anomaly)>,
-    /// The last event of each further anomaly.
+    /// The last event of each anomaly that was counted but not explained.
     also: Vec<usize>,
     events: usize,
 }
@@ -107,7 +107,7 @@ impl<'a> Findings<'a> {
     }
 }
 
-/// An anomaly whose witness is these operations, by their invocations.
+/// Builds an anomaly whose witness is these operations, given as the indices of their invocations.
 fn anomaly(
     calls: &Calls<'_>,
     kind: &str,
@@ -183,7 +183,7 @@ fn step(history: &History, at: usize) -> String {
     format!("{Operation}{}: {kind} {f} {} by {}", history.moment(at), brief(event.raw()), event.actor())
 }
 
-/// A duration in seconds.
+/// Formats a duration in seconds.
 pub(super) fn time(ns: u64) -> String {
     format!("{:.3} s", ns as f64 / 1e9)
 }
@@ -194,7 +194,7 @@ impl Calls<'_> {
         self.history.get(invoke as usize).actor()
     }
 
-    /// When an operation completed, or began if it did not.
+    /// Formats the time at which an operation completed, or at which it began if it never completed.
     pub(super) fn end(&self, invoke: u32) -> String {
         let call = self.call(invoke);
         self.history.moment(call.complete().unwrap_or(call.invoke()).index())

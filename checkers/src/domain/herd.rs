@@ -139,8 +139,8 @@ mod tests {
     use super::super::testing::{Whole, agree};
     use super::*;
 
-    /// Events are a second apart, and copies are good for two. The first read must have ended before the second one
-    /// does.
+    /// The naive reference checker, for events one second apart and a cache lifetime of two seconds. It compares every
+    /// pair of reads in which the first completes before the second.
     fn naive(ops: &[Whole]) -> BTreeSet<&'static str> {
         let reads: Vec<(i64, &Whole)> =
             ops.iter().filter(|op| op.ok()).map(|op| (op.told.as_i64().unwrap(), op)).collect();

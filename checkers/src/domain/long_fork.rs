@@ -52,7 +52,7 @@ const PACE: usize = 1 << 12;
 pub struct LongFork {}
 
 impl LongFork {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> LongFork {
         LongFork::default()
     }
@@ -78,7 +78,8 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     txns.initial = calls.history.initial().map(|initial| txns.values.intern(initial));
     let _held = calls.run(&mut txns)?;
     let mut found = Findings::new(NAME, &KINDS, calls);
-    // Without real time, a successful write of the key may have preceded the read.
+    // Without real-time order, a read counts as aborted only if every write of the key failed: any other write may have
+    // preceded the read.
     let real_time = calls.history.has_real_time();
     let aborted = |key: u32| real_time || txns.keys[key as usize].writer == NONE;
     for &(at, key) in txns.aborted.iter().filter(|(_, key)| aborted(*key)) {
@@ -112,7 +113,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
 struct Key {
     /// The key's only value.
     value: u32,
-    /// The key's write that did not fail (`writer`), and its first write that did (`failed`).
+    /// The key's write that did not fail (`writer`), and its first write that failed (`failed`).
     writer: u32,
     failed: u32,
     /// A cache: the group of the last read that had this key as its first key.
@@ -135,7 +136,7 @@ struct Txns {
     /// The value that, like null, stands for a key that is not written yet.
     initial: Option<u32>,
     keys: Vec<Key>,
-    /// The keys of each group, four bytes a key.
+    /// The key ids of each group, interned as a byte string with four bytes per key.
     groups: Texts,
     /// The number of reads in each group. `grouped` turns these into the end offsets of the groups.
     ends: Vec<u32>,
@@ -181,7 +182,7 @@ impl<'a> Pass<'a> for Txns {
         let write = |txn| mops(txn).and_then(only_write);
         let Some((id, mut value)) = write(call.input()) else { return Ok(()) };
         if value == Raw::Null {
-            // The server chose the value.
+            // The server chooses the value of a write that is invoked with null, so take it from the completion.
             value = call.complete().and_then(|end| write(end.raw())).map_or(value, |chosen| chosen.1);
         }
         self.writes += 1;
@@ -429,7 +430,7 @@ mod tests {
         agree(&LongFork::new(), naive, &choices, [2, 100_000, 8]);
     }
 
-    /// A value that nobody had written was valid.
+    /// A read of a value that no transaction wrote must not give a valid verdict.
     #[test]
     fn a_value_from_nowhere_is_not_valid() {
         let txn = |value: Value| {

@@ -119,7 +119,7 @@ impl Checker for FinalSum {
             if finals.values().all(Option::is_none) {
                 return Ok(Verdict::unknown(name, "no final read was acknowledged after the last add"));
             }
-            // Other reads become failures, so that events keep their indices.
+            // Turn the other reads into failures instead of removing them, so that events keep their indices.
             let events = history.iter().map(|event| {
                 let is_early = event.f() == "read"
                     && event.kind() == Type::Ok

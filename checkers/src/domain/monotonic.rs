@@ -316,7 +316,7 @@ mod tests {
         agree(&Monotonic::new().timestamped(), naive, &choices, [2, 20_000, 8]);
     }
 
-    /// It was one client all the time, as nowhere else: what it had seen before bound it.
+    /// After an indeterminate operation a process counts as a new client, so its earlier reads no longer constrain it.
     #[test]
     fn a_process_that_goes_on_after_an_unknown_outcome_is_another_client() {
         let op = |kind, value| crate::Op::new("read").kind(kind).value(value);

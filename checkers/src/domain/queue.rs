@@ -44,7 +44,7 @@ const KINDS: [&str; 4] = ["lost-element", "phantom-dequeue", "aborted-dequeue", 
 /// {"process":1,"type":"invoke","f":"drain","time":2000000000}
 /// {"process":1,"type":"ok","f":"drain","value":[],"time":3000000000}"#;
 /// let history = history::read(text.as_bytes(), "queue.jsonl")?.history;
-/// // Nothing came out: nothing to judge, unless what goes in must come out.
+/// // No element was dequeued, so there is nothing to check unless every element must be dequeued.
 /// assert_eq!(Queue::new().check(&history).valid, Valid::Unknown);
 /// assert_eq!(
 ///     Queue::total().check(&history).anomalies[0].sentence,
@@ -112,7 +112,7 @@ impl Checker for Queue {
         self.label()
     }
 
-    /// Not for `total-queue`, because an element that seems lost may still be dequeued.
+    /// False for `total-queue`, because an element that seems lost in a prefix may still be dequeued later.
     fn judges_prefixes(&self) -> bool {
         !self.total
     }
@@ -343,7 +343,7 @@ mod tests {
     use super::super::testing::{Choice, Whole, agree};
     use super::*;
 
-    /// Every element that came out, and where.
+    /// Every dequeued element, with the position at which it was dequeued.
     fn outs(ops: &[Whole]) -> Vec<(Value, usize)> {
         let mut outs = Vec::new();
         for op in ops.iter().filter(|op| op.ok()) {

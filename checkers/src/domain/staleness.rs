@@ -71,7 +71,7 @@ impl Staleness {
         Staleness { bound: Some(bound), ..self }
     }
 
-    /// Many registers: every value is `[key, value]`.
+    /// Checks one register per key: every value is `[key, value]`.
     pub fn independent(self) -> Staleness {
         Staleness { independent: true, ..self }
     }
@@ -125,10 +125,10 @@ impl Checker for Staleness {
 struct Version {
     key: u32,
     initial: bool,
-    /// The version's write that did not fail (`write`), and its first write that did (`failed`).
+    /// The version's write that did not fail (`write`), and its first write that failed (`failed`).
     write: u32,
     failed: u32,
-    /// The event from which the version is in place, and the operation that this event completes.
+    /// The event that first proves that the version was written (`known`), and the operation that this event completes.
     known: u32,
     known_by: u32,
 }
@@ -230,7 +230,7 @@ impl Registers {
         Ok(id)
     }
 
-    /// For each version the one that overwrote it first, or `NONE`.
+    /// For each version, the version that overwrote it first, or `NONE`.
     fn overwritten(&self) -> Vec<u32> {
         let mut by_key = self.written.clone();
         by_key.sort_by_key(|&id| self.versions[id as usize].key);
@@ -354,7 +354,8 @@ mod tests {
     use super::super::testing::{Choice, Whole, agree};
     use super::*;
 
-    /// Every write that certainly came later, for every read. Events are a second apart.
+    /// The naive reference checker. It compares each read with every write that certainly came after the write that the
+    /// read saw. Events are one second apart.
     fn naive(ops: &[Whole]) -> BTreeSet<&'static str> {
         let mut kinds = BTreeSet::new();
         let reads: Vec<&Whole> = ops.iter().filter(|op| op.f == "read" && op.ok()).collect();

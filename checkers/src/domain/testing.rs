@@ -1,4 +1,4 @@
-//! The oracle of this family: a checker beside a plain definition, on all tiny histories and many random ones.
+//! Test support: compares a domain checker with a naive reference, on all tiny histories and on many random ones.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::history::{OpRef, Process};
 use crate::testing::{Random, cases};
 use crate::{Checker, History, Op, Type, Valid};
 
-/// An operation, whole.
+/// An operation with both its invocation and its completion.
 #[derive(Clone, Debug)]
 pub(super) struct Whole {
     pub(super) f: String,
@@ -27,7 +27,7 @@ impl Whole {
         self.kind == Type::Ok
     }
 
-    /// Whether it certainly ended before `other` began.
+    /// Whether this operation certainly ended before `other` began.
     pub(super) fn before(&self, other: &Whole) -> bool {
         self.kind != Type::Info && self.complete < other.invoke
     }
@@ -57,9 +57,9 @@ pub(super) type Choice = (&'static str, Value, Value);
 /// A naive reference checker. Returns the kinds of anomalies in a history, or only `"unknown"`.
 pub(super) type Naive = fn(&[Whole]) -> BTreeSet<&'static str>;
 
-/// Compares on histories of up to `tiny` operations out of `choices` (of the longest, all only at night), and on
-/// random ones of up to `ops`. Also cuts every witness out of its history: it must show the same anomaly, and nothing
-/// may be left out of it.
+/// Asserts that `checker` agrees with `naive` on all histories of up to `tiny` operations from `choices`, and on `all`
+/// random histories of up to `ops` operations. Without `SQUALL_LONG`, only a sample of the random and of the longest
+/// tiny histories is run. Also asserts that every witness shows its anomaly on its own and is minimal.
 pub(super) fn agree(checker: &dyn Checker, naive: Naive, choices: &[Choice], [tiny, all, ops]: [usize; 3]) {
     let mut tally = Tally::default();
     let mut chosen = squall_testkit::chosen();
@@ -113,12 +113,12 @@ impl Tally {
     }
 }
 
-/// The witness shows the anomaly by itself, and without any of its operations it does not.
+/// Asserts that the witness shows the anomaly on its own, and no longer does if any operation is removed.
 pub(super) fn minimal(checker: &dyn Checker, history: &History, kind: &str, witness: &[usize]) {
     let pairs = history.pairs();
     let shows = |events: &[usize]| {
         let cut: History = events.iter().map(|&at| history.get(at).to_op()).collect();
-        // Without the later read that has it, what was stale is lost.
+        // Without the later read that contains the element, a stale read is reported as a lost write.
         let same = |other: &str| other == kind || (kind, other) == ("stale-read", "lost-write");
         checker.check(&cut).anomalies.iter().any(|anomaly| same(&anomaly.kind))
     };
@@ -139,7 +139,7 @@ fn event(at: usize, process: usize, kind: Type, f: &'static str, value: &Value) 
     op.at(at as u64 * 1_000_000_000)
 }
 
-/// A random history: every operation one of `choices`, with a random end.
+/// A random history of operations from `choices`, each with a random outcome.
 pub(super) fn scattered(random: &mut Random, ops: usize, choices: &[Choice]) -> History {
     let clients = 1 + random.below(3);
     let mut open: Vec<Option<&Choice>> = vec![None; clients];
@@ -219,7 +219,7 @@ fn shapes(ops: usize) -> Vec<Vec<usize>> {
     shapes.into_iter().map(|(shape, ..)| shape).collect()
 }
 
-/// The history of that shape. An operation takes the lowest process that is free.
+/// Builds the history in which the operations interleave as in `shape`. Each operation gets the lowest idle process.
 fn arrange(shape: &[usize], picked: &[(&Choice, Type)]) -> History {
     let mut busy: Vec<Option<usize>> = Vec::new();
     let mut history = History::new();

@@ -39,7 +39,7 @@ const NAME: &str = "unique-ids";
 pub struct UniqueIds {}
 
 impl UniqueIds {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> UniqueIds {
         UniqueIds::default()
     }

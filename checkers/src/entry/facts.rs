@@ -1,4 +1,4 @@
-//! The shape of a history's operations, found in one pass.
+//! Summarizes which kinds of operations and values a history has, in one pass.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::Object;
 use crate::history::{Does, Kind, OpRef, Raw, adds};
 use crate::{History, Type};
 
-/// The shape of a history's operations, from which its object is inferred.
+/// A summary of a history's operations and values, from which the data type under test is inferred.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The function names (`f`) of the client operations.
@@ -19,7 +19,7 @@ pub struct Facts {
     pub registers: bool,
     /// There are transactions that send to logs and poll them.
     pub logs: bool,
-    /// Every value of a single operation on registers, maps or counters is `[key, value]`.
+    /// Every non-transactional operation on registers, maps or counters has a value of the form `[key, value]`.
     pub keyed: bool,
     /// Like `keyed`, for sets. If the history has no `add`, a read of `[a, b]` where `b` is not a list or null is a set
     /// of two elements, not a key and a value.
@@ -76,16 +76,16 @@ struct Singles {
 struct Seen {
     appends: bool,
     writes: bool,
-    /// A read of a list.
+    /// A transaction read a list.
     lists: bool,
-    /// A read of a value that is neither a list nor null.
+    /// A transaction read a value that is neither a list nor null.
     values: bool,
-    /// A transaction whose function is not `txn`, such as `read` or `write`.
+    /// Some transaction has a function other than `txn`, such as `read` or `write`.
     unnamed: bool,
 }
 
 impl Facts {
-    /// The facts of a history.
+    /// Collects the facts of a history.
     pub fn of(history: &History) -> Facts {
         let history = history.canonical();
         let mut facts = Facts {

@@ -10,13 +10,13 @@ use crate::Checker;
 /// A built-in checker.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckerEntry {
-    /// Its name, as `squall check -c` takes it.
+    /// The checker's name, as passed to `squall check -c`.
     pub name: &'static str,
-    /// The property that it decides, in one line.
+    /// A one-line description of the property that the checker decides.
     pub about: &'static str,
     /// The order of operations that the verdict depends on.
     pub order: Order,
-    /// The data type that it judges.
+    /// The data type that the checker applies to.
     pub on: Object,
     /// Builds the checker for a history with these facts. If operations have keys, each key is checked separately.
     pub build: fn(&Facts) -> Box<dyn Checker>,

@@ -4,7 +4,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::text::{count, thousands};
 use crate::{Anomaly, History, Type, Verdict};
 
-/// The name of the rule, and the function of the event that holds the required share.
+/// The name of this rule in the verdict, and the `f` of the event that records the required share of successes.
 pub(super) const NAME: &str = "availability";
 
 /// The verdict on the share of operations that are `ok`; `None` if the history requires no share.
@@ -14,7 +14,7 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     let (mut invoked, mut missed, mut first_missed) = (0, 0, None);
     for invocation in history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke) {
         let completion = pairs.of(invocation.index()).map(|index| history.get(index));
-        // An interruption leaves operations open that might have succeeded.
+        // If the run was cut off, do not count the operations that were still open: they might have succeeded.
         if completion.is_none() && is_cut_off {
             continue;
         }

@@ -62,7 +62,7 @@ impl<'a> Tally<'a> {
                     tally.first_mistake = tally.first_mistake.or(mistake);
                 }
             }
-            // Only the history of a squall run needs more than one success.
+            // For an imported history one success is enough, so stop counting. Only squall's own runs need more.
             if tally.ok > 0 && !history.is_of_run() {
                 break;
             }

@@ -3,7 +3,7 @@
 use crate::history::text::{count, thousands};
 use crate::{History, Type, Verdict};
 
-/// The name of the verdict's part, and the function of the event that holds the count.
+/// The name of this part of the verdict, and the `f` of the event that records the message count.
 pub(super) const NAME: &str = "messages";
 
 /// A valid verdict with the figures; `None` if the history records no count, or has no operations.

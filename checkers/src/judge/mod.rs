@@ -24,7 +24,7 @@ use crate::{
     Budget, Checker, History, Op, Process, Recovered, Type, UnhandledErrors, Valid, Verdict, models,
 };
 
-/// The time that the verdict of a run may spend on its profile.
+/// The time limit for finding out which other consistency models a run's history satisfies (its [`Profile`]).
 const PROFILE_MAX: Duration = Duration::from_secs(1);
 
 /// Turns histories into verdicts, using a set of checkers plus rules that apply regardless of the checkers.
@@ -109,7 +109,7 @@ impl Judge {
         Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts)
     }
 
-    /// The part that decides the verdict: the first one with the worst result.
+    /// Returns the sub-verdict that decides the overall result: the first one with the worst result.
     pub(crate) fn deciding_part(&self, history: &History, budget: &Budget) -> Verdict {
         let parts =
             run(&self.checkers, history, budget).into_iter().chain(rules(history).flat_map(|(_, part)| part));
@@ -161,7 +161,7 @@ impl Judge {
         self.checkers.iter().any(|checker| models::properties(checker.as_ref()).real_time)
     }
 
-    /// Whether any of its checkers can find a violation while the run goes on.
+    /// Whether any of the checkers can find a violation while the run is still in progress.
     pub fn judges_live_prefixes(&self) -> bool {
         self.checkers.iter().any(|checker| checker.judges_live_prefixes())
     }
@@ -182,7 +182,7 @@ impl Judge {
         false
     }
 
-    /// Whether each of its models needs the final reads, so that a longer run only delays the verdict.
+    /// Whether every model that is checked needs the final reads, so that a longer run only delays the verdict.
     pub fn judges_only_the_end(&self) -> bool {
         let mut checkers = self.checkers.iter().map(Box::as_ref);
         checkers.all(|checker| models::properties(checker).final_reads || models::only_counts(checker))

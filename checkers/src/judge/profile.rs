@@ -14,9 +14,9 @@ use crate::{Budget, History, Valid, Verdict};
 /// All models of a history's object, each with its verdict.
 #[derive(Clone, Debug)]
 pub struct Profile {
-    /// From strong to weak.
+    /// The models, from strongest to weakest.
     pub levels: Vec<Level>,
-    /// The strongest models that hold: several where none of them implies the others.
+    /// The strongest models that hold. There are several if none of them implies the others.
     pub strongest: Vec<&'static str>,
 }
 
@@ -25,7 +25,7 @@ pub struct Profile {
 pub struct Level {
     /// The model's name, as accepted by `squall explain`.
     pub model: &'static str,
-    /// Whether it holds; if not, the anomalies that refute it.
+    /// Whether the model holds and, if not, the anomalies that refute it.
     pub verdict: Verdict,
     /// The model whose verdict implies this one's, if this model was not decided directly.
     pub follows_from: Option<&'static str>,
@@ -37,7 +37,7 @@ impl Profile {
     /// ```
     /// use squall_checkers::{Budget, Profile, history};
     ///
-    /// // The second client reads what was overwritten before it asked.
+    /// // The second client reads a value that was overwritten before its read began.
     /// let text = r#"{"process": 0, "type": "invoke", "f": "write", "value": 1}
     /// {"process": 0, "type": "ok", "f": "write", "value": 1}
     /// {"process": 1, "type": "invoke", "f": "read", "value": null}
@@ -199,7 +199,7 @@ mod tests {
         }
     }
 
-    /// Operations of three clients, which mostly see the object as it is and now and then as it was.
+    /// A random history of three clients, whose operations mostly see the current state and sometimes a stale one.
     fn objects(rng: &mut Random, kind: usize) -> History {
         let (mut state, mut before): (Vec<i64>, Vec<i64>) = (Vec::new(), Vec::new());
         let mut history = History::new();
@@ -229,7 +229,7 @@ mod tests {
         history
     }
 
-    /// Transactions over lists that read a beginning of what each key has in the end.
+    /// Random list transactions, in which each read returns a prefix of the key's final list.
     fn lists(rng: &mut Random) -> History {
         let mut written = [0; 2];
         let mut txns = Vec::new();
@@ -258,7 +258,7 @@ mod tests {
         history
     }
 
-    /// The hierarchies are claims: whatever holds, all that it implies holds, too.
+    /// Tests the declared hierarchies: if a model holds, every model that it implies must hold too.
     #[test]
     fn what_a_model_implies_holds_where_it_does() {
         let mut rng = Random::of(33);

@@ -6,8 +6,8 @@ use crate::registry::{self, Facts, ModelName};
 use crate::{Budget, Checker, History, Properties, Unknown, Verdict};
 
 impl Judge {
-    /// Adapts the checkers of a workload to a system that promises this model: checkers of models that the promise does
-    /// not imply are dropped, and a checker of the promise itself is added. Any [`ModelName`] can be promised.
+    /// Adapts the checkers of a workload to a system that claims only this consistency model. Drops the checkers of
+    /// models that it does not imply, and adds a checker for the claimed model. Any [`ModelName`] can be claimed.
     ///
     /// # Errors
     /// If there is no such model.
@@ -42,7 +42,7 @@ impl Judge {
         Ok(Judge { checkers })
     }
 
-    /// Whether a promise is weaker than the models that workloads are written for.
+    /// Whether the claimed consistency model is weaker than the models that workloads check by default.
     #[doc(hidden)]
     pub fn is_weaker(promise: &str) -> bool {
         !models::named(promise).is_some_and(Row::is_strongest)
@@ -59,7 +59,7 @@ fn is_eventual(row: &Row) -> bool {
 /// before the run.
 struct Promised {
     model: ModelName,
-    /// Whether no other checker decides a model.
+    /// Whether no other checker of the judge decides a model. If so, a model that does not apply gives `unknown`.
     alone: bool,
 }
 

@@ -24,7 +24,7 @@ impl Checker for Strict {
     }
 }
 
-/// The history of a run, of operations that follow each other.
+/// Builds the history of a run in which these operations happen one after the other.
 fn run_of(workload: &str, model: Option<&str>, ops: &[(u32, &'static str, serde_json::Value)]) -> History {
     let events = ops.iter().flat_map(|(process, f, value)| {
         let op = Op::new(*f).process(Process::Client(*process));
@@ -40,7 +40,7 @@ fn writes(count: u64) -> History {
     run_of("register", None, &Vec::from_iter((0..count).map(|n| (0, "write", json!([0, n])))))
 }
 
-/// The verdict on a history after a round trip through its file, on which all entries of the library must agree.
+/// The verdict on a history after writing it and reading it back. Asserts that all library entry points agree.
 fn valid(history: &History) -> Valid {
     let mut file = Vec::new();
     history::write_jsonl(history, &mut file).unwrap();
@@ -63,7 +63,7 @@ fn a_run_with_too_few_operations_is_unknown_and_its_witness_is_not() {
     assert_eq!((profile.strongest.len(), verdict.valid), (0, Valid::Unknown));
 }
 
-/// The history file of a run that had not recovered was valid.
+/// A run whose cluster did not recover must also be invalid when its history file is checked later.
 #[test]
 fn a_cluster_that_did_not_recover_is_invalid_on_every_path() {
     let mut history = writes(10);
@@ -98,7 +98,7 @@ fn a_run_must_reach_the_availability_that_its_history_requires() {
         check(&with(1.0, Type::Fail)).anomalies[0].sentence,
         "12 of 16 operations succeeded, but all must: the first write that did not succeed got: busy"
     );
-    // Later operations could have made up for a share, but not for total availability.
+    // Had the run not been cut off, later successes could have reached 90 %, but never 100 %.
     for (share, expected) in [(0.9, Valid::Unknown), (1.0, Valid::False)] {
         let mut history = with(share, Type::Fail);
         history.mark_cut_off();
@@ -127,7 +127,7 @@ fn messages_are_divided_by_all_invoked_operations() {
     assert_eq!(part.summary, "2.50 per operation: 30 between servers, 12 operations");
 }
 
-/// Nodes that shared nothing passed, because most of what they answered was recorded as `info`.
+/// Malformed answers are recorded as `info`, so too many of them could make a broken system pass.
 #[test]
 fn a_run_whose_client_gives_many_malformed_answers_is_unknown() {
     let mut history = writes(20);
@@ -150,7 +150,7 @@ fn a_run_in_which_only_read_only_transactions_commit_is_unknown() {
     }
 }
 
-/// A lock that was lost after 8 of 60 s was valid.
+/// A run in which nothing succeeds after 8 of 60 s, for example because a lock was lost, must not be valid.
 #[test]
 fn a_run_without_a_success_in_its_second_half_is_unknown() {
     for (last_ok_s, expected) in [(8, Valid::Unknown), (31, Valid::True)] {
@@ -192,7 +192,7 @@ fn a_crash_is_invalid_on_every_path_unless_it_is_excused() {
     assert_eq!(Judge::profile(&history, &Budget::default()).unwrap().1.valid, Valid::False);
 }
 
-/// The alarm of `answered` about the last seconds was the headline over a lost write.
+/// A lost write must be reported before the `answered` checker's finding about failures in the last seconds.
 #[test]
 fn overload_reports_a_safety_violation_first_and_ignores_the_tail_of_a_run_that_was_cut_off() {
     let mut ops = Vec::from_iter((0..10).map(|n| (0, "write", json!([0, n]))));
@@ -217,7 +217,7 @@ fn the_header_names_the_promise() {
     assert_eq!(valid(&run_of("register", Some("sequential"), &ops)), Valid::True);
 }
 
-/// Ctrl-C, or the end of a hunt, made runs of correct stores invalid: their replicas had not converged yet.
+/// A run that is stopped early, as by Ctrl-C, must not be invalid merely because its replicas have not converged yet.
 #[test]
 fn a_run_that_was_cut_off_is_not_judged_by_its_end() {
     let mut ops = Vec::from_iter((0..10).map(|n| (0, "add", json!(n))));

@@ -45,7 +45,7 @@ fn name_of_fitting(facts: &Facts) -> Option<&'static str> {
     match facts.object.as_deref() {
         Some("queue") => return Some("linearizable-queue"),
         Some("stack") => return Some("linearizable-stack"),
-        // fastlin polls the largest.
+        // In fastlin's priority queues, `poll` returns the largest element.
         Some("priorityqueue") => return Some("linearizable-max-priority-queue"),
         Some("set") => return Some("linearizable-set"),
         Some("election") => return Some("election"),
@@ -149,8 +149,8 @@ mod tests {
         events.collect()
     }
 
-    /// A register that held JSON objects was judged as a bank: what was written was no total, and a stale read was
-    /// none.
+    /// A register that holds JSON objects must not be checked as a bank. The bank checker would report written values
+    /// as wrong totals, and would miss stale reads.
     #[test]
     fn a_register_of_objects_is_no_bank() {
         let write = |value: Value| ("write", value.clone(), value);
@@ -166,8 +166,7 @@ mod tests {
         assert_eq!(judged(&bank).0, "bank");
     }
 
-    /// The model that is of several registers refused the form in which Knossos writes and reads them, which its
-    /// checker takes.
+    /// The `multi-register` model must accept reads and writes of maps, which is how Knossos records them.
     #[test]
     fn several_registers_are_written_and_read_as_maps() {
         let write = |value: Value| ("write", value.clone(), value);
@@ -182,12 +181,12 @@ mod tests {
                 (entry.name, (entry.build)(&Facts::of(&told)).check(&told).valid),
                 ("linearizable-multi-register", valid)
             );
-            // A read that asks for a map asks several registers.
+            // A read that is invoked with a map implies several registers, so the default checker is the same one.
             assert_eq!(judged(&ops), ("linearizable-multi-register", valid));
         }
     }
 
-    /// A counter of each key was judged as a set: its reads, `[key, value]`, were taken for lists of elements.
+    /// Per-key counters must not be checked as a set, although their `[key, value]` reads look like lists of elements.
     #[test]
     fn counters_with_keys_are_no_sets() {
         let add = |value: Value| ("add", value.clone(), value);
@@ -196,11 +195,11 @@ mod tests {
             let ops = [add(json!(["k", 2])), add(json!(["j", 1])), read(json!(["k", value]))];
             assert_eq!(judged(&ops), ("linearizable-counter", valid));
         }
-        // Sets of pairs, two of which look like a key and a value.
+        // A set whose elements are pairs, so that each add and the two-element read look like `[key, value]`.
         let pairs = [add(json!(["k", 2])), add(json!(["j", 3])), read(json!([["k", 2], ["j", 3]]))];
         assert_eq!(judged(&pairs), ("set-full", Valid::True));
         assert_eq!(judged(&[add(json!(1)), add(json!(2)), read(json!([1, 2]))]), ("set-full", Valid::True));
-        // As Maelstrom has it.
+        // Maelstrom calls an add `broadcast`.
         let broadcast = ("broadcast", json!(1), json!(1));
         assert_eq!(judged(&[broadcast.clone(), read(json!([1]))]), ("set-full", Valid::True));
         assert_eq!(judged(&[broadcast, read(json!([]))]), ("set-full", Valid::False));
@@ -209,8 +208,8 @@ mod tests {
         assert_eq!(judged(&sets(json!([]))), ("set-full", Valid::False));
     }
 
-    /// Keys that are lists were taken for elements of a set of pairs: a set of each key lost what it held and held what
-    /// nobody had added.
+    /// Adds under a key that is a list must not be mistaken for pairs added to one set. That would report both lost and
+    /// phantom elements.
     #[test]
     fn keys_may_be_lists() {
         let both = |f: &'static str, value: Value| (f, value.clone(), value);
@@ -233,7 +232,7 @@ mod tests {
             (vec![json!([["x", 1], 5])], json!([["x", 1], 5]), ("linearizable-counter", Valid::True)),
             (vec![json!([["x", 1], 5])], json!([["x", 1], 6]), ("linearizable-counter", Valid::False)),
             (vec![json!([["x", 1], 5])], json!([["y", 1], 0]), ("linearizable-counter", Valid::True)),
-            // A read of another key tells as much: of a set with pairs for elements this would be no element.
+            // A read of another key also shows that there are keys: in a set of pairs, `7` could not be an element.
             (vec![json!([7, 100]), json!([["a", 1], 100])], json!([7, [100]]), ("set-full", Valid::Unknown)),
             (vec![json!([7, 100]), json!([["a", 1], 100])], json!([7, []]), ("set-full", Valid::False)),
             (
@@ -246,7 +245,7 @@ mod tests {
                 json!(["x", 4]),
                 ("linearizable-counter", Valid::False),
             ),
-            // Elements may be pairs of a list and something else, too.
+            // The elements of a single set may also be pairs whose first item is a list.
             (
                 vec![json!([[1, 2], 3]), json!([[4, 5], 6])],
                 json!([[[1, 2], 3], [[4, 5], 6]]),
@@ -269,7 +268,7 @@ mod tests {
         }
     }
 
-    /// Sets with keys were judged as one set, of keys and lists; counters with keys, by `counter`, not at all.
+    /// The set and counter checkers must check each key separately, instead of treating `[key, value]` as one value.
     #[test]
     fn each_key_is_judged_alone_by_every_checker_that_can() {
         let both = |f: &'static str, value: Value| (f, value.clone(), value);
@@ -313,14 +312,14 @@ mod tests {
         assert_eq!((verdict.valid, &verdict.stats["stale"]), (Valid::True, &json!(0)));
     }
 
-    /// A witness without an add was taken for a read of a key: it was unknown, where it should fail by itself.
+    /// A witness may have only a read of two elements. It must fail on its own, and not be taken for `[key, value]`.
     #[test]
     fn reads_of_two_elements_alone_are_judged() {
         for (told, fails) in [
             (json!([5, 5]), true),
             (json!([1.5, true]), true),
             (json!([5, [5]]), true),
-            // Of a key to which nothing was added.
+            // These are `[key, value]` reads of a key to which nothing was added.
             (json!([5, []]), false),
             (json!([5, null]), false),
         ] {
@@ -333,7 +332,7 @@ mod tests {
         }
     }
 
-    /// A witness may be one peek, and a priority queue may only be filled: for neither was there said to be a checker.
+    /// A checker must be found for a witness that is a single peek, and for a priority queue that only gets inserts.
     #[test]
     fn a_peek_alone_and_inserts_alone_are_judged() {
         let peek = |value: Value| ("peek", Value::Null, value);

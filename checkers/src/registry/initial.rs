@@ -95,8 +95,8 @@ mod tests {
         }
     }
 
-    /// Models that know no real time were refused: a write was put in front of the others, and need not come before
-    /// them.
+    /// Models without real-time order must support an initial value too. Prepending a write would not work for them,
+    /// because they need not order that write before the others.
     #[test]
     fn every_checker_of_registers_takes_an_initial_value() {
         let own =
@@ -106,7 +106,7 @@ mod tests {
         for entry in all().filter(|entry| registers(entry.on)) {
             let verdict = judge(&own, json!(7), Some(entry.name)).unwrap();
             assert_eq!(verdict.valid, Valid::True, "{verdict:?}");
-            // Read committed may allow it, but nobody wrote 7.
+            // Without the initial value, the read of 7 returns a value that was never written.
             let verdict = (entry.build)(&facts).check(&own);
             assert_eq!(verdict.valid == Valid::False, entry.name != "rw-register-open", "{verdict:?}");
         }
@@ -126,19 +126,19 @@ mod tests {
         }
     }
 
-    /// With an initial value of 7, a read of null was taken for a read of the initial value, too, so that a store which
-    /// lost a key was valid. Where the initial value was written again, all reads of it counted as reads of that write.
+    /// With an initial value of 7, a read of null means that the store lost the key, and must be invalid. If 7 is also
+    /// written later, a read of 7 must not always be attributed to that write.
     #[test]
     fn null_and_the_initial_value_of_transactions_are_told_apart() {
         let cases = [
             (vec![json!([["w", 2, 8]]), json!([["r", 1, null]])], Valid::False),
             (vec![json!([["w", 1, 8]]), json!([["r", 1, 7]])], Valid::False),
-            // Null is a value like any other, and so is a text that says so.
+            // Null can be written like any other value, and differs from the string "null".
             (vec![json!([["w", 1, null]]), json!([["r", 1, null]])], Valid::True),
             (vec![json!([["w", 1, "null"]]), json!([["r", 1, null]])], Valid::False),
             (vec![json!([["r", 1, 7]]), json!([["w", 1, 7]])], Valid::True),
             (vec![json!([["w", 1, 8]]), json!([["r", 1, 7]]), json!([["w", 1, 7]])], Valid::False),
-            // Of another key, or by the transaction that wrote it, there is no doubt.
+            // A write of 7 to another key, or a read of it by the writing transaction itself, is not ambiguous.
             (vec![json!([["r", 1, 7]]), json!([["w", 2, 7]])], Valid::True),
             (vec![json!([["r", 1, 7]]), json!([["w", 2, 7], ["r", 2, 7]])], Valid::True),
         ];
@@ -153,8 +153,8 @@ mod tests {
         assert!(reason.contains("event 1 read 7 of key 1, which event 2 wrote to it"), "{reason}");
     }
 
-    /// Single operations beside transactions kept the initial value, which nobody had written, and a null stayed one
-    /// that was at first.
+    /// In a history that mixes transactions and single operations, both must start from the initial value, and neither
+    /// may treat null as the initial value.
     #[test]
     fn single_operations_beside_transactions_have_the_same_initial_value() {
         let cases = [
@@ -169,7 +169,7 @@ mod tests {
         ];
         for (txn, (f, value), expected) in cases {
             for model in ["ser", "strict"] {
-                // At once, so that order does not matter.
+                // The two operations are concurrent, so that real-time order does not matter.
                 let single = Op::new(f).value(value.clone()).process(Process::Client(1));
                 let begin = [Op::new("txn").value(txn.clone()).process(Process::Client(0)), single];
                 let history: History =
@@ -181,7 +181,7 @@ mod tests {
         }
     }
 
-    /// A witness is judged with the same initial value, also when it was written to a file.
+    /// A witness must be checked with the same initial value as its history, even after being written to a file.
     #[test]
     fn a_witness_keeps_the_initial_value() {
         let mut own = history(&[("write", json!(8)), ("read", json!(7)), ("read", json!(8))]);

@@ -108,8 +108,8 @@ mod tests {
 
     #[test]
     fn only_checkers_that_need_real_time_ask_for_it() {
-        // The list of them was one of beginnings of names, kept apart from the checkers: eventual-consistency took the
-        // order of lines in a file for time and found disagreement in files that tell no times.
+        // A checker must report a missing real-time order exactly if its entry declares `Order::RealTime`. A checker
+        // that took line order for time would report false anomalies in files without timestamps.
         let write =
             || [crate::Op::new("write").value(1), crate::Op::new("write").value(1).kind(crate::Type::Ok)];
         let mut history: crate::History = write().into_iter().collect();
@@ -140,8 +140,8 @@ mod tests {
 
     #[test]
     fn a_verdict_on_nothing_is_unknown() {
-        // A history of nothing but a crashed read was called sequentially consistent, and so by all checkers that did
-        // not count their operations under the one name that was looked at.
+        // A history with only one unfinished read must not be valid for any checker that depends on an order, whichever
+        // statistic the checker uses to count its operations.
         let crashed: crate::History = [crate::Op::new("read")].into_iter().collect();
         let judges = |entry: &&CheckerEntry| {
             unless_empty((entry.build)(&Facts::default()).check(&crashed), &Facts::of(&crashed)).valid
@@ -158,7 +158,7 @@ mod tests {
         let history: crate::History = [crate::Op::new("read")].into_iter().collect();
         let facts = Facts::of(&history);
         let valid = |count: u64| Verdict::valid("append", "fine").stat("transactions", count);
-        // Two recorded histories in which everything failed were to be judged by another checker, and there was none.
+        // If every operation failed, the verdict stays valid: no other checker would have anything to check either.
         let failed =
             history.iter().map(|op| op.to_op()).chain([crate::Op::new("read").kind(crate::Type::Fail)]);
         let told = unless_empty(valid(0), &Facts::of(&failed.collect()));

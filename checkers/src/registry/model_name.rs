@@ -58,7 +58,7 @@ impl ModelName {
         }
     }
 
-    /// Its row in the table of models.
+    /// This model's row in the table of models.
     pub(crate) fn row(&self) -> Option<&'static Row> {
         match self.0 {
             Meaning::Model(row) => Some(row),
@@ -75,7 +75,7 @@ impl ModelName {
     }
 }
 
-/// Linearizability of transactions is strict serializability.
+/// The linearizability checker for these operations. For transactions, that means strict serializability.
 fn linearizable(facts: &Facts) -> Option<&'static CheckerEntry> {
     if facts.transactions() {
         return models::TRANSACTIONS[0].model.checker(facts).ok();

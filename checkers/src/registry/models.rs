@@ -1,4 +1,4 @@
-//! The choice among the checkers of a model.
+//! Selects which of a model's checkers applies to a history.
 
 use super::{CheckerEntry, Facts, ModelEntry, named};
 
@@ -38,8 +38,8 @@ mod tests {
         ops.iter().flat_map(|(f, value)| [Type::Invoke, Type::Ok].map(|kind| told(f, value, kind))).collect()
     }
 
-    /// No history of long forks was taken by the model long-fork, for they are transactions, and no other model than
-    /// those of transactions took any.
+    /// Every model must accept the operations that its checkers support. For example, `long-fork` must accept
+    /// transactions although it is not an isolation level.
     #[test]
     fn every_model_takes_a_history_that_its_checkers_are_for_and_decides_it() {
         let registers = || vec![("write", json!(1)), ("read", json!(1))];
@@ -90,7 +90,7 @@ mod tests {
         assert!(histories.is_empty(), "{histories:?}");
     }
 
-    /// Lists of checkers ended in names that no history came to: all but the last must leave some history to the next.
+    /// Every checker in a model's list must be reachable: some history must fit it and none of the checkers before it.
     #[test]
     fn every_checker_of_a_model_decides_some_history() {
         let operations =

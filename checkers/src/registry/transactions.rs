@@ -63,7 +63,7 @@ fn sessions_count_alike_for_lists_and_registers() {
     let registers = history(&[(0, json!([["w", "x", 1]])), (0, json!([["r", "x", null]]))]);
     let lists = history(&[(0, json!([["append", "x", 1]])), (0, json!([["r", "x", []]]))]);
     for model in MODELS.iter().filter(|model| model.checkers.iter().any(|name| name.starts_with("append"))) {
-        // Its description says that it covers sessions only for registers.
+        // Skip `read-atomic`, which is documented to include session order only for registers.
         if model.name == "read-atomic" {
             continue;
         }

@@ -32,7 +32,7 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
         "convergence-counter" => ready(&["counter", "convergence"]),
         "convergence-register" => ready(&["eventual-consistency"]),
         "idempotent-retry" => ready(&["exactly-once"]),
-        // The first violation is the headline, so safety comes first.
+        // The first violation found becomes the verdict's summary, so the safety checker comes first.
         "overload" => ready(&["linearizable-registers", "answered"]),
         "queue" => ready(&["total-queue"]),
         "queue-fifo" => ready(&["linearizable-queue"]),

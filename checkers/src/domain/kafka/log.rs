@@ -19,7 +19,7 @@ pub(super) struct Slot {
     pub(super) other_by: u32,
 }
 
-/// A value that was sent to the key or polled from it. Operations are named by their invocations.
+/// A value that was sent to the key or polled from it. Operations are identified by the indices of their invocations.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Message {
     /// The interned id of the value.
@@ -29,7 +29,7 @@ pub(super) struct Message {
     pub(super) first_by: u32,
     pub(super) last: u32,
     pub(super) last_by: u32,
-    /// The first send that did not fail, the first that did, and the one that completed last.
+    /// The first non-failed send (`sent`), the first failed one (`failed`), and the last to complete (`latest`).
     pub(super) sent: u32,
     pub(super) failed: u32,
     pub(super) latest: u32,
@@ -76,8 +76,8 @@ pub(super) enum Form {
 /// A key's log.
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// The type of the key in sends; and whether another key with the same name was sent to, which makes polls
-    /// ambiguous.
+    /// The type of the key in sends (`form`), and whether messages were also sent to a different key with the same name
+    /// (`mixed`), which makes polls ambiguous.
     pub(super) form: Option<Form>,
     pub(super) mixed: bool,
     offsets: Interner,
@@ -93,7 +93,7 @@ pub(super) struct Values {
     ids: Interner,
     /// For each value id: the first key that it was sent to, and its message there. Most values go to only one key.
     first: Vec<(u32, u32)>,
-    /// The messages of other keys.
+    /// The message for each other (key, value) combination.
     others: HashMap<(u32, u32), u32, FastBuild>,
 }
 

@@ -103,7 +103,7 @@ const KINDS: [&str; 12] = [
 pub struct Kafka {}
 
 impl Kafka {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> Kafka {
         Kafka::default()
     }

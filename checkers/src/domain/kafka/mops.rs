@@ -18,7 +18,7 @@ pub(super) trait Sink {
     fn polls(&mut self);
 }
 
-/// Why the messages were not read.
+/// Why parsing the messages failed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Failure {
     /// The value is malformed. Holds a description of the expected form.
@@ -101,7 +101,7 @@ fn poll(scan: &mut Scan<'_>, sink: &mut impl Sink) -> Result<(), Failure> {
     }
 }
 
-/// The messages of a key in a poll.
+/// Parses the list of messages that a poll returned for one key.
 fn messages(scan: &mut Scan<'_>, key: u32, sink: &mut impl Sink) -> Result<(), Failure> {
     eat(scan, b'[', POLL)?;
     loop {
@@ -191,7 +191,7 @@ mod tests {
         ];
         assert_eq!(all(&text).unwrap(), expected);
         assert_eq!(all("[]").unwrap(), []);
-        // All was one and the same error, which did not say what was wrong.
+        // Each kind of malformed value must get its own error, which describes the expected form.
         for (text, expected) in [
             ("1", LIST),
             ("[1]", LIST),

@@ -159,7 +159,7 @@ impl<'a> Ops<'a> {
         client.polled.retain(|key, _| keys.binary_search(key).is_ok());
     }
 
-    /// The id of a key, which it shares with its name in poll results, and its type.
+    /// The id and the type of a key. A key has the same id as the string that names it in poll results.
     fn key(&mut self, key: Raw<'_>) -> (u32, Form) {
         let printed;
         let (name, form) = match key {

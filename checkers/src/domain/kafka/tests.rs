@@ -23,7 +23,7 @@ fn mops(op: &Whole) -> Vec<Mop> {
                 Some(pair) if told => (pair[0].as_i64(), &pair[1]),
                 _ => (None, &mop[2]),
             };
-            // A pair that nobody told of is a value of its own.
+            // If the value is itself a pair, rather than a reported `[offset, value]`, encode it as a distinct integer.
             let pair = || 1000 * (1 + value[0].as_i64().unwrap_or(-1)) + value[1].as_i64().unwrap();
             mops.push((true, letter(&mop[1]), offset, value.as_i64().unwrap_or_else(pair)));
         }
@@ -86,7 +86,7 @@ impl Naive<'_> {
         self.shown.iter().filter(of).map(|shown| shown.1).collect()
     }
 
-    /// Where the message of a micro-operation lies.
+    /// The offset of a micro-operation's message, if known.
     fn place(&self, op: &Whole, mop: &Mop) -> Option<i64> {
         let offsets = self.offsets(mop.1, mop.3);
         let by_value = if offsets.len() == 1 && !self.twice(mop.1, mop.3) { Some(offsets[0]) } else { None };
@@ -136,7 +136,7 @@ impl Naive<'_> {
         polls.map(|(op, _)| op.complete).min().unwrap_or(usize::MAX)
     }
 
-    /// The order of two messages of a key: none if it is right or not known.
+    /// The anomaly in the order of two messages of a key; `None` if their order is correct or unknown.
     fn order(&self, a: (&Whole, &Mop), b: (&Whole, &Mop)) -> Option<&'static str> {
         let (from, to) = (self.place(a.0, a.1)?, self.place(b.0, b.1)?);
         let between = |shown: &&(u8, i64, i64)| shown.0 == a.1.1 && from < shown.1 && shown.1 < to;
@@ -177,7 +177,7 @@ impl Naive<'_> {
         }
     }
 
-    /// The assignments of the process of an operation that are done before it.
+    /// The `assign` and `subscribe` operations that the same process completed, without failing, before operation `at`.
     fn assignments(&self, at: usize) -> Vec<(usize, &Whole)> {
         let process = self.ops[at].0.process;
         let assigns = |op: &Whole| op.f == "assign" || op.f == "subscribe";
@@ -276,7 +276,7 @@ fn agrees_with_the_plain_definition() {
     agree(&Kafka::new(), naive, &choices, [1, 50_000, 6]);
 }
 
-/// Fewer operations, of which more fit into a history; of two keys.
+/// Uses fewer kinds of operations, on two keys, so that the random histories can be longer.
 #[test]
 fn agrees_with_the_plain_definition_on_longer_histories() {
     let choices = [
@@ -317,8 +317,8 @@ fn a_subscriber_may_be_moved_and_another_may_not() {
     assert_eq!((subscribed.valid, &subscribed.stats["subscribed_polls"]), (Valid::True, &json!(1)));
 }
 
-/// Messages from a poll that failed or had an unknown outcome were skipped: the next poll of the process continued
-/// after them, and a process that continues under its name was reported to have lost messages.
+/// A failed or indeterminate poll may have consumed messages. If the next poll of the same process continues after
+/// those messages, that must not be reported as a skip.
 #[test]
 fn a_poll_that_did_not_succeed_may_have_got_what_the_next_one_lacks() {
     let sends = (0..4).map(|at| send(json!(at), 10 + at));
@@ -357,7 +357,7 @@ fn a_poll_that_did_not_succeed_may_have_got_what_the_next_one_lacks() {
     assert_eq!(kinds(verdict(&[("send", sent, Type::Info)], last())), [""; 0], "a new client");
 }
 
-/// The verdict on a message that is sent to each of these keys, and a poll that has them under these names.
+/// Sends a message to each of `keys`, polls the messages under the key names `names`, and returns the verdict.
 fn of_keys(keys: &[Value], names: &[&str]) -> crate::Verdict {
     let mut ops: Vec<(u32, &'static str, Value, Value)> = Vec::new();
     for (at, key) in (0..).zip(keys) {
@@ -371,7 +371,7 @@ fn of_keys(keys: &[Value], names: &[&str]) -> crate::Verdict {
 
 #[test]
 fn keys_that_are_no_strings_are_found_by_their_names() {
-    // A send to null or to a list was never that of the key `null` or `[1,2]` which a poll had: all was a phantom read.
+    // A key such as null or a list must match its JSON text in a poll result, or its messages look like phantoms.
     let keys = [json!(7), json!("x"), json!(null), json!([1, "b"]), json!(true), json!(1.5), json!("07")];
     let names = ["7", "x", "null", "[1,\"b\"]", "true", "1.5", "07"];
     let verdict = of_keys(&keys, &names);
@@ -385,7 +385,7 @@ fn keys_that_are_no_strings_are_found_by_their_names() {
 
 #[test]
 fn keys_of_one_name_are_not_judged() {
-    // `1` and `"1"` were one log: two messages at its offset 0.
+    // Keys such as `1` and `"1"` must not be merged into one log, which would then have two messages at offset 0.
     for keys in [[json!(1), json!("1")], [json!(null), json!("null")], [json!("nil"), json!(null)]] {
         let verdict = of_keys(&keys, &["1"]);
         assert_eq!(verdict.valid, Valid::Unknown, "{verdict:?}");

@@ -75,9 +75,11 @@ const NEW: Element = Element {
 
 /// The outcome for an element. Reads are indices into [`Set::reads`].
 pub(super) enum Fate {
-    /// Known, then permanently absent: the first read without the element, and how long the element was present.
+    /// The element was known to be in the set, and then stayed absent. Holds the first read without it, and how long it
+    /// was present.
     Lost { without: usize, since_ns: u64 },
-    /// Present at the end: the delay from being known to being stable, and the last read that lacked it in between.
+    /// The element is present at the end. Holds the delay from its acknowledgement or first read until all reads
+    /// contain it, and the last read that lacked it in between.
     Stable { after_ns: u64, without: Option<usize> },
     /// No read shows whether the element is present.
     NeverRead,
@@ -127,7 +129,7 @@ impl Element {
             return if self.tried == NONE { Fate::Failed } else { Fate::NeverRead };
         }
         let ns = |event: u32| calls.history.get(event as usize).time_ns();
-        // A read must contain the element only if it began after the element was known.
+        // A read is required to contain the element only if it began after the element was acknowledged or first read.
         let without = |at: usize| set.reads.get(at).is_some_and(|read| read.at > known).then_some(at);
         if self.run > 0 {
             let without = without(self.run as usize);

@@ -86,12 +86,12 @@ impl SetFull {
         SetFull::default()
     }
 
-    /// Many sets: every value is `[key, value]`.
+    /// Checks one set per key: every value is `[key, value]`.
     pub fn independent(self) -> SetFull {
         SetFull { independent: true, ..self }
     }
 
-    /// A linearizable set.
+    /// Requires the set to be linearizable, so that stale reads are failures.
     pub fn linearizable(self) -> SetFull {
         SetFull { linearizable: true, ..self }
     }
@@ -120,7 +120,8 @@ impl SetFull {
             // A linearizable set needs no final read: the verdict on the history so far does not depend on later reads.
             let is_read = match self.linearizable {
                 true => !set.reads.is_empty(),
-                // A run ends with final reads. Other recorders may stop at any time.
+                // A squall run always ends with final reads. Other tools may stop at any time, so any stable element is
+                // enough there.
                 false => set.read_after_last_add() || (stable > 0 && !calls.history.is_of_run()),
             };
             if !is_read {
@@ -145,7 +146,7 @@ impl Checker for SetFull {
         self.label()
     }
 
-    /// Only if linearizable: otherwise a later read may still return an element that seems lost.
+    /// True only for a linearizable set. Otherwise a later read may still return an element that seems lost.
     fn judges_prefixes(&self) -> bool {
         self.linearizable
     }

@@ -1,4 +1,4 @@
-//! Linearizability of a set without stale reads: see [`set`](super) for the argument.
+//! Checks the linearizability of a set that has no stale reads. See [`set`](super) for the proof.
 
 use super::elements::{Element, Set, list};
 use crate::domain::calls::{Calls, NONE, Stop};
@@ -14,7 +14,7 @@ pub(super) fn judge(
     found: &mut Findings<'_>,
 ) -> Result<(), Stop> {
     let reads = set.reads.len() as u32;
-    // If the reads form a chain, an element that is in n reads is in the n largest ones.
+    // If the reads form a chain under inclusion, an element that is in n reads is in the n largest ones.
     let level = |element: &Element| reads - element.count;
     let fork = set.elements.iter().position(|element| element.read() && element.lowest_rank < level(element));
     if let Some(id) = fork {

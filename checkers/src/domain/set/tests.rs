@@ -9,7 +9,7 @@ use crate::domain::testing::{Choice, Whole, agree, scattered, text, wholes};
 use crate::testing::{self, Random};
 use crate::{Checker, History, Op, Process, Type, Valid, Verdict};
 
-/// Whole operations one after another: `(f, value or result, outcome)`, one event a second.
+/// Builds a history of sequential operations from `(f, value or result, outcome)`, with one event per second.
 fn history(ops: &[(&'static str, Value, Type)]) -> History {
     let event = |at: usize, f: &'static str, kind, value: Value| {
         Op::new(f)
@@ -74,7 +74,7 @@ fn an_element_that_shows_late_is_stale_and_that_is_invalid_only_where_it_is_said
     let ops = [("add", json!(1), OK), ("read", json!([]), OK), ("read", json!([1]), OK)];
     let verdict = check(&ops);
     assert_eq!((verdict.valid, &verdict.stats["stale"]), (Valid::True, &json!(1)));
-    // Known at 1 s; the read that lacks it began at 2 s.
+    // The element was acknowledged at 1 s; the read that lacks it began at 2 s.
     assert!((verdict.stats["visible_ms"]["max"].as_f64().unwrap() - 1000.0).abs() < 0.001);
     let strict = SetFull::new().linearizable().check(&history(&ops));
     assert_eq!((strict.valid, strict.anomalies[0].kind.as_str()), (Valid::False, "stale-read"));
@@ -125,7 +125,7 @@ fn keys_are_judged_apart() {
     assert_eq!((verdict.anomalies.len(), verdict.anomalies[0].key.clone()), (1, Some(json!("y"))));
 }
 
-/// The kinds of anomalies, by their plain definitions.
+/// The naive reference checker: finds the kinds of anomalies directly from their definitions.
 fn kinds(ops: &[Whole], linearizable: bool) -> BTreeSet<&'static str> {
     let mut kinds = BTreeSet::new();
     let adds =
@@ -220,7 +220,7 @@ fn agrees_with_the_plain_definition_of_a_linearizable_set() {
     agree(&SetFull::new().linearizable(), |ops| kinds(ops, true), &choices(), [2, 100_000, 8]);
 }
 
-/// Tries every order.
+/// Decides linearizability by brute force, trying every order of the operations.
 fn linearizable(ops: &[Whole]) -> bool {
     let ops: Vec<&Whole> =
         ops.iter().filter(|op| if op.f == "add" { op.kind != Type::Fail } else { op.ok() }).collect();

@@ -88,7 +88,7 @@ const PACE: usize = 1 << 14;
 pub struct Watch {}
 
 impl Watch {
-    /// The checker.
+    /// Creates the checker.
     pub fn new() -> Watch {
         Watch::default()
     }
@@ -286,7 +286,7 @@ impl<'a> Judge<'a> {
         false
     }
 
-    /// Whether the revision of a change is above that of the last one.
+    /// Whether a change has a higher revision than the previous change.
     fn grows(&mut self, last: Option<Seen>, (to, revision, by): Seen) -> bool {
         let (Some((id, Some(before), before_by)), Some(revision)) = (last, revision) else { return true };
         if revision > before {
@@ -301,7 +301,7 @@ impl<'a> Judge<'a> {
         false
     }
 
-    /// Records that a watcher saw `to` directly after `from`, or first of all, and compares this with other watchers.
+    /// Records that a watcher saw `to` right after `from` (or as its first change), and compares with other watchers.
     fn link(&mut self, from: Option<Seen>, (to, revision, to_by): Seen) {
         let known = match from {
             Some((id, ..)) => Some(self.event(id).next).filter(|next| next.to != NONE),
@@ -415,7 +415,7 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Two changes that were seen in one order and written in the other.
+    /// Reports two changes that were seen in the opposite order to their writes.
     fn reordered(&mut self, first: u32, second: u32) {
         let (a, b) = (*self.event(first), *self.event(second));
         let (x, y) = (self.value(first), self.value(second));

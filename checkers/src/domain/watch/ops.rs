@@ -26,7 +26,7 @@ pub(super) struct Event {
     pub(super) next: Link,
 }
 
-/// A change that a watcher saw: its value, its revision, and the watch that has it.
+/// A change that a watcher saw: its value, its revision, and the watch operation that returned it.
 pub(super) type Seen = (u32, Option<i64>, u32);
 
 /// The change that a watcher saw next, and the watches that returned the previous change and this one.

@@ -8,7 +8,8 @@ use crate::domain::Watch;
 use crate::domain::testing::{Choice, Whole, agree};
 use crate::{Checker, History, Op, Process, Type, Valid};
 
-/// A change as a watcher saw it: the revision, the value, and whether it can stand in a chain.
+/// A change as a watcher saw it: its revision, its value, and whether its position can be compared between watchers (it
+/// is not a repeat, its revision increases, and its value was not written twice).
 type Change = (Option<i64>, Value, bool);
 
 fn change(ops: &[Whole], value: &Value) -> (Option<i64>, Value) {
@@ -20,7 +21,7 @@ fn change(ops: &[Whole], value: &Value) -> (Option<i64>, Value) {
     }
 }
 
-/// Whether a change may be a value, and another one at a revision.
+/// Whether some change `[n, x]` could mean either the value `[n, x]` or the value `x` at revision `n`.
 fn ambiguous(ops: &[Whole]) -> bool {
     let wrote = |value: &Value| ops.iter().any(|op| op.f == "write" && op.asked == *value);
     let both = |value: &Value| value.is_array() && wrote(value) && wrote(&value[1]);
@@ -64,7 +65,7 @@ fn given(op: &Whole) -> Option<i64> {
     pair[0].as_i64().filter(|_| pair[1] == op.asked)
 }
 
-/// The end of the first watch that has a value.
+/// The completion of the first watch that returned this value.
 fn first_seen(ops: &[Whole], value: &Value) -> usize {
     let has =
         |op: &&Whole| is_watch(op) && op.ok() && list(op).iter().any(|other| change(ops, other).1 == *value);
@@ -131,7 +132,7 @@ fn naive(ops: &[Whole]) -> BTreeSet<&'static str> {
     let broken = twice || kinds.iter().any(|kind| *kind != "gap");
     let longest = logs.iter().map(|(_, log)| log).max_by_key(|log| log.len()).cloned().unwrap_or_default();
     if !broken {
-        // Then each log is the beginning of the longest one, unless a change is not judged.
+        // Without anomalies, each log is a prefix of the longest one, provided that all changes are comparable.
         for (_, log) in logs.iter().filter(|_| changes.iter().all(|change| change.2)) {
             assert!(log.iter().zip(&longest).all(|(a, b)| a.1 == b.1), "{logs:?}");
         }
@@ -193,8 +194,8 @@ fn agrees_with_the_plain_definition() {
     agree(&Watch::new(), naive, &choices, [2, 50_000, 7]);
 }
 
-/// Histories in which most is right: three writes, one after the other or side by side, and watches of what they
-/// wrote.
+/// Uses histories that are likely to be nearly valid: a few sequential or concurrent writes, and watches that return
+/// the written values.
 #[test]
 fn agrees_with_the_plain_definition_on_likely_histories() {
     let choices = [write(1), write(2), watch(json!([1])), watch(json!([2])), watch(json!([1, 2]))];
@@ -218,8 +219,8 @@ fn agrees_with_the_plain_definition_with_revisions() {
     agree(&Watch::new(), naive, &choices, [2, 50_000, 7]);
 }
 
-/// A value that is itself `[integer, x]` was taken for `x` at a revision whenever a watch returned it: so a watch that
-/// showed just what had been written was a phantom event.
+/// A written value of the form `[integer, x]` must not be mistaken for `x` at a revision when a watch returns it.
+/// Otherwise a correct watch is reported as a phantom event.
 #[test]
 fn agrees_with_the_plain_definition_on_values_that_look_like_revisions() {
     let pair = |value: Value| ("write", value.clone(), value);
@@ -256,8 +257,8 @@ fn a_pair_that_was_written_is_seen_as_it_was_written() {
     );
 }
 
-/// A process that went on after a watch of unknown outcome was one watcher: what that watch had got, and nobody
-/// recorded, was missing, so that it diverged from those who saw all; and one that began anew saw all twice.
+/// After an indeterminate watch, the changes that the process received are unknown. So the process may skip changes or
+/// start again from the beginning, and neither must be reported as a divergence or a duplicate.
 #[test]
 fn a_process_that_goes_on_after_an_unknown_outcome_is_another_watcher() {
     let op = |process: u32, f: &'static str, kind: Type, value: Value| {

@@ -8,7 +8,7 @@ use super::Judge;
 use crate::registry::Facts;
 use crate::{Budget, History, Op, Process, Type, Value};
 
-/// The default size at which the window is trimmed: about 30,000 register events.
+/// The default size at which the window of retained events is trimmed: about 30,000 register events.
 const WINDOW_BYTES: usize = 1 << 20;
 
 /// After this many consecutive checks that exceed their budget, the events so far are dropped unchecked.
@@ -23,7 +23,7 @@ const OVERRUNS_MAX: u32 = 3;
 #[non_exhaustive]
 pub struct LiveJudge<'a> {
     judge: &'a Judge,
-    /// `None` once the checks have been given up for good.
+    /// The retained events. `None` once live checking has been abandoned for the rest of the run.
     window: Option<Window>,
     window_bytes: usize,
     /// The size of the window after it was last cut down.
@@ -38,14 +38,14 @@ pub struct LiveJudge<'a> {
 pub enum LiveVerdict {
     /// No violation was found.
     NothingFound,
-    /// The whole history will be invalid.
+    /// A violation was found, so the complete history will be invalid too.
     Violation,
     /// The checks took too long, and some events are left to the check after the run.
     FellBehind,
 }
 
 impl<'a> LiveJudge<'a> {
-    /// Judges a run of the workload with this name.
+    /// Creates a live checker for a run of the workload with this name.
     pub fn new(judge: &'a Judge, workload: &str) -> LiveJudge<'a> {
         LiveJudge::with_scope(judge, Scope::of_workload(workload))
     }
@@ -74,12 +74,12 @@ impl<'a> LiveJudge<'a> {
         }
     }
 
-    /// Sets the size from which old events are dropped.
+    /// Sets the size of the retained events, in bytes, at which old events are dropped.
     pub fn window_bytes(self, window_bytes: usize) -> LiveJudge<'a> {
         LiveJudge { window_bytes, ..self }
     }
 
-    /// Takes the next event.
+    /// Appends the next event of the run.
     pub fn push(&mut self, op: Op) {
         if let Some(window) = &mut self.window {
             window.push(op);
@@ -92,7 +92,7 @@ impl<'a> LiveJudge<'a> {
         self.window.as_ref().map_or(0, |window| window.history.memory_bytes())
     }
 
-    /// Whether the next check can drop events.
+    /// Whether the retained events have reached the size at which the next check drops old ones.
     pub fn is_full(&self) -> bool {
         self.window.as_ref().is_some_and(Window::can_shrink)
             && self.memory_bytes() >= self.window_bytes.max(2 * self.kept_bytes)
@@ -125,7 +125,7 @@ impl<'a> LiveJudge<'a> {
     }
 }
 
-/// Whether a set read must contain every element added before it. A run may claim a weaker model.
+/// Whether the judge requires a set read to contain every element added before it. Weaker models allow stale reads.
 fn forbids_stale_sets(judge: &Judge) -> bool {
     let add = Op::new("add").process(Process::Client(0)).value(Value::from(1));
     let read = Op::new("read").process(Process::Client(1));

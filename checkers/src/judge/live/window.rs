@@ -1,4 +1,4 @@
-//! The part of a running history that is still worth judging. If it is invalid, so is the whole history.
+//! The events of a running test that the live checker retains. If they are invalid, so is the whole history.
 
 use std::collections::HashSet;
 use std::mem;
@@ -13,7 +13,7 @@ use crate::{History, Op, Process, Type, Value};
 pub(super) enum Scope {
     /// All operations on a key. Values are `[key, value]`.
     Keys,
-    /// All steps on a key. Values are lists of `[f, key, value]`.
+    /// All micro-operations of transactions on one key. Values are lists of `[f, key, value]`.
     StepsOnKeys,
     /// The add of an element to a set, and that element in every read.
     Elements,
@@ -35,7 +35,7 @@ impl Scope {
         }
     }
 
-    /// Calls `each` with the keys of an event. Only integers can be dropped.
+    /// Calls `each` with every integer key of an event. Other keys are never dropped.
     fn keys_of(self, event: OpRef<'_>, mut each: impl FnMut(i64)) {
         let mut nth = |list: Raw<'_>, at| {
             if let Some(Raw::Int(key)) = list.items().and_then(|mut items| items.nth(at)) {
@@ -147,7 +147,8 @@ impl Window {
         }
         unused.iter().for_each(|&key| self.dropped.insert(key));
         let pairs = self.history.pairs();
-        // Most operations are left out here, before their values are decoded. `push` leaves out the other steps.
+        // Drop operations that use only unused keys here, which avoids decoding their values. From the remaining
+        // transactions, `push` removes the micro-operations on those keys.
         self.rebuild(|event| {
             let other = pairs.of(event.index());
             let invocation =
@@ -186,7 +187,8 @@ impl Window {
 
     /// Starts a new history with the events of clients that are to be kept.
     fn rebuild(&mut self, keeps: impl Fn(OpRef<'_>) -> bool) {
-        // These processes may have earlier operations that are kept.
+        // Ignore no process during the rebuild: a process whose open invocation was dropped may have earlier events to
+        // keep.
         let ignored = mem::take(&mut self.ignored);
         let old = mem::take(&mut self.history);
         old.iter()
