@@ -5,8 +5,9 @@ use super::txn::{Shape, Txns};
 use crate::implied::linearizability;
 use crate::{Budget, History, Valid, Verdict};
 
-/// The verdict of `engine`, which needs to know the write that each read saw. Where deletes or repeated values hide
-/// that, a history that is linearizable is valid for every model, and one that is not is invalid for a strict one.
+/// Runs `engine`, which needs to know which write each read saw. If deletes or repeated values make that ambiguous and
+/// the verdict is unknown, falls back to linearizability: a linearizable history satisfies every model, and a
+/// non-linearizable one violates a strict model (`is_strict`).
 pub(super) fn registers(
     name: &str,
     is_strict: bool,

@@ -35,7 +35,7 @@ fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
 pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: &Budget) -> Verdict {
     let searched = (verdict.valid != Valid::False).then(|| search(model, txns, budget));
     let Some(decided) = searched.flatten() else { return verdict };
-    // These models forbid more than the search checked, which the first verdict may have left open.
+    // These models forbid more than the search checks, so a valid result must not replace the first verdict.
     let is_partial = model == Consistency::Rola
         || model.implies(Consistency::ConsistentView) && !model.implies(Consistency::Prefix);
     if decided.valid == Valid::True && (verdict.valid == Valid::True || is_partial) {

@@ -7,11 +7,12 @@ use crate::graph::{Arc, Graph, Mask};
 use crate::intern::FastBuild;
 use crate::{Budget, Spent};
 
-/// The label of edges from a reader to the prefixes of its lists. A part with chains has no ww edges, so their bit is
-/// reused.
+/// The label of edges from a reader back to the prefixes of the lists that it read. The graph that
+/// [`Part::with_chains`] builds has no ww edges, so the ww bit is reused.
 const BACK: Mask = WW;
 
-/// A component, or a graph made from it: node `2 * n + s` is then node `n` in state `s`.
+/// A strongly connected component, or its product with a two-state automaton. In a product, node `2 * n + s` is node
+/// `n` in state `s`.
 #[derive(Debug)]
 pub(super) struct Part<'a> {
     pub(super) graph: Graph<'a>,
@@ -150,8 +151,9 @@ impl<'a> Part<'a> {
         Ok(Part { graph, auxiliary: self.auxiliary.clone(), twins: true, ..*self })
     }
 
-    /// Adds a node for the elements before each version of a list. Their appenders reach it by a wr edge, and links
-    /// lead on to the readers of this version and of later ones. An edge leads [back](BACK) along each link.
+    /// Adds a node for the prefix that precedes each version of a list. The prefix's appenders reach that node by a wr
+    /// edge, and links lead from it to the readers of this version and of later ones. Each link also gets a reverse
+    /// edge, labelled [`BACK`].
     fn see_prefixes(&self, nodes: &mut u32, arcs: &mut Vec<Arc>) {
         let mut prefixes: HashMap<(u32, u32), u32, FastBuild> = HashMap::default();
         let mut prefix = |txn: u32, key: u32| {
@@ -170,8 +172,8 @@ impl<'a> Part<'a> {
         }
     }
 
-    /// The component of each node over the edges in `mask` between nodes that `keep` admits, from 1 up; 0 if it is on
-    /// no cycle.
+    /// The strongly connected component of each node, numbered from 1; 0 for a node on no cycle. Considers only the
+    /// edges in `mask` between nodes that `keep` admits.
     fn colours(&self, mask: Mask, keep: impl Fn(u32) -> bool, effort: &Effort) -> Result<Vec<u32>, Spent> {
         let mut colours = vec![0; self.graph.nodes()];
         let components = self.graph.components(mask, |node| keep(node / self.states), effort.budget)?;
@@ -181,8 +183,8 @@ impl<'a> Part<'a> {
         Ok(colours)
     }
 
-    /// A cycle of edges in `path` with at least one in `first`, which are among them; `None` if there is none. It is a
-    /// shortest one if `effort` allows.
+    /// Finds a cycle whose edges all have labels in `path`, and at least one in `first`, a subset of `path`. The cycle
+    /// is a shortest one if `effort` allows.
     pub(super) fn cycle(
         &self,
         (first, path): (Mask, Mask),

@@ -161,7 +161,7 @@ const IMPLIED: &[(Phenomenon, &[Phenomenon])] = &[
     (P::G2Process, &[P::G2Realtime]),
 ];
 
-/// A row of the table of levels.
+/// A row of the table of consistency models.
 struct Row {
     model: Consistency,
     /// The first name is the one displayed.

@@ -27,7 +27,7 @@ pub(super) struct Cycle {
 /// The result of the search for cycles.
 #[derive(Debug, Default)]
 pub(super) struct Found {
-    /// The first few of each name, worst first in each component.
+    /// The first few cycles of each name, worst first within each component.
     pub(super) cycles: Vec<Cycle>,
     pub(super) phenomena: Phenomena,
     /// A lower bound on the number of cycles.
@@ -167,7 +167,7 @@ impl<'a> Hunt<'a> {
         Ok(())
     }
 
-    /// The kinds of G-single that read atomic and causal consistency rule out.
+    /// Searches for the kinds of G-single that read atomic and causal consistency rule out.
     fn hunt_causal(&mut self, effort: &mut Effort<'a>) -> Result<(), Spent> {
         let part = self.part.with_chains(self.of_lists, effort.budget)?;
         let fractured = part.fractured(effort)?;
@@ -203,7 +203,7 @@ impl<'a> Hunt<'a> {
     }
 }
 
-/// Names a cycle after the edges that it holds.
+/// Names a cycle after the kinds of edges that it contains.
 fn name(cycle: &[Arc]) -> String {
     let holds = |labels: Mask| cycle.iter().any(|arc| arc.label & labels != 0);
     let rw = |arc: &Arc| arc.label & (RW | RWI) != 0;

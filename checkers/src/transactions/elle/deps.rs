@@ -19,7 +19,7 @@ pub(super) const RW: Mask = 4;
 pub(super) const PROCESS: Mask = 8;
 /// The source completed before the target began.
 pub(super) const REALTIME: Mask = 16;
-/// Continues a path from an auxiliary node. The preceding edge gives the reason.
+/// An edge out of an auxiliary node. It only continues a path: the edge into that node gives the kind of dependency.
 pub(super) const LINK: Mask = 32;
 /// As ww, where the version order follows from real time.
 pub(super) const WWI: Mask = 64;
@@ -120,10 +120,10 @@ impl<'a> Builder<'a> {
         self.nodes - 1
     }
 
-    /// From each acknowledged transaction to those that began after it had completed, by a chain of auxiliary nodes:
-    /// transactions lead into it when they complete and out of it when they begin, and completions without an
-    /// invocation between them share a node. So the whole real-time order takes at most three edges a transaction,
-    /// whatever the concurrency.
+    /// Adds edges from each acknowledged transaction to those that began after it completed, through a chain of
+    /// auxiliary nodes. A transaction leads into the chain at its completion and is reached from the chain at its
+    /// invocation. Completions with no invocation between them share a node. So real-time order takes at most three
+    /// edges per transaction, whatever the concurrency.
     fn realtime_edges(&mut self) -> Result<(), Spent> {
         let _lease = self.budget.lease(self.txns.history.len() * size_of::<u32>())?;
         let mut at = vec![NONE; self.txns.history.len()];
@@ -150,7 +150,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// From each acknowledged transaction to the next of its session.
+    /// Adds an edge from each acknowledged transaction to the next transaction in its session.
     fn process_edges(&mut self) {
         let mut last: HashMap<u32, u32, FastBuild> = HashMap::default();
         for (id, txn) in (0..).zip(&self.txns.list).filter(|(id, _)| self.committed[*id as usize]) {
@@ -159,7 +159,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The graph of these edges and those of real time, or of processes where there is none.
+    /// Builds the graph after adding real-time edges, or process edges if the history has no real-time order.
     pub(super) fn finish(mut self) -> Result<Dependencies<'a>, Spent> {
         if self.txns.history.has_real_time() {
             self.realtime_edges()?;

@@ -1,4 +1,4 @@
-//! The built-in checkers of this family: for each model, one over lists and one over registers.
+//! The built-in Elle-style checkers: for each consistency model, one over lists and one over registers.
 
 use super::consistency::Consistency;
 use super::{Append, RwRegister};

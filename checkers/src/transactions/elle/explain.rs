@@ -12,7 +12,7 @@ use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Mop, NONE, Txns, title};
 
-/// The maximum number of a cycle's steps in the sentence. The proof lists all of them.
+/// The maximum number of a cycle's steps that an anomaly's one-sentence summary mentions. Its proof lists all steps.
 const TOLD: usize = 12;
 
 /// The source of the version order.
@@ -397,7 +397,7 @@ impl Describer<'_> {
         self.txns.list[txn as usize].event()
     }
 
-    /// `process 3's transaction of 1.204 s`.
+    /// Names a transaction, such as `process 3's transaction of 1.204 s`.
     fn name(&self, txn: u32) -> String {
         crate::transactions::txn::Describer { txns: self.txns }.name(txn)
     }
@@ -417,13 +417,13 @@ impl Describer<'_> {
         self.txns.elements[element as usize].writer
     }
 
-    /// `7`; null is the initial value of a register.
+    /// An element's value as text, such as `7`. The initial value of a register is null.
     fn value(&self, element: u32) -> String {
         let element = self.txns.elements.get(element as usize);
         element.map_or_else(|| "null".to_owned(), |element| self.txns.values.value(element.value).to_string())
     }
 
-    /// `7 of key 2`.
+    /// Describes an element, such as `7 of key 2`.
     fn element(&self, element: u32) -> String {
         format!("{} of {}", self.value(element), self.txns.object(self.key_of(element)))
     }

@@ -64,8 +64,9 @@ impl Judge<'_> {
         self.model.forbids(found) || self.sessions && unordered()
     }
 
-    /// The findings that count against a model. The version order of registers assumes that no transaction installs a
-    /// version before the one that it read; only read committed rules that out.
+    /// For registers, reclassifies G0 and cyclic versions as G1c. Their inferred version order assumes that no
+    /// transaction installs a version before the one that it read, which only read committed and stronger models
+    /// guarantee.
     fn sure(&self, mut found: Phenomena) -> Phenomena {
         const DIRTY: [(Phenomenon, Phenomenon); 4] = [
             (Phenomenon::CyclicVersions, Phenomenon::G1c),

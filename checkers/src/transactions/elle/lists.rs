@@ -8,7 +8,7 @@ use super::direct_anomalies::{Fault, Faults};
 use crate::transactions::txn::{Element, Mop, NONE, Outcome, Txns};
 use crate::{Budget, Spent};
 
-/// A read of a key in a transaction, without the transaction's own appends before it.
+/// An external read: a transaction's read of a key, excluding the transaction's own earlier appends.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct External {
     pub(super) txn: u32,
@@ -189,7 +189,7 @@ impl<'a> Orders<'a> {
         let txns = self.txns;
         let key = mops[0].key();
         own.clear();
-        // The last list that was read, and how many own appends came before it.
+        // The last list that was read, and the number of appends that this transaction had made before that read.
         let mut last: Option<(&[u32], usize)> = None;
         let mut first_read: Option<Seen> = None;
         for &mop in mops {
@@ -238,8 +238,8 @@ impl<'a> Orders<'a> {
         }
     }
 
-    /// Finds a never-appended element in a read of a tainted key, where checking the longest list does not cover the
-    /// other reads.
+    /// Reports an element in `got` that was never appended. Needed for keys whose order is unreliable (`tainted`),
+    /// because their reads need not be prefixes of the longest list, which is checked separately.
     fn check_invented(&mut self, txn: u32, got: &[u32]) {
         let is_invented = |&element: &u32| {
             self.writer(element) == NONE && self.txns.elements[element as usize].aborted == NONE

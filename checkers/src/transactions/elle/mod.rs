@@ -28,17 +28,17 @@
 //!   - list-append: exact if each key has at most one transaction with unread appends
 //!   - rw-register: exact
 //! - causal, causal-cerone, read-atomic
-//!   - list-append: the same
+//!   - list-append: exact if each key has at most one transaction with unread appends
 //!   - rw-register: exact
 //! - consistent-view, cursor-stability, read-committed, read-uncommitted, strong-session-, strong-
-//!   - list-append: the same
+//!   - list-append: exact if each key has at most one transaction with unread appends
 //!   - rw-register: sound
 //! - monotonic-atomic-view, monotonic-view
 //!   - list-append: sound: read-committed, and no read misses a write of a transaction seen before
 //!   - rw-register: exact
 //! - the others
-//!   - list-append: sound: as the strongest weaker model above
-//!   - rw-register: the same
+//!   - list-append: sound: checked as the strongest weaker model above
+//!   - rw-register: sound: checked as the strongest weaker model above
 //!
 //! *Sound* means that `true` only says that no anomaly was found. If the cause is unread appends to a list, the
 //! verdict's stat `not complete` says so and names the key. A register keeps only its latest value, so its version
@@ -110,7 +110,7 @@ const WORK_CAP_AGAIN: u64 = 64 * WORK_CAP;
 #[derive(Clone, Debug)]
 pub struct Append {
     model: Consistency,
-    /// Whether causal consistency asks for the order of each process, too.
+    /// Whether causal consistency also requires the order within each process.
     sessions: bool,
     name: String,
     work_cap: u64,
@@ -181,7 +181,7 @@ impl Checker for Append {
         &self.name
     }
 
-    /// Without real time a read may return a value that is appended after the prefix.
+    /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value appended later.
     fn judges_prefixes(&self) -> bool {
         self.model == Consistency::StrictSerializable
     }
@@ -284,8 +284,8 @@ impl RwRegister {
         Ok(judge.verdict(&registers.faults, &found, deps.graph.edges()))
     }
 
-    /// The anomalies of a part of a history in which `anomaly` was found. A value without a writer in that part may
-    /// come from the rest of the history, unless that read is the anomaly.
+    /// The anomalies in a subset of the history, used to check a witness for `anomaly`. A value without a writer in the
+    /// subset may come from the rest of the history, so its read is accepted unless that read is the anomaly.
     fn anomalies(
         &self,
         anomaly: &Anomaly,
@@ -306,7 +306,7 @@ impl Checker for RwRegister {
         &self.name
     }
 
-    /// Without real time a read may return a value that is written after the prefix.
+    /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value written later.
     fn judges_prefixes(&self) -> bool {
         self.model == Consistency::StrictSerializable && !self.assumptions.open
     }

@@ -8,8 +8,8 @@ use super::judge::spent;
 use crate::transactions::txn::{Describer, Mop, NONE, Txns};
 use crate::{Anomaly, Budget, Spent, Valid, Verdict};
 
-/// Turns a valid verdict of a monotonic view invalid if a read misses a write of a transaction that an earlier read
-/// saw.
+/// For the monotonic-view models, changes a valid verdict to invalid if a read misses a write by a transaction that an
+/// earlier read in the same transaction observed.
 pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: &Budget) -> Verdict {
     if verdict.valid != Valid::True
         || !matches!(model, Consistency::MonotonicAtomicView | Consistency::MonotonicView)

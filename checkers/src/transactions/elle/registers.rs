@@ -30,7 +30,7 @@ struct Touch {
     last: u32,
 }
 
-/// One version right before another, because of a transaction.
+/// An edge of the version order: two versions of a key, and the transaction that orders them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Before {
     pub(super) from: u32,
@@ -54,7 +54,7 @@ pub(super) struct Assumptions {
 pub(super) struct Registers<'a> {
     pub(super) txns: &'a Txns<'a>,
     pub(super) committed: Vec<bool>,
-    /// Keys that are left out.
+    /// For each key, whether it is excluded from further checks.
     pub(super) tainted: Vec<bool>,
     /// Sorted by transaction.
     pub(super) reads: Vec<Read>,
@@ -163,7 +163,7 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// Whether a transaction that did not fail wrote it.
+    /// Whether the element was written by a transaction that did not fail.
     fn is_known(&self, element: u32) -> bool {
         self.writer(element) != NONE
     }
@@ -326,8 +326,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// From the writer and the readers of each version to the writers of the next ones. `reads` are in order of
-    /// versions.
+    /// Adds edges from the writer and the readers of each version to the writers of the next versions. `reads` must be
+    /// sorted by version.
     fn version_edges(&self, reads: &[Read], builder: &mut Builder) {
         let mut order: Vec<(u32, u32)> =
             self.live(&self.order).map(|before| (before.from, before.to)).collect();

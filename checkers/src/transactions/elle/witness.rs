@@ -59,8 +59,8 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// The anomaly with a self-contained witness that is as small as possible, starting from the transactions in
-    /// `told`.
+    /// Rebuilds the anomaly with a self-contained witness that is as small as possible, starting from the transactions
+    /// in `told`.
     fn standing(&self, mut told: Vec<u32>, budget: &Budget) -> Option<Anomaly> {
         for grow in [None, Some(Grow::Writers), Some(Grow::Versions), Some(Grow::Keys), Some(Grow::All)] {
             if let Some(grow) = grow {
@@ -146,11 +146,11 @@ impl Trial<'_> {
 /// Which transactions to add to a witness.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Grow {
-    /// The writers of the versions that it read.
+    /// The writers of the versions that the witness read.
     Writers,
-    /// The transactions that read or wrote one of its versions.
+    /// The transactions that read or wrote one of the witness's versions.
     Versions,
-    /// The transactions that read or wrote one of its keys.
+    /// The transactions that read or wrote one of the witness's keys.
     Keys,
     All,
 }

@@ -39,7 +39,8 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
     let mut saturated = Saturated::new(budget)?;
     let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 16)?;
     let mut seen = vec![NONE; plan.nodes()];
-    // For each key, the reader, the writer that it reads next, and the next other one.
+    // For each key: the current reader, the writer from which it next reads the key, the next different writer after
+    // that, and whether there is such a second writer.
     let mut next = vec![(NONE, NONE, NONE, false); plan.keys];
     let (mut first, mut keys): (Vec<bool>, Vec<u32>) = (Vec::new(), Vec::new());
     for by in 0..plan.nodes() as u32 {
@@ -132,7 +133,8 @@ pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturat
     Ok(saturated)
 }
 
-/// The part of read atomic that is about sessions: it is enough to look at the last earlier write to each key.
+/// Adds the edges that read atomic forces through session order. Only a session's last earlier write to each key
+/// matters.
 fn read_atomic_sessions(plan: &Plan, saturated: &mut Saturated, budget: &Budget) -> Result<(), Spent> {
     let _lease = budget.lease(plan.nodes() * 9 + plan.keys * 8)?;
     let mut last = vec![(NONE, NONE); plan.keys];

@@ -23,8 +23,8 @@ pub(super) fn causal<'a>(plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'
     let mut saturated = Saturated::new(budget)?;
     let _lease =
         budget.lease(plan.nodes() * 4 * size_of::<u32>() + plan.writes.items().len() * WROTE_BYTES)?;
-    // Nodes are in order of invocation, and that order is near that of the commits, unless the sessions are recorded
-    // one by one.
+    // Nodes are in invocation order, which approximates commit order unless the history lists one session after
+    // another.
     let mut ranks: Vec<u32> = (0..plan.nodes() as u32).collect();
     let first = if plan.interleaved { Next::Least(&ranks) } else { Next::First };
     let Ok(mut order) = sort(plan, &[], first, budget)? else { return Ok((saturated, false)) };
@@ -101,7 +101,7 @@ struct ByChain {
     writes: Writes,
     /// Where the writes of each chain start, key by key.
     heads: Vec<u32>,
-    /// Where the heads of each key start.
+    /// For each key, the index of its first entry in `heads`.
     starts: Vec<u32>,
 }
 
@@ -165,7 +165,7 @@ impl Pass<'_, '_> {
         out.pay(budget)
     }
 
-    /// Draws the edges that a read forces, and returns a measure of the work.
+    /// Adds the commit-order edges that a read forces, and returns the amount of work done.
     fn judge(&mut self, by: u32, read: Read, passed: &Writes, out: &mut Vec<Forced>) -> usize {
         let Read { key, from: to } = read;
         let now = self.clocks.now();

@@ -1,4 +1,5 @@
-//! Vector clocks over chains: how much of each chain happened before a transaction.
+//! Vector clocks with one entry per chain (a sequence of causally ordered transactions). An entry counts the chain's
+//! transactions that happened before a given transaction.
 
 use super::plan::Plan;
 use crate::rows::Rows;
@@ -26,7 +27,7 @@ impl Chains {
         self.lengths.len()
     }
 
-    /// Covers the nodes, in an order that respects sessions and reads.
+    /// Assigns every node to a chain. `order` must respect session order and reads-from.
     pub(super) fn cover(plan: &Plan, order: &[u32], budget: &Budget) -> Result<Chains, Spent> {
         let nodes = plan.nodes();
         let _lease = budget.lease(nodes)?;
@@ -132,7 +133,7 @@ impl<'a> Clocks<'a> {
 
     /// Computes the clock of a node. All of its predecessors must have been visited.
     pub(super) fn begin(&mut self, node: u32) -> Result<(), Spent> {
-        // The node may begin a chain.
+        // The node may start a new chain, so reserve a column for it.
         self.rows.widen(self.chains.count() + 1)?;
         self.now = self.rows.take()?;
         for pred in self.plan.preds(node) {

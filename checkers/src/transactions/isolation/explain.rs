@@ -22,7 +22,7 @@ impl<'a> Explainer<'a> {
         Explainer { txns, describer: Describer { txns } }
     }
 
-    /// The anomaly for a small plan. The whole plan is the witness.
+    /// Builds the anomaly for a proof. All transactions in `plan`, which is small, form the witness.
     pub(super) fn proof(&self, plan: &Plan, kind: &str, proof: &Proof) -> Anomaly {
         let Proof { cycle, forced } = proof;
         let (key, steps, sentence) = if cycle.is_empty() {

@@ -237,7 +237,7 @@ impl Isolation {
     }
 }
 
-/// The first few misreads of each kind, in the order in which they were found.
+/// The first few invalid reads of each kind, in the order in which they were found.
 fn few_of_each(misreads: &[Misread]) -> impl Iterator<Item = &Misread> {
     let mut seen = std::collections::HashMap::new();
     misreads.iter().filter(move |misread| {

@@ -1,4 +1,4 @@
-//! The levels straight from their axioms, by trying all commit orders of a tiny history.
+//! A test oracle that decides the isolation levels from their axioms, by trying all commit orders of a tiny history.
 
 use super::IsolationLevel;
 use crate::{History, Op, Process, Type};
@@ -45,7 +45,7 @@ pub(super) fn by_session(txns: &[TinyTxn]) -> Vec<TinyTxn> {
     all.map(|(at, txn)| TinyTxn { process: session(at, txn.process), ..txn.clone() }).collect()
 }
 
-/// Whether some of the transactions of unknown outcome and all acknowledged ones have a commit order.
+/// Whether the acknowledged transactions, plus some subset of those with unknown outcomes, have a commit order.
 pub(crate) fn holds(level: IsolationLevel, txns: &[TinyTxn]) -> bool {
     let txns = &by_session(txns)[..];
     let unknown: Vec<usize> = (0..txns.len()).filter(|&t| txns[t].kind == Type::Info).collect();

@@ -126,8 +126,9 @@ fn successors(plan: &Plan, forced: &[Forced]) -> (Vec<u32>, Vec<u32>, Vec<u32>) 
 /// The number of edges that the search for a shorter cycle may examine after it has found one.
 const WORK_MAX: u64 = 2_000_000;
 
-/// A short cycle in each of the first `count` strongly connected components among `left`, and how many components there
-/// are. Cycles of sessions and reads alone come first. `via` of an edge is its key, or its place in `forced`.
+/// Finds a short cycle in each of the first `count` strongly connected components among the nodes in `left`, and counts
+/// the components. Cycles of only session and read edges come first. An edge's `via` is its key, or its index in
+/// `forced`.
 pub(super) fn cycles(
     plan: &Plan,
     forced: &[Forced],

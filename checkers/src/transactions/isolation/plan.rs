@@ -1,4 +1,4 @@
-//! The reads, writes and predecessors of the committed transactions, as numbers.
+//! The *plan*: the reads, writes and predecessors of the committed transactions, in compact numbered form.
 
 use std::collections::HashMap;
 
@@ -47,7 +47,7 @@ impl<T> Rows<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Read {
     pub(super) key: u32,
-    /// The node that wrote it, or `NONE`: the initial value.
+    /// The node that wrote the value, or `NONE` for the initial value.
     pub(super) from: u32,
 }
 
@@ -73,7 +73,7 @@ impl Plan {
         self.origin.len()
     }
 
-    /// The nodes that come right before `node` in session order and by reads.
+    /// The direct predecessors of `node`: the previous node in its session, and the nodes that it read from.
     pub(super) fn preds(&self, node: u32) -> impl Iterator<Item = u32> + '_ {
         let reads = self.reads.row(node).iter().map(|read| read.from);
         std::iter::once(self.before[node as usize]).chain(reads).filter(|&pred| pred != NONE)

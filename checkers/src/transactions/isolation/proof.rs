@@ -8,15 +8,15 @@ use crate::transactions::txn::NONE;
 
 /// The proof that a plan is invalid: a cycle, or an edge to the initial value.
 pub(super) struct Proof {
-    /// Each edge starts where the one before ends, and the first where the last ends. `via` of an edge of the axiom is
-    /// its place in `forced`.
+    /// Each edge starts where the previous one ends, and the last ends where the first starts. For an edge forced by
+    /// the isolation level's axiom, `via` is its index in `forced`.
     pub(super) cycle: Vec<Arc>,
-    /// The edges of the axiom.
+    /// The edges that the isolation level's axiom forces.
     pub(super) forced: Vec<Forced>,
 }
 
 impl Proof {
-    /// A cycle whose edges of the axiom are among `all`.
+    /// Builds a proof from a cycle, copying the forced edges that it uses from `all`.
     pub(super) fn of_cycle(mut cycle: Vec<Arc>, all: &[Forced]) -> Proof {
         let mut forced = Vec::new();
         for arc in cycle.iter_mut().filter(|arc| arc.label == CO) {
@@ -26,7 +26,7 @@ impl Proof {
         Proof { cycle, forced }
     }
 
-    /// An edge to the initial value.
+    /// Builds a proof from a forced edge to the initial value, which nothing can precede.
     pub(super) fn of_initial(edge: &Forced) -> Proof {
         Proof { cycle: Vec::new(), forced: vec![*edge] }
     }
@@ -59,7 +59,7 @@ impl Proof {
     }
 }
 
-/// The nodes of a shortest path by sessions and reads, both ends included; only the ends if there is none.
+/// The nodes of a shortest path over session and read edges, including both ends. Just the ends if there is no path.
 pub(super) fn path(plan: &Plan, from: u32, to: u32) -> Vec<u32> {
     let mut next = vec![NONE; plan.nodes()];
     let mut queue = std::collections::VecDeque::from([to]);

@@ -14,7 +14,7 @@ const LEVELS: [IsolationLevel; 3] =
 
 const MISREADS: [&str; 5] = ["thin-air-read", "G1a", "G1b", "future-read", "internal"];
 
-/// Whether a level holds of transactions whose reads are right by themselves.
+/// Whether the transactions satisfy an isolation level. None of their reads may be invalid by itself.
 pub(crate) fn level_holds(txns: &Txns, level: IsolationLevel) -> bool {
     let budget = Budget::default();
     let drawn = draw(txns, level, false, &budget).unwrap();
@@ -22,7 +22,7 @@ pub(crate) fn level_holds(txns: &Txns, level: IsolationLevel) -> bool {
     matches!(level.judge(&drawn.plan, &budget).unwrap().1, Finding::Order)
 }
 
-/// Checks all levels against the oracle and returns what it said.
+/// Checks all levels against the oracle and returns the oracle's answers.
 fn agrees(txns: &[TinyTxn]) -> [bool; 3] {
     let history = record(txns);
     let budget = Budget::default();
@@ -39,7 +39,7 @@ fn agrees(txns: &[TinyTxn]) -> [bool; 3] {
     })
 }
 
-/// The witness fails by itself, and without any of its transactions it does not; edges form a cycle.
+/// Asserts that the anomaly's edges form a cycle, and that its witness is invalid by itself and minimal.
 fn witnessed(level: IsolationLevel, txns: &[TinyTxn], anomaly: &Anomaly) {
     for (at, edge) in anomaly.edges.iter().enumerate() {
         assert_eq!(edge.to, anomaly.edges[(at + 1) % anomaly.edges.len()].from, "{anomaly:#?}");
@@ -63,7 +63,7 @@ fn witnessed(level: IsolationLevel, txns: &[TinyTxn], anomaly: &Anomaly) {
     }
 }
 
-/// Some transactions, without their reads of what others wrote.
+/// The `chosen` transactions, without their reads of values that none of them wrote.
 fn closed(txns: &[TinyTxn], chosen: &[usize]) -> Vec<TinyTxn> {
     let writes = |mop: &TinyMop| chosen.iter().any(|&t| txns[t].mops.contains(mop));
     let kept = |mop: &TinyMop| match *mop {
@@ -77,7 +77,8 @@ fn closed(txns: &[TinyTxn], chosen: &[usize]) -> Vec<TinyTxn> {
     chosen.iter().map(close).collect()
 }
 
-/// Gives the writes of these shapes fresh values, and the reads every value of their key, one after the other.
+/// Calls `visit` for every way to let each read, from micro-operation `at` on, return the initial value or a value
+/// written to its key.
 fn fill(txns: &mut Vec<TinyTxn>, at: usize, visit: &mut impl FnMut(&[TinyTxn])) {
     let mut slots = txns.iter().enumerate().flat_map(|(t, txn)| (0..txn.mops.len()).map(move |m| (t, m)));
     let Some((t, m)) = slots.nth(at) else { return visit(txns) };
@@ -106,7 +107,7 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
     for code in 0..shapes.len().pow(3) * sessions.len() {
         let [a, b, c] = [1, 20, 400].map(|unit| code / sessions.len() / unit % shapes.len());
         let sessions = sessions[code % sessions.len()];
-        // Keys can be renamed, and so can sessions.
+        // Skip cases that differ from another only in the names of keys or sessions.
         if matches!(shapes[a][0], W(1, _) | R(1, _)) || sessions == [0, 1, 2] && !(a <= b && b <= c) {
             continue;
         }
@@ -140,7 +141,7 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
     assert!(count > 100_000 && seen.iter().all(|&seen| seen > 0));
 }
 
-/// A few transactions whose reads are mostly of what was written before.
+/// A few random transactions whose reads mostly return earlier writes.
 fn random_txns(rng: &mut Random) -> Vec<TinyTxn> {
     let (sessions, keys) = (2 + rng.below(3), 2 + rng.below(2));
     let fickle = rng.below(4) == 0;
@@ -251,7 +252,7 @@ fn values_that_are_written_twice_leave_it_open_unless_something_is_certain() {
     let twice = [txn(0, Type::Ok, &[W(0, 1)]), txn(1, Type::Ok, &[W(0, 1)])];
     let verdict = |more: TinyTxn| {
         let txns = [&twice[..], &[more]].concat();
-        // With real time, linearizability would decide.
+        // Drop real-time order, or the fallback to linearizability would decide the verdict.
         let mut history = record(&txns);
         history.set_real_time(false);
         Isolation::new(IsolationLevel::ReadAtomic).check(&history)
@@ -288,7 +289,7 @@ fn writes_that_nobody_saw_and_other_names_of_values_change_nothing() {
     }
 }
 
-/// A chain of transactions, each in a session of its own: reads what the one before wrote, and writes.
+/// A chain of transactions, each in a separate session. Each reads the previous transaction's write and then writes.
 fn chain(length: usize) -> History {
     let mut history = History::new();
     for n in 0..length {
@@ -330,7 +331,8 @@ fn a_spent_budget_is_a_reason() {
     }
 }
 
-/// To look which session may go on as which chain took the clocks of all transactions, also where no session had ended.
+/// The number of chains, which is the width of the vector clocks, depends on how many clients are active at once, not
+/// on the total number of sessions.
 #[test]
 fn there_are_as_many_chains_as_clients_at_a_time() {
     let count = |process: fn(u8) -> u32| {
@@ -349,7 +351,7 @@ fn there_are_as_many_chains_as_clients_at_a_time() {
         chains.count()
     };
     assert_eq!(count(|n| u32::from(n) % 3), 3);
-    // Each ended before the next began.
+    // Each session ends before the next begins.
     assert_eq!(count(u32::from), 1);
     assert_eq!(count(|n| u32::from(n) / 20 * 2 + u32::from(n) % 2), 2);
 }

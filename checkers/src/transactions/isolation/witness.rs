@@ -13,7 +13,8 @@ use crate::{Anomaly, Budget, Spent};
 /// The maximum number of transactions in a witness that is minimized. Larger ones are shown as found.
 const MINIMISED_MAX: usize = 64;
 
-/// The first few anomalies of a broken plan, and how many were found. `left` are the nodes on cycles and after them.
+/// The first few anomalies of a plan that has no commit order, and the number found. `left` holds the nodes on or after
+/// a cycle.
 pub(super) fn anomalies(
     explainer: &Explainer,
     level: IsolationLevel,

@@ -27,7 +27,7 @@ pub(super) fn cycle(known: &Known) -> Cycle {
     around(known, at, &left).expect("it is on a cycle")
 }
 
-/// The shortest cycle through a node over the nodes that are left.
+/// The shortest cycle through `start`, using only the nodes marked in `left`.
 fn around(known: &Known, start: u32, left: &[bool]) -> Option<Cycle> {
     let mut came: HashMap<u32, u32> = HashMap::new();
     let mut queue = VecDeque::from([start]);

@@ -10,7 +10,7 @@ use crate::{Budget, Spent};
 
 /// The step limit for the solver's first attempt, after which the frontier search is tried.
 pub(super) const FIRST_TRY: u64 = 20_000_000;
-/// The number of events that the frontier search may try.
+/// The number of events (transaction begins or commits) that the frontier search may try.
 const FRONTIERS: u64 = 200_000;
 
 /// The answer, and statistics on finding it.

@@ -15,7 +15,7 @@ use crate::{Anomaly, Budget};
 const CASES: usize = 6;
 const REASONS: usize = 40;
 
-/// One transaction comes before another.
+/// A dependency edge: one transaction must precede another.
 #[derive(Clone, Debug)]
 struct Arrow {
     from: u32,
@@ -65,7 +65,7 @@ fn unexplained(txns: usize) -> String {
 /// The kind of an anomaly, its sentence, its edges and its steps.
 type Told = (String, String, Vec<Arrow>, Vec<String>);
 
-/// Why a few transactions have no order.
+/// Builds the proof that a small set of transactions has no valid order.
 struct Proof<'a> {
     describer: &'a Describer<'a>,
     problem: &'a Problem,
@@ -73,7 +73,7 @@ struct Proof<'a> {
 }
 
 impl Proof<'_> {
-    /// Two transactions that read one version and both overwrote it.
+    /// Looks for a lost update: two transactions that read the same version and both overwrote it.
     fn lost_update(&self) -> Option<Told> {
         if self.model == PolygraphModel::PrefixConsistency {
             return None;
@@ -200,7 +200,7 @@ impl Proof<'_> {
     fn arrows(&self, known: &Known, cycle: &Cycle, pair: &dyn Fn(u32) -> (u32, u32)) -> Vec<Arrow> {
         let mut arrows: Vec<Arrow> = Vec::new();
         let mut late: Option<u32> = None;
-        // Start where an edge starts at a transaction.
+        // Rotate the cycle so that it starts at a transaction, not at an auxiliary node.
         let start = cycle.iter().position(|edge| known.layout.txn(edge.0).is_some()).unwrap_or(0);
         for &(from, to, tag) in cycle.iter().cycle().skip(start).take(cycle.len()) {
             let from = late.take().or_else(|| known.layout.txn(from)).unwrap_or(INIT);
@@ -318,7 +318,7 @@ impl Proof<'_> {
         name.map_or_else(|| "a key".to_owned(), |&name| self.describer.txns.object(name))
     }
 
-    /// `7 of key 2`, or `the initial value of key 2`.
+    /// Describes a version, such as `7 of key 2` or `the initial value of key 2`.
     fn version(&self, version: u32) -> String {
         let version = self.problem.versions[version as usize];
         let id = self.problem.entries[version.txn as usize].id;
@@ -333,7 +333,7 @@ impl Proof<'_> {
     }
 }
 
-/// Names a cycle after the edges that it holds, as Elle does, or after its shape where that has a name.
+/// Names a cycle after the kinds of its edges, as Elle does, or after its shape if that has a standard name.
 fn class(arrows: &[Arrow], writes: impl Fn(u32) -> bool) -> String {
     let kinds: Vec<Relation> = arrows.iter().map(|arrow| arrow.kind).collect();
     let fork = [

@@ -15,9 +15,9 @@
 //! | prefix consistency | ((so ∪ wr) ; rw?) ∪ ww acyclic |
 //! | parallel snapshot isolation | (so ∪ wr ∪ ww)⁺ ; rw? irreflexive |
 //!
-//! All are strong session: the order of each process counts, unless a checker is [without
-//! it](Polygraph::without_sessions). Where a transaction reads a snapshot, its snapshot and its commit are two events,
-//! and the models are plain acyclicity of a graph of events (Zhang et al., *Viper*, EuroSys 2023).
+//! All models are the strong-session variants: they respect the order of each process, unless that is [turned
+//! off](Polygraph::without_sessions). If a transaction reads from a snapshot, its snapshot and its commit are two
+//! events, and each model reduces to acyclicity of a graph of events (Zhang et al., *Viper*, EuroSys 2023).
 //!
 //! **Algorithm.** The graph of known dependencies is extended with every edge that it implies ([`known`]). The
 //! remaining choices are searched, either with learning from cycles ([`solver`]) or over the frontiers of sessions
@@ -78,7 +78,7 @@ use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 /// The maximum number of anomalies that a verdict describes. Its statistics count all of them.
 const SHOWN: usize = 10;
 
-/// The ready-made checkers of this family.
+/// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         name: "txn-serializable",
@@ -120,16 +120,15 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
 /// Which model to check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolygraphModel {
-    /// One order of all transactions, in which each session's are in order.
+    /// There is one serial order of all transactions, and it respects the order of each session.
     Serializable,
-    /// One order that also respects real time.
+    /// Like `Serializable`, but the order also respects real time.
     StrictSerializable,
-    /// Everyone reads from a snapshot, and of two concurrent writers of a key one fails.
+    /// Each transaction reads from a snapshot, and two concurrent writers of a key cannot both commit.
     SnapshotIsolation,
-    /// Snapshot isolation whose snapshots need not agree on the order of transactions of which none depends on the
-    /// other.
+    /// Like snapshot isolation, but snapshots need not agree on the order of independent transactions.
     ParallelSnapshotIsolation,
-    /// Everyone reads from a snapshot, which is a prefix of one order of all transactions.
+    /// Each transaction reads from a snapshot that is a prefix of one order of all transactions.
     PrefixConsistency,
 }
 
@@ -238,7 +237,8 @@ impl Polygraph {
         Ok(Outcome { misreads, decided: Some(decided) })
     }
 
-    /// Whether the shortcut of [`timed`] is worth a try. Replicas of parallel snapshot isolation lag by design.
+    /// Whether the shortcut in [`timed`], which assumes real-time order, is worth trying. It is not for parallel
+    /// snapshot isolation, whose replicas lag by design.
     fn may_use_times(&self, txns: &Txns) -> bool {
         !self.real_time
             && self.model != PolygraphModel::ParallelSnapshotIsolation
@@ -246,8 +246,8 @@ impl Polygraph {
             && txns.list.len() >= timed::TRANSACTIONS_MIN
     }
 
-    /// The decision without sessions, for a problem that has no order with them. `core` is tried first: if these few
-    /// transactions have no order even without sessions, the whole history has none.
+    /// Decides the problem without session order, after it has failed with session order. `core` is tried first: if
+    /// these few transactions have no valid order even without sessions, the whole history has none.
     fn free(&self, problem: &Problem, core: &[u32], budget: &Budget) -> Result<(Problem, Decision), Spent> {
         let apart = |problem: &Problem, core: &[u32]| self.failing(problem.apart(core, budget), budget);
         if let Some(decided) = apart(problem, core) {
@@ -257,7 +257,8 @@ impl Polygraph {
         let whole = problem.chained(budget)?;
         let decision = decide(&whole, self.model, self.work_cap, budget)?;
         let few = match &decision.answer {
-            // A link of a chain is reported as the read that it represents.
+            // Check the core again without the artificial sessions, so that their edges are reported as the reads that
+            // they stand for.
             Answer::Fails(core) => apart(&whole, core),
             _ => None,
         };
@@ -358,7 +359,7 @@ impl Checker for Polygraph {
         }
     }
 
-    /// Without real time a read may return a value that is written after the prefix.
+    /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value written later.
     fn judges_prefixes(&self) -> bool {
         self.real_time
     }

@@ -42,7 +42,7 @@ pub(crate) fn record(txns: &[TinyTxn]) -> History {
     events.into_iter().map(|(at, op)| op.at(at as u64)).collect()
 }
 
-/// Whether the model holds of the acknowledged transactions with some of those of unknown outcome.
+/// Whether the acknowledged transactions, plus some subset of those with unknown outcomes, satisfy the model.
 pub(crate) fn holds(model: PolygraphModel, txns: &[TinyTxn]) -> bool {
     let unknown: Vec<usize> = (0..txns.len()).filter(|&i| txns[i].kind == Type::Info).collect();
     (0..1u32 << unknown.len()).any(|chosen| {

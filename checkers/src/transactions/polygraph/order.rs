@@ -64,7 +64,7 @@ impl Order {
         self.into[node as usize].iter().map(|link| link.node)
     }
 
-    /// Number of edges, as [`shrink`](Order::shrink) takes it.
+    /// The number of edges. Pass it to [`shrink`](Order::shrink) later to remove the edges added since.
     pub(super) fn edges(&self) -> usize {
         self.edges.len()
     }
@@ -72,7 +72,8 @@ impl Order {
     /// Adds an edge.
     ///
     /// # Errors
-    /// If it would close a cycle: the edges of the cycle in order, as (from, to, tag), this one last. It is not added.
+    /// If the edge would close a cycle, it is not added. The error lists the cycle's edges in order, as
+    /// `(from, to, tag)`, with the new edge last.
     pub(super) fn insert(&mut self, from: u32, to: u32, tag: u32) -> Result<(), Vec<(u32, u32, u32)>> {
         if self.place(from) >= self.place(to)
             && let Some(cycle) = self.reorder(from, to)
@@ -142,7 +143,7 @@ impl Order {
         found
     }
 
-    /// A path from `from` to `to` of fewest edges, if there is one: its edges.
+    /// The edges of a shortest path from `from` to `to`, if there is one.
     pub(super) fn path(&mut self, from: u32, to: u32) -> Option<Vec<(u32, u32, u32)>> {
         let high = self.place(to);
         self.search(from, |order| &order.out, |place| place <= high);

@@ -25,11 +25,11 @@ pub(super) struct Entry {
     pub(super) reads: Range<u32>,
 }
 
-/// Transactions as they are collected. The first is [`INIT`].
+/// The transactions collected so far, from which a [`Problem`] is built. The first is [`INIT`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Draft {
     pub(super) entries: Vec<Entry>,
-    /// Keys, ascending in each entry.
+    /// The keys written, in ascending order within each entry.
     pub(super) writes: Vec<u32>,
     /// For each read: the key, and the entry that wrote the version read.
     pub(super) reads: Vec<(u32, u32)>,
@@ -59,10 +59,10 @@ pub(super) struct Lane {
     pub(super) versions: Range<u32>,
 }
 
-/// Versions by key, session and place in the session.
+/// An index of versions by key, session and position in the session.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lanes {
-    /// For each key.
+    /// For each key, one lane per session that wrote it.
     pub(super) keys: Vec<Vec<Lane>>,
     pub(super) versions: Vec<u32>,
     /// The place of each version's writer in its session.
@@ -70,7 +70,7 @@ pub(super) struct Lanes {
 }
 
 impl Lanes {
-    /// `versions` are in order of transactions, so those of a session are in order of its places.
+    /// `versions` must be in transaction order, which also puts each session's versions in session order.
     fn new(problem: &Problem, versions: Vec<u32>, budget: &Budget) -> Result<Lanes, Spent> {
         let place = |version: u32| {
             let Version { txn, key } = problem.versions[version as usize];
@@ -136,15 +136,15 @@ pub(super) struct Problem {
     /// The position of each transaction in its session.
     pub(super) place: Vec<u32>,
     pub(super) sessions: Vec<Vec<u32>>,
-    /// In order of transactions, each sorted by key. The first are those of [`INIT`].
+    /// Sorted by transaction, then by key. The versions of [`INIT`] come first.
     pub(super) versions: Vec<Version>,
     pub(super) reads: Vec<Read>,
     /// All versions, by key and session.
     pub(super) written: Lanes,
-    /// Like `written`, but only the versions that others read. The readers of a session's earlier version read before
-    /// its next version was written.
+    /// Like `written`, but only the versions that other transactions read. Within a session, the readers of one version
+    /// precede the write of the next.
     pub(super) read: Lanes,
-    /// The name of each key in the draft.
+    /// For each key, its original number in the draft.
     pub(super) names: Vec<u32>,
     reader_starts: Vec<u32>,
     readers: Vec<u32>,
@@ -224,7 +224,7 @@ impl Problem {
             let Read { txn, version } = self.reads[read as usize];
             (version, self.entries[txn as usize].session)
         };
-        // Reads are in order of transactions, so those of a session are in order of its places.
+        // Reads are in transaction order, so each session's reads are already in session order.
         let order = (0..self.reads.len() as u32).collect();
         let order = grouped(order, self.sessions.len(), |read| group(read).1, budget)?;
         let order = grouped(order, self.versions.len(), |read| group(read).0, budget)?;
@@ -315,7 +315,7 @@ impl Problem {
         self.part(&(0..self.len() as u32).collect::<Vec<_>>(), |txn| chain[txn as usize], budget)
     }
 
-    /// Only these transactions, ascending, and [`INIT`], in these sessions.
+    /// The sub-problem of `txns` (ascending) and [`INIT`], with sessions assigned by `session_of`.
     fn part(&self, txns: &[u32], session_of: impl Fn(u32) -> u32, budget: &Budget) -> Result<Problem, Spent> {
         let mut draft = Draft { real_time: self.real_time, ..Draft::default() };
         let kept: Vec<u32> =
@@ -359,7 +359,7 @@ impl Problem {
     }
 }
 
-/// The keys of a draft, ascending, and the place of each among them.
+/// Renumbers a draft's keys densely. Returns the keys in ascending order, and the new number of each key.
 fn names(draft: &Draft) -> (Vec<u32>, Vec<u32>) {
     let mut dense = vec![NONE; draft.keys()];
     draft.writes.iter().for_each(|&name| dense[name as usize] = 0);
@@ -386,7 +386,7 @@ impl Draft {
     /// concurrent transactions, however many processes there were.
     pub(super) fn merge_sessions(&mut self) -> Vec<u32> {
         let own = self.entries.iter().map(|entry| entry.session).collect();
-        // When the last transaction of a session completes, and the session.
+        // A min-heap of sessions, ordered by when their last transaction completes.
         let mut last: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
         let mut sessions = 0;
         for entry in self.entries.iter_mut().skip(1) {

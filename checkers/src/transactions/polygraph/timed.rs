@@ -11,13 +11,14 @@ use super::engine::{Answer, Decision, FIRST_TRY, decide};
 use super::problem::{INIT, Problem};
 use crate::{Budget, Spent};
 
-/// A shorter history is decided quickly without the shortcut.
+/// The minimum number of transactions for the shortcut. A shorter history is decided quickly without it.
 pub(super) const TRANSACTIONS_MIN: usize = 1000;
 
-/// The numbers of neighbours that are judged on each side of each transaction of the conflict.
+/// How many neighbours to include on each side of each conflicting transaction, in successive attempts.
 const RADII: [u32; 5] = [0, 16, 64, 256, 1024];
 
-/// The decision for a problem without real time, or `None` if the shortcut finds none.
+/// Tries to decide a problem that does not require real-time order by assuming that order. `None` if that is
+/// inconclusive.
 pub(super) fn decide_by_times(
     problem: &mut Problem,
     model: PolygraphModel,
@@ -25,11 +26,11 @@ pub(super) fn decide_by_times(
     budget: &Budget,
 ) -> Result<Option<Decision>, Spent> {
     problem.real_time = true;
-    // The search may take some steps for each transaction.
+    // Scale the step limit with the number of transactions.
     let timed = decide(problem, model, cap.min(FIRST_TRY.max(200 * problem.len() as u64)), budget);
     problem.real_time = false;
     let timed = match timed {
-        // Real time needs more nodes in the graph.
+        // Real-time edges need extra nodes, so the ordinary search may still fit into memory.
         Err(Spent::Memory { .. }) => return Ok(None),
         timed => timed?,
     };

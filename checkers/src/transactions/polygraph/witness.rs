@@ -43,7 +43,8 @@ pub(super) fn reduce(problem: &Problem, model: PolygraphModel, core: Vec<u32>, b
                 from = if size == 1 { before.iter().filter(|txn| txns.contains(txn)).count() } else { 0 };
             }
             answer => {
-                // Without a decision, the transaction may be needed or not.
+                // If the attempt hit its step limit, the transaction may be unnecessary, so the witness may not be
+                // minimal.
                 minimal &= size > 1 || answer == Answer::Holds;
                 from += size;
             }

@@ -64,7 +64,8 @@ impl Describer<'_> {
         self.txns.list[txn as usize].event()
     }
 
-    /// `process 3's transaction of 1.204 s`, or `process 3's transaction at event 17` where there are no times.
+    /// Names a transaction: `process 3's transaction of 1.204 s`, or `process 3's transaction at event 17` if the
+    /// history has no timestamps.
     pub(crate) fn name(&self, txn: u32) -> String {
         let event = self.txns.history.get(self.event(txn));
         let (history, index) = (self.txns.history, event.index());
@@ -75,7 +76,7 @@ impl Describer<'_> {
         }
     }
 
-    /// `7 of key 2`, or `7 of the register` where operations have no keys.
+    /// Describes an element: `7 of key 2`, or `7 of the register` if operations have no keys.
     pub(crate) fn element(&self, element: u32) -> String {
         let element = self.txns.elements[element as usize];
         format!("{} of {}", self.txns.values.value(element.value), self.txns.object(element.key))

@@ -7,9 +7,10 @@ use super::{Element, NONE};
 /// that the common access patterns (recent values, and lists) stay in the cache.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    /// The key and the element.
+    /// Indexed by value: the key and the element number of the first version with that value.
     by_value: Vec<(u32, u32)>,
-    /// A tag in the upper half, an element in the lower, linear probing, at most half full.
+    /// A hash table with linear probing, at most half full. Each entry has a hash tag in its upper 32 bits and an
+    /// element number in its lower 32 bits.
     table: Vec<u64>,
     tabled: usize,
 }

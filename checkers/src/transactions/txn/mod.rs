@@ -73,7 +73,7 @@ pub(crate) struct Txn {
     pub(crate) invoke: u32,
     /// Index of the completion, or `NONE`.
     end: u32,
-    /// The first of its mops. Those of the next transaction follow.
+    /// The index of its first micro-operation. Its last one is just before the next transaction's first.
     first: u32,
     pub(crate) outcome: Outcome,
 }
@@ -99,7 +99,7 @@ pub(crate) struct Element {
     pub(crate) writer: u32,
     /// A failed transaction that wrote it, or `NONE`.
     pub(crate) aborted: u32,
-    /// Whether it is the last that its writer wrote to the key.
+    /// Whether this is its writer's final write to the key.
     pub(crate) last: bool,
     /// Whether it was written twice by transactions that did not fail, so that its writer is ambiguous.
     pub(crate) twice: bool,
@@ -121,7 +121,7 @@ pub(crate) struct Txns<'a> {
     pub(crate) list: Vec<Txn>,
     pub(crate) elements: Vec<Element>,
     pub(crate) keys: Interner,
-    /// The key that stands for the one register of operations without keys, or `NONE`.
+    /// The placeholder key for operations without a key, which all act on one register; `NONE` if there are none.
     nameless: u32,
     pub(crate) values: Interner,
     /// Keys to which one value was written twice, with the two transactions and the value.
@@ -172,7 +172,8 @@ impl<'a> Txns<'a> {
         Verdict { stats: verdict.stats, ..Verdict::unknown(verdict.checker, reason) }
     }
 
-    /// Whether every value that no transaction wrote is the value of an operation that was left out, or an item of it.
+    /// Whether the left-out operations can account for every value that no transaction wrote: each such value is the
+    /// value of one of those operations, or an item in it.
     fn phantoms_are_left_out(&self) -> bool {
         let with_items = |value: Value| value.as_array().cloned().into_iter().flatten().chain([value]);
         let values: HashSet<Value> =
@@ -221,7 +222,7 @@ impl<'a> Txns<'a> {
         committed
     }
 
-    /// These transactions and, for each of unknown outcome, those whose reads show that it committed.
+    /// These transactions plus, for each one with an unknown outcome, the readers that prove that it committed.
     pub(crate) fn with_readers(&self, txns: &[u32]) -> Vec<u32> {
         let mut all = txns.to_vec();
         let unknown = |txn: u32| self.list[txn as usize].outcome == Outcome::Unknown;
@@ -280,7 +281,7 @@ impl<'a> Txns<'a> {
         scratch.chunk_by(|a, b| a.key() == b.key())
     }
 
-    /// A value written twice to one key, if any: reads of it are ambiguous.
+    /// A message about a value that was written twice to one key, if there is one. Reads of such a value are ambiguous.
     pub(crate) fn written_twice(&self) -> Option<String> {
         let (key, &(first, second, value)) = self.twice.iter().min()?;
         let invoke = |txn: u32| self.list[txn as usize].invoke as usize;
@@ -297,7 +298,7 @@ impl<'a> Txns<'a> {
         (key < self.keys.len() as u32 && key != self.nameless).then(|| self.keys.value(key))
     }
 
-    /// `key 2`, or `the register` where operations have no keys.
+    /// Names a key in messages: `key 2`, or `the register` if operations have no keys.
     pub(crate) fn object(&self, key: u32) -> String {
         self.key(key).map_or_else(|| "the register".to_owned(), |key| Part::key(&key).to_string())
     }
@@ -330,7 +331,7 @@ mod tests {
         events.iter().map(|(kind, f, value)| Op::new(*f).kind(*kind).value(value.clone())).collect()
     }
 
-    /// The mops as `[f, key, value]`, transaction by transaction.
+    /// The micro-operations of each transaction, as `[f, key, value]`.
     fn told(txns: &Txns) -> Vec<Value> {
         let value = |element: u32| match txns.elements.get(element as usize) {
             Some(element) => txns.values.value(element.value),
@@ -474,8 +475,8 @@ mod tests {
         assert!(Txns::parse(&keyed, Shape::Lists, &budget).unwrap().list.is_empty());
     }
 
-    /// A crashed cas was taken for a write: that it must have read its old value, once its new one was read, was lost,
-    /// so that a history in which two of them replaced one value, and both were seen, was valid.
+    /// If the new value of a cas with an unknown outcome was read, the cas also read its old value. So a history in
+    /// which two such operations replaced the same value, and both were observed, is invalid.
     #[test]
     fn a_cas_of_unknown_outcome_that_was_seen_had_read() {
         use crate::{Checker, Isolation, IsolationLevel, Polygraph, PolygraphModel, RwRegister, Valid};
@@ -522,7 +523,7 @@ mod tests {
         let verdict = unread(IsolationLevel::ReadCommitted);
         let anomaly = &verdict.anomalies[0];
         assert_eq!(anomaly.kind, "thin-air-read");
-        // The cas by itself need not have happened: who read its value belongs to the witness.
+        // The cas alone need not have taken effect, so the witness must include the read of its value.
         assert_eq!(anomaly.witness, [1, 3]);
         let alone =
             Txns::parse(&history(&[(Type::Invoke, "cas", json!([0, [5, 6]]))]), Shape::Registers, &budget)

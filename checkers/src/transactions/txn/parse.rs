@@ -346,8 +346,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Of the writes of a transaction to a key, only the last is marked. A failed transaction does not unmark what
-    /// another wrote.
+    /// Marks `element` as the transaction's last write to the key, and unmarks its previous one. A failed transaction
+    /// does not change the mark of an element that another transaction also wrote.
     fn note_last(&mut self, txn: u32, outcome: Outcome, key: u32, element: u32) {
         if key as usize >= self.latest.len() {
             self.latest.resize(key as usize + 1, (NONE, NONE));

@@ -14,8 +14,8 @@ pub(crate) enum Misread {
     Intermediate { txn: u32, element: u32 },
     /// A value that the transaction itself wrote only later.
     Future { txn: u32, element: u32 },
-    /// A read of `got`, after the transaction itself had written `expected` (`own`) or, unless reads need not be
-    /// repeatable, read it.
+    /// A read returned `got`, although the same transaction had written `expected` (if `own` is set) or had read it.
+    /// The latter counts only if reads must be repeatable.
     Internal { txn: u32, key: u32, expected: u32, got: u32, own: bool },
 }
 

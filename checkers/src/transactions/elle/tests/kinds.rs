@@ -4,7 +4,7 @@ use super::*;
 use crate::{Anomaly, Valid};
 use serde_json::json;
 
-/// Edges form a cycle.
+/// Asserts that the anomaly's edges form a cycle.
 pub(super) fn closes(anomaly: &Anomaly) {
     for (at, edge) in anomaly.edges.iter().enumerate() {
         assert_eq!(edge.to, anomaly.edges[(at + 1) % anomaly.edges.len()].from, "{anomaly:#?}");
@@ -85,13 +85,12 @@ fn a_cycle_in_one_process_has_its_own_name() {
     assert_eq!(weak.valid, Valid::True);
 }
 
-/// A process went on after an operation of unknown outcome, which others than Jepsen do: what came after was of the
-/// same session for Elle's edges and for the isolation levels, so that a valid history was invalid, while the searches
-/// began a new one.
+/// Unlike Jepsen, some recorders reuse a process id after an operation with an unknown outcome. Every checker must
+/// start a new session there, or it would report a valid history as invalid.
 #[test]
 fn an_operation_of_unknown_outcome_ends_its_session() {
     use crate::{Isolation, IsolationLevel, Polygraph, PolygraphModel};
-    // Real time would order the sessions: no model here asks for it.
+    // These models ignore real time, which would otherwise order the two sessions.
     let of = |write: &str, unread: Value, crash: Option<Value>| {
         let wrote = json!([[write, 0, 1]]);
         let events = [(0, Type::Invoke, wrote.clone()), (0, Type::Ok, wrote)];
@@ -115,8 +114,8 @@ fn an_operation_of_unknown_outcome_ends_its_session() {
             assert_eq!(valid(Some(json!([[write, 1, 2]]))), Valid::True, "{}", checker.name());
         }
     }
-    // The operation that the next one is in doubt about was read: it is in its session, and nothing comes after it
-    // there.
+    // Even if the operation with the unknown outcome was observed, it is the last of its session: the process's next
+    // read need not see the earlier append.
     let seen: Vec<_> = [json!([["append", 0, 1]]), json!([["append", 1, 1]])]
         .into_iter()
         .zip([Type::Ok, Type::Info])
@@ -127,8 +126,8 @@ fn an_operation_of_unknown_outcome_ends_its_session() {
     assert_eq!(Append::new(model).check(&history(&seen)).valid, Valid::True);
 }
 
-/// No execution of snapshot isolation explains these, whatever the order of the two appends that nobody read, and yet
-/// nothing is found: the verdict was valid without a word that this is not the whole truth.
+/// This history violates snapshot isolation in either order of the two unread appends, but the checker finds no
+/// anomaly. Its valid verdict must therefore say that the check is incomplete.
 #[test]
 fn a_verdict_that_is_not_complete_says_so() {
     let txns = [
@@ -207,7 +206,7 @@ fn malformed_transactions_are_a_reason_and_no_panic() {
     assert_eq!(Append::default().check(&other).valid, Valid::Unknown);
 }
 
-/// Read uncommitted allows lists that contradict each other, and those hid an element that was never appended.
+/// Read uncommitted allows reads with incompatible orders. Such reads must not hide an element that was never appended.
 #[test]
 fn an_invented_element_is_found_beside_an_incompatible_order() {
     let history = one_by_one(&[json!([["append", 0, 2]]), json!([["r", 0, [2]]]), json!([["r", 0, [1]]])]);

@@ -6,7 +6,7 @@
 
 use crate::{Consistency, History, Op, Process, Type};
 
-/// A micro-operation on key `.0`. A read has the list, or for a register a list of at most its value.
+/// A micro-operation on key `.0`. A read holds the list that it returned; for a register, a list of at most one value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum TinyMop {
     Append(usize, u8),
@@ -33,7 +33,7 @@ pub(super) enum Store {
 pub(super) const KEYS: usize = 2;
 
 impl TinyTxn {
-    /// Whether it ended before the other began, and that is known.
+    /// Whether this transaction was acknowledged before `other` began.
     fn precedes(&self, other: &TinyTxn) -> bool {
         self.kind == Type::Ok && self.complete < other.invoke
     }
@@ -74,7 +74,7 @@ pub(super) fn record(txns: &[TinyTxn], store: Store) -> History {
     events.into_iter().map(|(at, op)| op.at(at as u64)).collect()
 }
 
-/// The same, where a process that goes on after a transaction of unknown outcome has another name: its session is over.
+/// Renames a process after each transaction with an unknown outcome, because that ends its session.
 fn by_session(txns: &[TinyTxn]) -> Vec<TinyTxn> {
     let crashes = |txn: &TinyTxn| {
         let before = |other: &&TinyTxn| other.process == txn.process && other.invoke < txn.invoke;
@@ -83,7 +83,7 @@ fn by_session(txns: &[TinyTxn]) -> Vec<TinyTxn> {
     txns.iter().map(|txn| TinyTxn { process: 1000 * crashes(txn) + txn.process, ..txn.clone() }).collect()
 }
 
-/// Whether the history is one of the model; `None` if the oracle does not know the model.
+/// Whether the history satisfies the model; `None` if the oracle does not support the model.
 pub(super) fn holds(model: Consistency, txns: &[TinyTxn], store: Store) -> Option<bool> {
     let txns = &by_session(txns)[..];
     let unknown: Vec<usize> = (0..txns.len()).filter(|&at| txns[at].kind == Type::Info).collect();
@@ -107,7 +107,7 @@ pub(super) fn causal(txns: &[TinyTxn]) -> bool {
     is_explained(axioms, &txns.iter().collect::<Vec<_>>(), Store::Lists)
 }
 
-/// Whether an arbitration explains the reads.
+/// Whether some arbitration order (a total order of the transactions) explains the reads.
 fn is_explained(axioms: Axioms, txns: &[&TinyTxn], store: Store) -> bool {
     permutations(txns.len()).iter().any(|order| {
         let ordered: Vec<&TinyTxn> = order.iter().map(|&at| txns[at]).collect();
@@ -146,8 +146,8 @@ fn axioms(model: Consistency) -> Option<Axioms> {
     })
 }
 
-/// Whether the transactions, in the order of arbitration, see what they must: `seen` has a set of earlier ones for each
-/// that is settled.
+/// Whether each transaction, in arbitration order, can be given a set of visible predecessors that satisfies the axioms
+/// and explains its reads. `seen` holds the bitsets chosen so far.
 fn sees(axioms: Axioms, txns: &[&TinyTxn], store: Store, seen: &mut Vec<u32>) -> bool {
     let at = seen.len();
     let Some(txn) = txns.get(at) else { return true };
@@ -155,7 +155,7 @@ fn sees(axioms: Axioms, txns: &[&TinyTxn], store: Store, seen: &mut Vec<u32>) ->
     let ordered = |earlier: &TinyTxn| {
         earlier.precedes(txn) && (axioms.realtime || axioms.session && earlier.process == txn.process)
     };
-    // Arbitration contains visibility: nobody who must be seen may come later.
+    // Visibility is a subset of arbitration, so a transaction that must be visible cannot come later.
     if txns[at + 1..].iter().any(|later| ordered(later)) {
         return false;
     }
@@ -218,7 +218,7 @@ struct Level {
     session: bool,
     realtime: bool,
     cursor: bool,
-    /// Most anti-dependencies in a cycle that is ruled out.
+    /// A cycle is ruled out if it has at most this many anti-dependencies.
     anti: usize,
 }
 
@@ -332,8 +332,8 @@ pub(super) fn permutations(n: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Whether some order of the acknowledged transactions and some of those of unknown outcome explains every read. Serial
-/// models only, but for more transactions than [`holds`] can take.
+/// Whether some order of the acknowledged transactions, plus any subset of those with unknown outcomes, explains every
+/// read. Supports only serial models, but handles more transactions than [`holds`].
 pub(super) fn has_serial_order(model: Consistency, txns: &[TinyTxn]) -> bool {
     let txns = &by_session(txns)[..];
     place(model, txns, 0, &[const { Vec::new() }; KEYS])
@@ -359,7 +359,7 @@ fn place(model: Consistency, txns: &[TinyTxn], done: u16, store: &[Vec<u8>; KEYS
     })
 }
 
-/// Runs a transaction; false if it would have read something else.
+/// Applies a transaction to `store`. Returns `false` if one of its recorded reads disagrees with the store.
 pub(super) fn run(txn: &TinyTxn, store: &mut [Vec<u8>; KEYS]) -> bool {
     txn.mops.iter().all(|mop| match mop {
         TinyMop::Append(key, value) => {

@@ -50,7 +50,7 @@ fn each_anomaly_has_its_name() {
     }
 }
 
-/// Transactions of a file that tells no times were all said to be of 0.000 s.
+/// If a history has no timestamps, messages identify transactions by event number instead of by a time of 0.000 s.
 #[test]
 fn without_times_transactions_are_told_by_their_events() {
     let mut history = one_by_one(&[json!([["w", 0, 1], ["r", 0, null]])]);
@@ -74,7 +74,7 @@ fn an_aborted_write_must_not_be_read() {
     assert_eq!(RwRegister::new(Consistency::ReadUncommitted).check(&history).valid, Valid::True);
 }
 
-/// A read of what nobody wrote was called valid with a remark, so that a store that made values up passed under every
+/// A read of a value that was never written is a violation. Otherwise a store that invents values would pass every
 /// model.
 #[test]
 fn what_nobody_wrote_comes_out_of_thin_air() {
@@ -116,8 +116,8 @@ pub(crate) fn judged(checker: &RwRegister, history: &History) -> Verdict {
     checker.judge(&Txns::parse(history, Shape::Registers, &budget).unwrap(), &budget).unwrap()
 }
 
-/// A cycle was told as its transactions alone. Forty of 2,000 were valid by themselves: two updates of a value whose
-/// writer was left out, versions whose order only the readers show by the time at which they read.
+/// A cycle's transactions alone may form a valid history, so the witness must include more: for example the writer of a
+/// value that two transactions updated, or the readers whose timing reveals the version order.
 #[test]
 fn every_witness_of_registers_fails_by_itself() {
     let mut rng = Random::of(33);
@@ -187,13 +187,14 @@ fn no_model_is_called_broken_that_holds() {
     }
 }
 
-/// A snapshot that lacked what had completed before passed where only what others had read told the order of versions.
+/// A snapshot that misses an earlier completed write must be detected, even if only other transactions' reads reveal
+/// the version order.
 #[test]
 fn strong_snapshot_isolation_is_exact() {
     is_exact(Consistency::StrongSnapshotIsolation);
 }
 
-/// They were checked by the known order of versions alone, so that a fractured read of blind writes passed.
+/// The known version order alone is not enough for these models: it misses fractured reads of blind writes.
 #[test]
 fn weak_models_are_exact() {
     [Consistency::ReadAtomic, Consistency::CausalCerone].into_iter().for_each(is_exact);

@@ -1,4 +1,4 @@
-//! The serial models against all orders, on small histories and on somewhat larger ones.
+//! Tests of the serial models against a brute-force search over all orders, on small and somewhat larger histories.
 
 use super::oracle::{self, Store, TinyMop, TinyTxn};
 use super::*;
@@ -9,7 +9,7 @@ use TinyMop::{Append as A, Read as R};
 const MODELS: [Consistency; 3] =
     [Consistency::Serializable, Consistency::StrongSessionSerializable, Consistency::StrictSerializable];
 
-/// Checks all models against the oracle and returns what it said.
+/// Checks all models against the oracle and returns the oracle's answers.
 fn agrees(txns: &[TinyTxn]) -> [bool; 3] {
     let history = oracle::record(txns, Store::Lists);
     MODELS.map(|model| {
@@ -25,7 +25,7 @@ fn agrees(txns: &[TinyTxn]) -> [bool; 3] {
     })
 }
 
-/// Every list of at most two different ones of these values.
+/// All lists of at most two distinct elements of `values`.
 fn lists(values: &[u8]) -> Vec<Vec<u8>> {
     let mut lists = vec![vec![]];
     for &a in values {
@@ -61,7 +61,7 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
         &[A(0, 0), R(1, vec![])],
         &[A(1, 0)],
     ];
-    // All at once; one after the other in one process; the last after the other two.
+    // Three schedules: all concurrent; sequential in one process; the last transaction after the other two.
     let times: [[(u32, usize, usize); 3]; 3] = [
         [(0, 0, 5), (1, 1, 4), (2, 2, 3)],
         [(0, 0, 1), (0, 2, 3), (0, 4, 5)],
@@ -86,7 +86,7 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
                         *slot = value;
                     }
                 }
-                // A transaction of unknown outcome ends its process: let it be the last.
+                // An unknown outcome ends its process, so only the last transaction may have one.
                 let kind = if at == 2 { kind } else { Type::Ok };
                 TinyTxn { process, kind, invoke, complete, mops }
             })
@@ -97,7 +97,8 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
     assert!(seen.len() == 4 && seen.values().sum::<i32>() > 10_000, "{seen:?}");
 }
 
-/// Runs a list store in a random order, with intervals around each run, and then often spoils something.
+/// Simulates random transactions on a list store, each taking effect within a random interval, and then often corrupts
+/// the history.
 fn random(rng: &mut Random) -> Vec<TinyTxn> {
     let n = 4 + rng.below(4);
     let mut store = [const { Vec::new() }; 2];
@@ -106,7 +107,7 @@ fn random(rng: &mut Random) -> Vec<TinyTxn> {
         let kind = [Type::Ok, Type::Ok, Type::Ok, Type::Ok, Type::Info, Type::Fail][rng.below(6)];
         let (early, late) = (rng.below(25), rng.below(25));
         let mut txn = TinyTxn { process: at as u32, kind, invoke: 0, complete: 0, mops: Vec::new() };
-        // Room for unique moments: tens for the place, units for the transaction.
+        // Make times unique: multiply by ten and put the transaction's index in the last digit.
         txn.invoke = (300 + at * 100 - early * 10) * 10 + at;
         txn.complete = (310 + at * 100 + late * 10) * 10 + at;
         for earlier in &txns {

@@ -1,4 +1,4 @@
-//! All models against their definitions, on random tiny histories.
+//! Tests of all models against their definitions, on random tiny histories.
 
 use super::oracle::{self, KEYS, Store, TinyMop, TinyTxn};
 use super::*;
@@ -7,13 +7,13 @@ use crate::testing::{Random, cases};
 use TinyMop::{Append as A, Read as R};
 use std::collections::BTreeMap;
 
-/// Transactions whose reads return versions of one order of transactions: often the newest, sometimes any, now and then
-/// one that is not whole.
+/// Random transactions whose reads return versions from one serial order: often the newest version, sometimes an
+/// arbitrary one, and occasionally one without its last element.
 pub(super) fn random(rng: &mut Random, most: usize) -> Vec<TinyTxn> {
     generate(rng, most, false)
 }
 
-/// The same, where a transaction reads a key before it writes it.
+/// Like `random`, but each transaction reads a key before it writes it.
 pub(super) fn random_updates(rng: &mut Random, most: usize) -> Vec<TinyTxn> {
     generate(rng, most, true)
 }
@@ -40,7 +40,7 @@ fn generate(rng: &mut Random, most: usize, updates: bool) -> Vec<TinyTxn> {
                     mops.insert(first, R(key, Vec::new()));
                 }
             }
-            // Room for unique moments: tens for the place, units for the transaction.
+            // Make times unique: multiply by ten and put the transaction's index in the last digit.
             let complete = (invoke + 1 + (invoke * 7 + at) % 12) * 10 + at;
             TinyTxn { process: at as u32, kind, invoke: invoke * 10 + at, complete, mops }
         })
@@ -84,7 +84,7 @@ fn versions(txns: &[TinyTxn], order: &[usize], key: usize) -> Vec<Vec<u8>> {
     versions
 }
 
-/// Gives transactions that do not overlap one process, now and then.
+/// Randomly assigns some non-overlapping transactions to the same process.
 fn share_processes(rng: &mut Random, txns: &mut [TinyTxn]) {
     for at in 1..txns.len() {
         let other = rng.below(at);
@@ -96,8 +96,8 @@ fn share_processes(rng: &mut Random, txns: &mut [TinyTxn]) {
     }
 }
 
-/// Whether a transaction reads a key that it has appended to: what it then sees of others is not told apart by weak
-/// models.
+/// Whether a transaction reads a key after appending to it. Weak models cannot distinguish which appends of other
+/// transactions are visible to such a read.
 pub(super) fn reads_its_own(txns: &[TinyTxn]) -> bool {
     let own = |txn: &TinyTxn, at: usize| {
         let R(key, _) = &txn.mops[at] else { return false };
@@ -124,7 +124,7 @@ fn is_told(txns: &[TinyTxn]) -> bool {
     })
 }
 
-/// Compares what the engine says of these models with their definitions on this many histories.
+/// Compares the checker's verdicts for these models with their definitions, on `all` random histories.
 fn compare(models: &[Consistency], seed: u64, all: usize, most: usize, own: bool) {
     let all = cases(all);
     let mut rng = Random::of(seed);
@@ -177,7 +177,7 @@ fn causal_models_agree_with_their_axioms() {
     compare(&models, 23, 100_000, 4, false);
 }
 
-/// A session that did not see its own append was called causally consistent: only registers had sessions.
+/// Causal consistency includes session order for lists too, so a session must see its own appends.
 #[test]
 fn causal_consistency_with_sessions_agrees_with_its_axioms() {
     let mut rng = Random::of(27);
@@ -222,9 +222,8 @@ fn larger_histories_agree() {
     compare(&models, 25, 10_000, 5, false);
 }
 
-/// A lost update was told as its two transactions, of which one had only appended: nobody in it told that its element
-/// came before the other's, so that the witness was valid by itself. So it was where only others showed that one
-/// committed.
+/// The witness of a lost update needs more than the two updaters if one of them only appended: it needs a reader that
+/// reveals the order of their elements. Likewise, it needs the reader that proves that a transaction committed.
 #[test]
 fn witnesses_of_lists_fail_by_themselves() {
     let history = one_by_one(&[
@@ -272,7 +271,8 @@ fn each_checker_fails_when_its_model_is_broken() {
         let broken = broken(&all);
         for model in Consistency::all() {
             let verdict = Append::new(model).check(&history);
-            // The graph does not show the order of reads, but read atomic forbids them in any order.
+            // The dependency graph does not record the order of reads, but read atomic forbids these reads in any
+            // order.
             let by_reads = verdict.anomalies.iter().any(|anomaly| anomaly.kind == "non-monotonic-read");
             let model = if by_reads { Consistency::ReadAtomic } else { model };
             assert_eq!(verdict.valid == Valid::False, broken.contains(&model), "{model} {verdict:#?}");

@@ -5,7 +5,8 @@ use super::{Known, Why};
 use crate::transactions::polygraph::PolygraphModel;
 
 impl Known<'_> {
-    /// Adds the edges implied by the past of `node`, which has grown in the sessions `grown`.
+    /// Adds the edges implied by the known predecessors of `node`. `grown` lists the sessions in which it gained
+    /// predecessors.
     pub(super) fn infer(&mut self, node: u32, grown: &[u32], windows: Option<&Windows>) {
         let Some(txn) = self.layout.txn(node) else { return };
         let layout = self.layout;
@@ -92,8 +93,8 @@ impl Known<'_> {
         }
     }
 
-    /// Where `txn` wrote a key and another writer of it began before `txn` committed, the other committed before `txn`
-    /// began.
+    /// Writers of the same key must not overlap: if another writer began before `txn` committed, it also committed
+    /// before `txn` began.
     fn infer_apart(&mut self, txn: u32, grown: &[u32], windows: Option<&Windows>) {
         let (layout, problem) = (self.layout, self.problem);
         for version in problem.entries[txn as usize].writes.clone() {

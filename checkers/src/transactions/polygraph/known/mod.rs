@@ -26,7 +26,7 @@ const ASK_EVERY: u32 = 1 << 14;
 /// Why one event comes before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Why {
-    /// A transaction begins before it commits.
+    /// The edge from a transaction's snapshot to its own commit.
     Own,
     /// Session order, or the initial versions preceding a session.
     Session,
@@ -34,7 +34,7 @@ pub(super) enum Why {
     Read(u32),
     /// `from` completed before `to` began.
     RealTime,
-    /// Continues a path from an auxiliary node. The preceding edge gives the reason.
+    /// An edge out of an auxiliary node. It only continues a path: the edge into that node gives the reason.
     Link,
     /// The read saw the version of `to`, and `from` wrote that key and came before the read.
     Overwritten(u32),
@@ -99,12 +99,11 @@ pub(super) struct Known<'a> {
     sessions: usize,
     /// Whether to add implied edges.
     implies: bool,
-    /// For each node, for each session: twice the number of transactions that it comes after, less one if it comes only
-    /// after the snapshot of the last.
+    /// For each node and session: twice the number of the session's transactions that precede the node, minus one if
+    /// only the snapshot of the last of them does, and not its commit.
     rows: Vec<u32>,
     dirty: Vec<bool>,
-    /// For each node and session, how far into the session the newly added edges reach that `rows` does not yet
-    /// reflect.
+    /// Reachability from newly added edges that `rows` does not reflect yet, by node and session.
     drawn: HashMap<(u32, u32), u32, FastBuild>,
 }
 
@@ -197,8 +196,8 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// From each completed transaction to those that began later, by a chain of auxiliary nodes, one for each
-    /// completion: three edges a transaction, whatever the concurrency.
+    /// Adds edges from each completed transaction to those that began later, through a chain with one auxiliary node
+    /// per completion. That takes three edges per transaction, whatever the concurrency.
     fn draw_real_time(&mut self) {
         let mut events: Vec<(u32, u32)> = Vec::new();
         for (txn, entry) in (0u32..).zip(&self.problem.entries).filter(|(txn, _)| *txn != INIT) {
@@ -235,7 +234,7 @@ impl<'a> Known<'a> {
         std::iter::successors(Some(self.last_in[node as usize]).filter(|&edge| edge != NONE), next)
     }
 
-    /// The number of a snapshot or a commit in its session.
+    /// The position of a transaction's snapshot within its session, on the scale that `rows` uses.
     fn begun(&self, txn: u32) -> u32 {
         2 * self.problem.place[txn as usize] + if self.layout.split { 1 } else { 2 }
     }
@@ -244,12 +243,12 @@ impl<'a> Known<'a> {
         2 * self.problem.place[txn as usize] + 2
     }
 
-    /// How far into a session the past of a node reaches.
+    /// The position of the last event in `session` that is known to precede `node`.
     fn row(&self, node: u32, session: u32) -> u32 {
         self.rows[node as usize * self.sessions + session as usize]
     }
 
-    /// The session of a node of a transaction, and its number in it.
+    /// The session of a node and the node's position in it; `None` for an auxiliary node.
     fn number(&self, node: u32) -> Option<(u32, u32)> {
         let txn = self.layout.txn(node)?;
         let number = if node == self.layout.commit(txn) { self.committed(txn) } else { self.begun(txn) };

@@ -6,8 +6,8 @@
 use super::{Known, Why};
 use crate::transactions::polygraph::problem::Problem;
 
-/// A wider window is not scanned: a search in each session is cheaper. Operations of unknown outcome never end, so
-/// they widen all later windows of their keys.
+/// The maximum number of writes to scan; beyond that, a search in each session is cheaper. Operations with unknown
+/// outcomes never end, so they widen all later windows of their keys.
 const WIDTH_MAX: usize = 32;
 
 #[derive(Clone, Copy, Default)]
@@ -21,7 +21,7 @@ struct Write {
 }
 
 pub(super) struct Windows {
-    /// For each key.
+    /// The writes of each key, in invocation order.
     writes: Vec<Vec<Write>>,
     /// The position of each version among the writes of its key.
     positions: Vec<u32>,

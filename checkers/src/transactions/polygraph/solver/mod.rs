@@ -22,10 +22,10 @@ use crate::intern::FastBuild;
 use crate::transactions::txn::NONE;
 use crate::{Budget, Lease, Spent};
 
-/// A tag with this bit is a literal.
+/// An edge whose tag has this bit was added for a literal.
 pub(super) const LITERAL: u32 = 1 << 31;
-/// A tag with this bit is a read of a version that the edge's target is known to have overwritten. Tags with neither
-/// bit are edges of the known graph.
+/// An edge whose tag has this bit comes from a read of a version that the edge's target is known to have overwritten.
+/// Tags with neither bit refer to edges of the known graph.
 pub(super) const READ: u32 = 1 << 30;
 
 /// The number of edges between two budget checks.
@@ -65,7 +65,7 @@ pub(super) struct Solver<'a> {
     reasons: Vec<u32>,
     trail: Vec<u32>,
     head: usize,
-    /// Where each level begins: in the trail, and in the edges of the order.
+    /// For each decision level, the lengths of the trail and of the order's edge list when the level began.
     marks: Vec<(usize, usize)>,
     clauses: Vec<Vec<u32>>,
     /// For each literal the clauses that watch it.
@@ -88,8 +88,9 @@ impl<'a> Solver<'a> {
             }
             order.insert(edge.from, edge.to, tag).expect("the known graph has no cycle");
         }
-        // One lane belongs to the initial version. A key with only one more lane matters only under parallel snapshot
-        // isolation, where the order of writes is not an order of all events.
+        // A lane holds one session's writes to a key, and the initial version has its own. A key that only one session
+        // writes matters only under parallel snapshot isolation, where the order of writes is not an order of all
+        // events.
         let few = if known.model == PolygraphModel::ParallelSnapshotIsolation { 1 } else { 2 };
         let written = &problem.written;
         let contended = written.keys.iter().map(|lanes| {
@@ -363,7 +364,7 @@ impl<'a> Solver<'a> {
         true
     }
 
-    /// Keeps a clause, whose first two literals are watched. Its number, or `NONE` if it has one literal.
+    /// Stores a clause and watches its first two literals. Returns its index, or `NONE` for a unit clause.
     fn keep(&mut self, clause: Vec<u32>) -> u32 {
         if clause.len() < 2 {
             return NONE;

@@ -118,7 +118,7 @@ impl Solver<'_> {
         found
     }
 
-    /// For each node, how many transactions of each session come before it or are it.
+    /// For each node and session, the number of the session's transactions that precede or equal the node.
     fn pasts(&mut self) -> Vec<u32> {
         let sessions = self.problem.sessions.len();
         let mut nodes: Vec<u32> = (0..self.known.nodes() as u32).collect();

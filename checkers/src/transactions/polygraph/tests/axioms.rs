@@ -1,9 +1,9 @@
-//! All models against their axioms.
+//! Tests of all models against their axioms.
 
 use super::*;
 use crate::testing::{Random, cases};
 
-/// Checks so many random histories against the axioms.
+/// Checks `rounds` random histories against the axioms.
 fn random_agree(seed: u64, rounds: usize) {
     let rounds = cases(rounds);
     let mut rng = Random::of(seed);
@@ -35,8 +35,8 @@ fn shapes() -> Vec<[TinyMop; 2]> {
     all.iter().flat_map(|&a| all.map(|b| [a, b])).collect()
 }
 
-/// All histories of three transactions of two micro-operations on two keys, at once or one after the other, in any
-/// sessions.
+/// Covers all histories of three transactions with two micro-operations on two keys, concurrent or sequential, in any
+/// assignment to sessions.
 #[test]
 fn all_tiny_histories_agree_with_the_axioms() {
     let shapes = shapes();
@@ -44,7 +44,7 @@ fn all_tiny_histories_agree_with_the_axioms() {
     let sessions = [[0, 0, 0], [0, 0, 1], [0, 1, 0], [0, 1, 1], [0, 1, 2]];
     for a in 0..shapes.len() {
         for b in 0..shapes.len() {
-            // Transactions of different sessions may change places.
+            // By symmetry, transactions of different sessions are interchangeable.
             for c in 0..shapes.len() {
                 for sessions in
                     sessions.iter().filter(|s| (s[0] == s[1] || a <= b) && (s[1] == s[2] || b <= c))
@@ -79,7 +79,8 @@ fn all_tiny_histories_agree_with_the_axioms() {
     assert!(cases > 20_000);
 }
 
-/// Goes through all that the reads from the `at`-th micro-operation on could have returned of others.
+/// Calls `check` for every combination of values that the reads from micro-operation `at` on could have returned from
+/// other transactions.
 fn every_read(txns: &mut Vec<TinyTxn>, at: usize, check: &mut dyn FnMut(&[TinyTxn])) {
     if at == 2 * txns.len() {
         return check(txns);

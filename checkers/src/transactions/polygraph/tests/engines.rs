@@ -3,7 +3,7 @@
 use super::*;
 use crate::testing::cases;
 
-/// Events after which a search over frontiers is given up.
+/// The number of events after which the frontier search gives up.
 const FRONTIERS: u64 = 20_000;
 
 /// The answers of the learning search and, where it applies, of the frontier search. Counts the former's decisions.
@@ -15,7 +15,7 @@ fn both(problem: &Problem, model: PolygraphModel, decisions: &mut u64) -> (bool,
     if model == PolygraphModel::ParallelSnapshotIsolation {
         return (holds, None);
     }
-    // Without what the known graph implies, so that they have as little as may be in common.
+    // Skip the inferred edges, so that the two engines share as little logic as possible.
     let mut known = known::Known::new(problem, model, &budget).unwrap();
     if !known.carry(&budget).unwrap() {
         return (holds, Some(false));
@@ -57,8 +57,8 @@ fn both_engines_agree_on_random_histories() {
     assert!(decisions > cases(10_000) && given_up < rounds / 20);
 }
 
-/// Every process whose transaction had an unknown outcome made all that is known of each transaction longer: 2,000 of
-/// them, one after the other, were too much for this memory.
+/// An unknown outcome ends a process, and the memory per transaction grows with the number of sessions. These 2,000
+/// consecutive processes fit into the budget only if they share sessions.
 #[test]
 fn processes_that_take_turns_need_no_memory() {
     let txn = |n: u64| {
@@ -79,7 +79,8 @@ fn processes_that_take_turns_need_no_memory() {
     assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary);
 }
 
-/// Without sessions every transaction is one of its own; the search looks for chains of reads in their place.
+/// Ignoring sessions must give the same verdict as putting each transaction into its own session, although the checker
+/// groups transactions into chains of reads instead.
 #[test]
 fn without_sessions_each_transaction_has_its_own() {
     let (rounds, invalid) = (20_000, AtomicU64::new(0));

@@ -23,7 +23,7 @@ const MODELS: [PolygraphModel; 5] = [
     PolygraphModel::PrefixConsistency,
 ];
 
-/// Checks all models against the oracle and returns what it said.
+/// Checks all models against the oracle and returns the oracle's answers.
 fn agrees(txns: &[TinyTxn]) -> [bool; 5] {
     let history = oracle::record(txns);
     let holds = MODELS.map(|model| {
@@ -44,14 +44,14 @@ fn agrees(txns: &[TinyTxn]) -> [bool; 5] {
     holds
 }
 
-/// Edges form a cycle.
+/// Asserts that the anomaly's edges form a cycle.
 fn closes(anomaly: &Anomaly) {
     for (at, edge) in anomaly.edges.iter().enumerate() {
         assert_eq!(edge.to, anomaly.edges[(at + 1) % anomaly.edges.len()].from, "{anomaly:#?}");
     }
 }
 
-/// Up to so many transactions in up to four sessions on up to three keys, at any moments, with reads of anything.
+/// Up to `most` random transactions in up to four sessions on up to three keys, with random times and read results.
 pub(crate) fn random(rng: &mut Random, most: usize) -> Vec<TinyTxn> {
     let (sessions, keys) = (2 + rng.below(3), 2 + rng.below(2));
     let count = 2 + rng.below(most - 1);
@@ -90,7 +90,8 @@ pub(crate) fn random(rng: &mut Random, most: usize) -> Vec<TinyTxn> {
     txns
 }
 
-/// Chooses what was read: mostly the last that somebody wrote to the key, and what the transaction itself wrote.
+/// Chooses each read's result. That is nearly always the transaction's own last value for the key, if it has one, and
+/// otherwise the initial value or another transaction's final write.
 fn fill(rng: &mut Random, txns: &mut [TinyTxn]) {
     for txn in 0..txns.len() {
         let mut own: [Option<u8>; 4] = [None; 4];
@@ -125,13 +126,13 @@ fn fill(rng: &mut Random, txns: &mut [TinyTxn]) {
 pub(crate) enum Mops {
     /// Reads and writes.
     Any,
-    /// The same, but each key is read before it is written.
+    /// Like `Any`, but each key is read before it is written.
     Updates,
-    /// Reads and writes, where a read now and then is of another snapshot than the one before.
+    /// Like `Any`, but a read occasionally uses a different snapshot than the rest of its transaction.
     Torn,
 }
 
-/// Transactions that read snapshots of a store, now and then an older one than they should or something else.
+/// Nearly valid transactions: each reads a snapshot of a store, but occasionally a stale or arbitrary one.
 pub(crate) fn nearly(rng: &mut Random, count: usize, shape: Mops) -> Vec<TinyTxn> {
     let (sessions, keys) = (2 + rng.below(5), 2 + rng.below(3));
     let (lag, noise) = (1 + rng.below(4), [0, 0, 3, 10][rng.below(4)]);
@@ -190,7 +191,7 @@ pub(crate) fn nearly(rng: &mut Random, count: usize, shape: Mops) -> Vec<TinyTxn
             mops,
         });
     }
-    // A client is not invoked before it is answered.
+    // Each transaction must complete before its client invokes the next one.
     for n in 0..count {
         let next = (n + 1..count).find(|&next| txns[next].process == txns[n].process);
         if let Some(next) = next {
@@ -200,7 +201,7 @@ pub(crate) fn nearly(rng: &mut Random, count: usize, shape: Mops) -> Vec<TinyTxn
     txns
 }
 
-/// Whether a model holds of transactions whose reads are right by themselves.
+/// Whether the transactions satisfy a model. None of their reads may be invalid by itself.
 pub(crate) fn holds(txns: &Txns, model: PolygraphModel) -> bool {
     let budget = Budget::default();
     let reads = collect(txns, false, &budget).unwrap();
@@ -217,7 +218,7 @@ fn problem(history: &History) -> Problem {
     Problem::new(&reads.draft, &budget).unwrap()
 }
 
-/// Acknowledged transactions of one process each, of which all but those in `after` run at once.
+/// A history of concurrent, acknowledged transactions, each in a separate process.
 fn history(txns: &[Value]) -> History {
     let op = |n: usize, mops: &Value| Op::new("txn").process(Process::Client(n as u32)).value(mops.clone());
     let invoked = txns.iter().enumerate().map(|(n, mops)| op(n, mops));

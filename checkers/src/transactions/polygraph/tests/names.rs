@@ -1,4 +1,4 @@
-//! The names and sentences of anomalies.
+//! Tests of the names and descriptions of anomalies.
 
 use super::*;
 
@@ -94,7 +94,7 @@ fn a_failed_write_that_was_seen_may_have_been_unknown() {
 #[test]
 fn a_value_that_was_written_twice_leaves_it_open() {
     let twice = [json!([["w", "x", 1]]), json!([["w", "x", 1]]), json!([["r", "x", 1], ["r", "y", null]])];
-    // With real time, linearizability would decide.
+    // Drop real-time order, or the fallback to linearizability would decide the verdict.
     let mut untimed = history(&twice);
     untimed.set_real_time(false);
     let verdict = Polygraph::new(PolygraphModel::Serializable).check(&untimed);
