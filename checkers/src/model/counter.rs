@@ -76,8 +76,7 @@ mod tests {
 
     #[test]
     fn a_counter_goes_beyond_64_bits() {
-        // An add beyond 2^63 was taken for one that cannot happen: the history was called invalid, though nobody had
-        // read the counter.
+        // The sum may exceed the range of `i64`. Such an add is legal, and must not make the history invalid.
         let both = |f: &'static str, value: Value| {
             [Op::new(f).value(value.clone()), Op::new(f).value(value).kind(Type::Ok)]
         };

@@ -19,7 +19,7 @@ pub struct Kv;
 pub enum KvOp {
     /// A get that returned this value.
     Get(KvValue, Symbol),
-    /// Sets this value. A delete sets the value of a missing key.
+    /// Sets this value. A delete is a put of the value that stands for a missing key.
     Put(KvValue, Symbol),
     /// Appends this string.
     Append(Arc<str>),
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_empty_string_is_null_at_first_too() {
-        // A map that held "" at first was said never to have held it: its symbol was not that of a key that is missing.
+        // The empty string and null both mean a missing key, so they must be equivalent as initial values too.
         let got = |value: Value| [Op::new("get"), Op::new("get").value(value).kind(Type::Ok)];
         let put =
             |value: Value| [Op::new("put").value(value.clone()), Op::new("put").value(value).kind(Type::Ok)];

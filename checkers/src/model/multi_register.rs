@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_register_named_07_is_not_7() {
-        // The two were one register: a write to one was read from the other.
+        // The names "07" and 7 must denote different registers, although "07" parses as the number 7.
         let both = |f: &'static str, value: Value| {
             [Op::new(f).value(value.clone()), Op::new(f).value(value).kind(Type::Ok)]
         };

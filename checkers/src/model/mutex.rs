@@ -25,7 +25,7 @@ impl Model for Mutex {
         false
     }
 
-    /// `true` is a lock that is held.
+    /// An initial value of `true` means that the lock is held.
     fn starting_at(&self, value: &Value) -> Option<bool> {
         value.as_bool()
     }

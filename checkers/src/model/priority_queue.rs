@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{CollectionKind, ContainerOp, Model};
 
-/// A priority queue of integers: `insert v` adds `v`, `poll` removes the least value and returns it, or `null` where
-/// there is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
+/// A priority queue of integers, initially empty. `insert v` adds `v`. `poll` removes and returns the least value, or
+/// `null` if there is none; `peek` only returns it. [`ContainerOp`] lists the accepted function names.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PriorityQueue {
     greatest_first: bool,

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{CollectionKind, ContainerOp, Model, Symbol};
 
-/// A first-in-first-out queue: `enqueue v` adds `v` at the end, `dequeue` removes the first value and returns it, or
-/// `null` where there is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
+/// A first-in-first-out queue, initially empty. `enqueue v` adds `v` at the end. `dequeue` removes and returns the
+/// first value, or `null` if there is none; `peek` only returns it. [`ContainerOp`] lists the accepted function names.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Queue;
 

@@ -33,7 +33,7 @@ pub(crate) enum RawSetOp<'a> {
     Add(Raw<'a>, Option<bool>),
     Remove(Raw<'a>, Option<bool>),
     Contains(Raw<'a>, bool),
-    /// An array.
+    /// A read of the whole set, which returned this array.
     Read(Raw<'a>),
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::{CollectionKind, ContainerOp, Model, Symbol};
 
-/// A last-in-first-out stack: `push v` puts `v` on top, `pop` removes the top value and returns it, or `null` where
-/// there is none; `peek` returns it. Empty at first. [`ContainerOp`] lists the names.
+/// A last-in-first-out stack, initially empty. `push v` puts `v` on top. `pop` removes and returns the top value, or
+/// `null` if there is none; `peek` only returns it. [`ContainerOp`] lists the accepted function names.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stack;
 

@@ -1,8 +1,8 @@
 //! Elle's isolation levels. This part of the model table also generates [`Consistency`](crate::Consistency), its
 //! lattice and its checkers.
 
-/// Calls a macro with a row for each level: its names, its meaning, the next weaker levels, and the phenomena that it
-/// forbids beyond theirs. A level comes after those that it implies.
+/// Calls the macro `$make` with a row for each isolation level: its names, its meaning, the next weaker levels, and the
+/// phenomena that it forbids in addition to theirs. A level comes after the levels that it implies.
 macro_rules! levels {
     ($make:ident) => {
         $make! {
@@ -87,7 +87,7 @@ macro_rules! levels {
     };
 }
 
-/// The name of a level's checker. The checker of strict serializability has the plain name of its object.
+/// The name of a level's checker. For strict serializability, it is just the name of the object, without a suffix.
 macro_rules! checker_name {
     ($object:literal, StrictSerializable, $name:literal) => {
         $object

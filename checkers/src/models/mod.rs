@@ -51,7 +51,8 @@ pub(crate) struct Row {
     pub(crate) is_linearizability: bool,
     /// Whether its object holds elements, so that its initial value is a list.
     pub(crate) holds_elements: bool,
-    /// Whether its operations only resemble those of a hierarchy's object, so that a profile shows just this model.
+    /// Whether the model's operations only resemble those of an object in a hierarchy. If so, a consistency profile
+    /// shows just this model instead of that hierarchy.
     pub(crate) stands_alone: bool,
     /// Whether it only counts operations, and so says nothing about the values that they returned.
     only_counts: bool,
@@ -99,7 +100,7 @@ pub(crate) struct Place {
 pub(crate) enum Applies {
     /// Always: the model holds regardless of the order of operations. For example, a queue never invents elements.
     Always,
-    /// Only if the promise implies the model.
+    /// Only if the model that the system promises implies this one.
     IfImplied,
     /// Unless the system promises only convergence and the workload reads without waiting for it.
     IfReadsAreFresh,
@@ -143,7 +144,8 @@ pub(crate) fn only_counts(checker: &dyn Checker) -> bool {
     of(checker).is_some_and(|row| row.only_counts)
 }
 
-/// The properties of a checker of linearizability, which may have any name.
+/// The properties of a linearizability checker with this name. A custom checker declares the generic model; a built-in
+/// one is found in the table by its name.
 pub(crate) fn linearizability(checker: &str) -> Properties {
     let is_ready_made = decided_by(checker).is_some_and(|row| row.is_linearizability);
     if is_ready_made { Properties::default() } else { Properties::of_model(LINEARIZABLE) }
@@ -155,7 +157,7 @@ impl Row {
         names.any(|known| known.eq_ignore_ascii_case(name))
     }
 
-    /// Whether it is the strongest model of registers or of transactions, which workloads are written for.
+    /// Whether this is the strongest model of registers or of transactions. Workloads are written for those two models.
     pub(crate) fn is_strongest(&self) -> bool {
         self.source == Source::Generic || self.entry.name == TRANSACTIONS[0].name
     }

@@ -335,7 +335,7 @@ macro_rules! level_rows {
 
 levels!(level_rows);
 
-/// Whether elements of a set are removed or looked up. Only sets that grow are judged element by element.
+/// Whether a set's history has removals or lookups. The models that track each element apply only to grow-only sets.
 fn shrinks(facts: &Facts) -> bool {
     facts.has("remove") || facts.has("contains")
 }
@@ -377,7 +377,7 @@ const fn place(hierarchy: Hierarchy, implies: Names) -> Place {
     Place { hierarchy, name: None, implies, fits: |_| true }
 }
 
-/// The top of a hierarchy.
+/// The place of the strongest model in a hierarchy, which is shown as `linearizable`.
 const fn top(hierarchy: Hierarchy, implies: Names) -> Place {
     Place { name: Some(LINEARIZABLE), ..place(hierarchy, implies) }
 }

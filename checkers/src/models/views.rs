@@ -8,7 +8,7 @@ use crate::entry::Facts;
 /// A model in the hierarchy of one kind of object.
 #[derive(Clone, Copy, Debug)]
 pub struct Rung {
-    /// Its name in a profile.
+    /// The model's name in a consistency profile, which lists the models that a history satisfies.
     pub name: &'static str,
     /// The next weaker models. Implication is transitive.
     pub implies: &'static [&'static str],
@@ -16,7 +16,7 @@ pub struct Rung {
     pub(crate) fits: fn(&Facts) -> bool,
 }
 
-/// The values of the rows for which an expression is `Some`: `filter_map` for constants.
+/// `filter_map` over the table's rows at compile time: collects the expression's `Some` values.
 macro_rules! view {
     (|$row:ident| $value:expr) => {{
         const VALUES: ([Option<View>; TABLE.len()], usize) = {

@@ -7,7 +7,7 @@ use super::linear::{Keys, Linearizable};
 use crate::models::{self, linearizability};
 use crate::{Budget, Checker, History, Model, Properties, Verdict};
 
-/// The model of a linearizable register.
+/// The name of the consistency model for a linearizable register.
 const REGISTER: &str = models::REGISTERS[0].model.name;
 
 impl<M: Model> Checker for Linearizable<M> {

@@ -9,12 +9,12 @@ use crate::history::Relation;
 /// Formats operations and builds anomalies from them.
 pub(crate) struct Describer<'a> {
     pub(crate) kv: &'a Kv<'a>,
-    /// If given, only reads of this key are steps of a causal path.
+    /// If set, causal paths follow reads-from edges only on this key.
     pub(crate) within: Option<u32>,
 }
 
 impl Describer<'_> {
-    /// The first read of a value that was never written, or only by a failed operation.
+    /// The anomaly for the first read of a value that was never written, or written only by a failed operation.
     pub(crate) fn unwritten_read(&self) -> Option<Anomaly> {
         for (id, op) in (0..).zip(&self.kv.ops) {
             match op.source {
@@ -71,7 +71,7 @@ impl Describer<'_> {
         self.kv.registers.key_phrase("from", self.kv.ops[op as usize].key)
     }
 
-    /// `write of 7 to key 2 by process 3 at 1.204 s`.
+    /// Names an operation, such as `write of 7 to key 2 by process 3 at 1.204 s`.
     pub(crate) fn name(&self, op: u32) -> String {
         let key = |preposition| self.kv.registers.key_phrase(preposition, self.kv.ops[op as usize].key);
         let at = self.at(self.event(op));
@@ -83,7 +83,7 @@ impl Describer<'_> {
         format!("{what} by {} at {at}", self.process(op))
     }
 
-    /// `process 3 read 7 from key 2 at 1.204 s`.
+    /// Describes a read as a clause, such as `process 3 read 7 from key 2 at 1.204 s`.
     pub(crate) fn did_read(&self, op: u32) -> String {
         let at = self.at(self.event(op));
         format!("{} read {}{} at {at}", self.process(op), self.read(op), self.source_key(op))
@@ -113,13 +113,13 @@ impl Describer<'_> {
         proof
     }
 
-    /// Adds the edge and the step by which `read` saw what `write` wrote.
+    /// Adds to the anomaly a reads-from edge from `write` to `read`, and the proof step that explains it.
     pub(crate) fn reads_from(&self, anomaly: &mut Anomaly, write: u32, read: u32) {
         anomaly.steps.push(format!("{} saw what the {} wrote", self.name(read), self.name(write)));
         self.edge(anomaly, write, read, Relation::ReadsFrom);
     }
 
-    /// Adds an edge, once.
+    /// Adds an edge to the anomaly, unless it is already there.
     pub(crate) fn edge(&self, anomaly: &mut Anomaly, from: u32, to: u32, kind: Relation) {
         let edge = kind.edge(self.event(from), self.event(to));
         if !anomaly.edges.contains(&edge) {
@@ -127,7 +127,7 @@ impl Describer<'_> {
         }
     }
 
-    /// Adds the edge and the steps by which `from` comes causally before `to`.
+    /// Adds to the anomaly the edge and the proof steps that show that `from` causally precedes `to`.
     pub(crate) fn causal(&self, anomaly: &mut Anomaly, from: u32, to: u32) {
         let path = self.path(from, to);
         let sessions = path.iter().all(|&(_, kind)| kind == Relation::Session);

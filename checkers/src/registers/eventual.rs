@@ -60,9 +60,9 @@ pub struct EventualConsistency;
 struct End {
     /// The event after which it was quiet.
     quiet: u32,
-    /// The last read of each session since.
+    /// The last read of each session after `quiet`.
     finals: BTreeMap<u32, u32>,
-    /// All reads since.
+    /// All reads after `quiet`.
     reads: Vec<u32>,
 }
 
@@ -203,7 +203,8 @@ mod tests {
     use crate::testing::Random;
     use crate::{Op, Process, Type, Valid};
 
-    /// Straight from the definition, for one register and clients that keep their process unless they crash.
+    /// The verdict according to the definition, for one register and clients that keep their process id unless they
+    /// crash.
     fn expected(ops: &[Timed], history: &History) -> Valid {
         let acknowledged = |op: &&Timed| op.write.is_some() && op.end != usize::MAX;
         let quiet = ops.iter().filter(acknowledged).map(|op| op.end).max();
@@ -228,7 +229,8 @@ mod tests {
         }
     }
 
-    /// A client that read a replica which had not heard of the last write yet, and never came back to the key.
+    /// A client may read from a replica that lacks the last write and never read the key again. Before the last
+    /// recovery, that is no violation.
     #[test]
     fn reads_before_the_last_recovery_may_be_old() {
         let ends = |recovers: bool| {

@@ -4,7 +4,7 @@
 use super::Kv;
 use crate::{Anomaly, Valid, Verdict};
 
-/// The verdict of a model that includes read-your-writes, made invalid if a cas missed its session's own write.
+/// Makes the verdict invalid if a failed cas missed its own session's write. For models that include read-your-writes.
 pub(crate) fn with_own_mismatch(verdict: Verdict, kv: &Kv) -> Verdict {
     let Some([write, cas]) = kv.own_mismatch.filter(|_| verdict.valid != Valid::False) else {
         return verdict;

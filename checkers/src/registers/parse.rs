@@ -107,7 +107,7 @@ impl<'a> Registers<'a> {
         Ok(registers)
     }
 
-    /// ` from key 3`, or nothing where there is one register.
+    /// A phrase for messages, such as ` from key 3`. Empty if the history has only one register.
     pub(crate) fn key_phrase(&self, preposition: &str, key: u32) -> String {
         if self.keyed {
             format!(" {preposition} {}", Part::key(&self.keys.value(key)))
@@ -116,7 +116,7 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// The key, where there are several registers.
+    /// The key as a JSON value; `None` if the history has only one register.
     pub(crate) fn key(&self, key: u32) -> Option<Value> {
         self.keyed.then(|| self.keys.value(key))
     }

@@ -104,7 +104,7 @@ impl Sessions {
         at
     }
 
-    /// `ops` and the writes that they read from, and what those read from, and so on: ascending.
+    /// `ops` plus, transitively, the writes that they read from, in ascending order.
     pub(crate) fn with_sources(&self, ops: &[u32]) -> Vec<u32> {
         let mut all = ops.to_vec();
         let mut seen: std::collections::HashSet<u32> = ops.iter().copied().collect();
@@ -118,7 +118,8 @@ impl Sessions {
         all
     }
 
-    /// `ops` and, for each of unknown outcome, those whose reads show that it took effect: ascending.
+    /// `ops` plus, for each one with an unknown outcome, the readers that prove that it took effect, in ascending
+    /// order.
     pub(crate) fn with_readers(&self, ops: &[u32]) -> Vec<u32> {
         let unknown = |op: u32| self.ops[op as usize].complete == NONE;
         if !ops.iter().any(|&op| unknown(op)) {
@@ -234,11 +235,11 @@ struct Versions {
     initial: u32,
     /// Whether events are in real-time order, so that a read cannot have seen a write that began after it ended.
     real_time: bool,
-    /// By value: the first writer that did not fail, of whatever key.
+    /// Indexed by value: the first operation that wrote it to any key and did not fail.
     first: Vec<u32>,
-    /// The first writer of a version, where `first` holds one of another key.
+    /// The first writer of a version, if the entry in `first` for its value belongs to another key.
     others: HashMap<(u32, u32), u32, FastBuild>,
-    /// All writers that did not fail, where there are several.
+    /// For each version that was written several times, all its writers that did not fail.
     several: HashMap<(u32, u32), Vec<u32>, FastBuild>,
     failed: HashMap<(u32, u32), u32, FastBuild>,
 }

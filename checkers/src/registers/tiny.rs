@@ -37,7 +37,7 @@ pub(crate) fn record(ops: &[Tiny]) -> History {
     history
 }
 
-/// The operations of these events alone, from invocation to completion.
+/// The sub-history of the operations that these events belong to, with their invocations and completions.
 pub(crate) fn cut(history: &History, events: &[usize]) -> History {
     let pairs = history.pairs();
     let kept = |at: usize| events.contains(&at) || pairs.of(at).is_some_and(|other| events.contains(&other));
@@ -76,8 +76,8 @@ pub(crate) fn partitions(n: usize) -> Vec<Vec<usize>> {
     all
 }
 
-/// Every history of `n` reads and unique writes of one register with every order of their intervals; with `crashes`,
-/// also those whose last write has no end.
+/// Visits every history of `n` reads and unique writes on one register, with every way for their intervals to overlap.
+/// With `crashes`, also visits those whose last write never completes.
 pub(crate) fn every_timed(n: usize, crashes: bool, visit: &mut impl FnMut(&[Timed], &History)) {
     for intervals in interval_orders(n) {
         every(&vec![0; n], 1, false, &mut |ops| {
@@ -174,7 +174,8 @@ pub(crate) fn random(rng: &mut Random, n: usize) -> Vec<Tiny> {
     ops
 }
 
-/// A read or a unique write of one register with its interval, in events; a write of unknown outcome has no end.
+/// A read or a unique write on one register, with its interval in event numbers. A write with an unknown outcome has no
+/// end.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Timed {
     pub(crate) read: Option<u8>,
@@ -183,8 +184,8 @@ pub(crate) struct Timed {
     pub(crate) end: usize,
 }
 
-/// A random history of `n` operations of three clients on one register, often nearly right. Values are from 1 up; 0 is
-/// the initial one. An event takes a millisecond.
+/// A random, often nearly valid history of `n` operations by three clients on one register. Values start at 1; 0 is the
+/// initial value. Events are a millisecond apart.
 pub(crate) fn timed(rng: &mut Random, n: usize) -> (Vec<Timed>, History) {
     let value = |v: u8| if v == 0 { serde_json::Value::Null } else { v.into() };
     let (mut ops, mut history): (Vec<Timed>, History) = (Vec::new(), History::new());

@@ -1,4 +1,4 @@
-//! An engine's decision on one collection.
+//! The result of a specialized algorithm (an *engine*) for one collection.
 
 /// Whether a collection is linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -36,7 +36,7 @@ pub(crate) fn empty(facts: &Facts, object: &Object, at: u32) -> Found {
     Found { values, observations: vec![at] }
 }
 
-/// For each gap, the latest gap at or before it in which the collection can be empty, or [`NEVER`].
+/// For each gap between events, the latest gap at or before it in which the collection can be empty, or [`NEVER`].
 fn last_open_gaps(facts: &Facts) -> Vec<u32> {
     let mut change = vec![(0i32, 0i32); facts.end as usize + 1];
     for span in facts.spans.iter().filter(|span| span.critical()) {
@@ -62,7 +62,8 @@ fn last_open_gaps(facts: &Facts) -> Vec<u32> {
     gaps.collect()
 }
 
-/// A smallest set of `wanted` values such that one of them is critical in each gap from `first` to `last`.
+/// A smallest set of `wanted` values such that, in each gap from `first` to `last`, one of them must be in the
+/// collection (is *critical*).
 pub(crate) fn chain(
     facts: &Facts,
     first: u32,
@@ -89,7 +90,7 @@ pub(crate) fn chain(
     Some(chain)
 }
 
-/// The `wanted` values that are critical in some gap from `first` to `last`.
+/// The `wanted` values that must be in the collection during some gap from `first` to `last`.
 pub(crate) fn overlapping(
     facts: &Facts,
     first: u32,

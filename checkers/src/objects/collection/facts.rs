@@ -46,7 +46,7 @@ pub(crate) struct Facts {
     pub(crate) end: u32,
     /// The operations that returned "empty".
     pub(crate) empties: Vec<u32>,
-    /// Starts of the removals of unknown result, in order.
+    /// The start positions of the removals with unknown results, in ascending order.
     pub(crate) lost: Vec<u32>,
     /// The peeks that returned a value.
     pub(crate) peeks: Vec<u32>,
@@ -224,7 +224,7 @@ impl Span {
         self.inserting != NEVER
     }
 
-    /// Whether it has critical gaps.
+    /// Whether there is a gap between events in which the value must be in the collection.
     pub(crate) fn critical(&self) -> bool {
         self.known() && self.inserted < self.removing
     }

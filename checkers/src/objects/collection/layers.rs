@@ -1,4 +1,4 @@
-//! Counts of the critical values in each class of gaps.
+//! Counts the values that must be on a stack in each *class*: a run of equivalent gaps between events (see `stack.rs`).
 
 /// A count for each class, with range decrements. Finds a class whose count is zero in logarithmic time.
 ///

@@ -90,7 +90,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
 ];
 
 impl Kind {
-    /// The usual names of its insertion and its removal.
+    /// The usual function names for inserting into and removing from this kind of collection.
     fn words(self) -> (&'static str, &'static str) {
         match self {
             Kind::Queue => ("enqueue", "dequeue"),
@@ -132,27 +132,27 @@ impl Collection {
         Collection { name, kind, independent: false, steps_max: None }
     }
 
-    /// A [`Queue`](crate::model::Queue).
+    /// A checker for a [`Queue`](crate::model::Queue).
     pub fn queue() -> Collection {
         Collection::new("linearizable-queue", Kind::Queue)
     }
 
-    /// A [`Stack`](crate::model::Stack).
+    /// A checker for a [`Stack`](crate::model::Stack).
     pub fn stack() -> Collection {
         Collection::new("linearizable-stack", Kind::Stack)
     }
 
-    /// A [`PriorityQueue`](crate::model::PriorityQueue) that gives the least value first.
+    /// A checker for a [`PriorityQueue`](crate::model::PriorityQueue) that returns the least value first.
     pub fn priority_queue() -> Collection {
         Collection::new("linearizable-priority-queue", Kind::PriorityQueue { greatest_first: false })
     }
 
-    /// A [`PriorityQueue`](crate::model::PriorityQueue) that gives the greatest value first.
+    /// A checker for a [`PriorityQueue`](crate::model::PriorityQueue) that returns the greatest value first.
     pub fn max_priority_queue() -> Collection {
         Collection::new("linearizable-max-priority-queue", Kind::PriorityQueue { greatest_first: true })
     }
 
-    /// A [`Set`](crate::model::Set).
+    /// A checker for a [`Set`](crate::model::Set).
     pub fn set() -> Collection {
         Collection::new("linearizable-set", Kind::Set)
     }
@@ -220,7 +220,7 @@ impl Checker for Collection {
     }
 }
 
-/// Computes the facts of a queue, a stack or a priority queue, and its engine's decision.
+/// Summarizes the history of a queue, a stack or a priority queue, and runs the specialized algorithm on it.
 fn judge_container(kind: Kind, object: &Object) -> (Facts, Decision) {
     let facts = Facts::new(kind, object);
     let decision = match kind {

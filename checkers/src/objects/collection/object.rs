@@ -92,7 +92,7 @@ impl Object {
         object
     }
 
-    /// Numbers the times from 0 up.
+    /// Replaces the operations' start and end times with their ranks, counted from 0.
     fn rank(&mut self, event: impl Fn(u32) -> u32) {
         let mut times: Vec<u32> = self.ops.iter().flat_map(|op| [op.start, op.end]).collect();
         times.retain(|&time| time != NEVER);

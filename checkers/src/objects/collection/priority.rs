@@ -96,7 +96,7 @@ fn checks(facts: &Facts, object: &Object) -> impl Iterator<Item = Check> {
     })
 }
 
-/// The facts under a greedy assignment in which polls with unknown results take the values that block other operations.
+/// A copy of `facts` in which polls with unknown results greedily take the values that block other operations.
 fn taken_from_the_way(facts: &Facts, object: &Object) -> Option<Facts> {
     let mut taken = facts.clone();
     let mut lost: BTreeSet<(u32, usize)> = facts.lost.iter().copied().zip(0..).collect();

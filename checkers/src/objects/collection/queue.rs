@@ -72,7 +72,7 @@ fn too_few_removals(facts: &Facts, object: &Object) -> Option<Vec<u32>> {
     let mut left: Vec<u32> = (0..).zip(&facts.spans).filter(|(_, s)| facts.left(s)).map(|(v, _)| v).collect();
     left.sort_unstable_by_key(|&value| std::cmp::Reverse(facts.spans[value as usize].inserted));
     let mut later = object.ops.iter().rev().filter(|op| op.act == Act::Insert).peekable();
-    // The value that was dequeued first among those enqueued after the one at hand.
+    // The value that was dequeued first among those enqueued after the current value.
     let mut first: Option<u32> = None;
     let mut deadlines: Vec<(u32, u32, u32)> = Vec::new();
     for value in left {

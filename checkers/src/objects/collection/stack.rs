@@ -43,7 +43,7 @@ fn violation(facts: &Facts, object: &Object) -> Option<Found> {
     }
 }
 
-/// The values of the smallest run. The values of one run are illegal by themselves.
+/// The values in the smallest run that [`bottomless`] found. The values of any one run are illegal by themselves.
 fn smallest_run(bottomless: &[(u32, u32)]) -> Option<Vec<u32>> {
     let mut sizes: HashMap<u32, usize> = HashMap::new();
     bottomless.iter().for_each(|(run, _)| *sizes.entry(*run).or_default() += 1);
@@ -151,7 +151,7 @@ fn deadlines(facts: &Facts, object: &Object) -> Vec<(u32, u32, u32)> {
     popped.sort_unstable_by_key(|&value| std::cmp::Reverse(facts.spans[value as usize].removing));
     let mut empties = facts.empties.iter().rev().map(|&at| object.ops[at as usize]).peekable();
     let (mut popped, mut first_empty) = (popped.into_iter().peekable(), NONE);
-    // A Fenwick tree: the first end of a pop among values pushed by some gap.
+    // A Fenwick tree that gives, for each gap, the earliest end of a pop among the values pushed by then.
     let mut ends = vec![NONE; facts.end as usize + 2];
     let mut deadlines = Vec::new();
     for value in left {

@@ -34,13 +34,13 @@ pub(crate) struct Cluster {
     pub(crate) object: u32,
     /// The cluster whose value the setter replaced, if it is a cas.
     pub(crate) from: u32,
-    /// When the setter began; [`NONE`] where there is none.
+    /// When the setter began; [`NONE`] if there is no setter.
     pub(crate) called: u32,
-    /// When it ended; [`NONE`] where it crashed.
+    /// When the setter ended; [`NONE`] if its outcome is unknown.
     pub(crate) returned: u32,
-    /// When the first read ended; [`NONE`] where there is none.
+    /// When the first read ended; [`NONE`] if there are no reads.
     pub(crate) first_end: u32,
-    /// When the last read began; 0 where there is none.
+    /// When the last read began; 0 if there are no reads.
     pub(crate) last_start: u32,
 }
 
@@ -67,7 +67,7 @@ impl Cluster {
     }
 }
 
-/// From the first end to the last start of a block's operations.
+/// The interval from the earliest end to the latest start among a block's operations.
 #[derive(Clone, Copy, Debug)]
 struct Zone {
     end: u32,
@@ -164,7 +164,8 @@ fn block(root: usize, clusters: &[Cluster], next: &[u32]) -> (Option<Zone>, usiz
         zone = zone.and_then(|zone| zone.with(&clusters[at]));
         length += 1;
         match next.get(at) {
-            // A chain is no longer than all clusters: each has one predecessor, and the root has none.
+            // The loop terminates because a chain has no cycle: each cluster has one predecessor, and the root has
+            // none.
             Some(&after) if after != NONE => at = after as usize,
             _ => return (zone, length),
         }
@@ -202,7 +203,7 @@ struct Zones {
 
 impl Zones {
     fn new(clusters: &[Cluster], objects: usize) -> Zones {
-        // A block is forward only if it has a read or a second cluster.
+        // A block can have a forward zone only if it has a read or a second cluster.
         let mut counts = vec![0u32; objects];
         let mut single = 0;
         for cluster in clusters.iter().filter(|cluster| cluster.set()) {
@@ -251,7 +252,7 @@ impl Zones {
     }
 }
 
-/// Sorts by end, in linear time where the zones are nearly in order, as they mostly are.
+/// Sorts zones by end. Takes linear time if they are nearly sorted, as they usually are.
 fn sort(zones: &mut [Zone]) {
     let mut moves_left = 8 * zones.len();
     for at in 1..zones.len() {

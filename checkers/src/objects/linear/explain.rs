@@ -28,10 +28,10 @@ pub(crate) trait Wording: Sync {
     /// A description of the call.
     fn words(&self, call: &Call) -> String;
 
-    /// The object that the call acts on, where the model partitions.
+    /// The object that the call acts on, if the specification describes several independent objects.
     fn object(&self, call: &RawCall<'_>) -> Option<Value>;
 
-    /// The value that the call sets, where the object is a register.
+    /// The value that the call sets, if the object is a register.
     fn set_value(&self, call: &RawCall<'_>) -> Option<Value>;
 }
 
@@ -51,7 +51,7 @@ impl<M: Model> Wording for M {
     }
 }
 
-/// Turns entries back into operations of the history.
+/// Builds anomalies by mapping the search's entries back to operations of the history.
 pub(crate) struct Explainer<'a> {
     pub(crate) model: &'a dyn Wording,
     pub(crate) keys: Keys,
@@ -62,13 +62,13 @@ pub(crate) struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// The anomaly for a key on which the engine found no order that gets past the return it reached.
+    /// The anomaly for a non-linearizable key. `report` identifies the first completion that no legal order explains.
     pub(crate) fn anomaly(&self, part: &Part<'_>, report: &Report) -> Anomaly {
         let problem = &part.problem;
         let Step::Return(blocked) = problem.steps[report.reached] else {
             unreachable!("a search fails at a return");
         };
-        // A misread is a violation regardless of the other operations, so it is already a core.
+        // An impossible read is a violation regardless of the other operations, so it needs no further shrinking.
         let misread = misread::find(problem, blocked as usize);
         let core = match &misread {
             Some(misread) => Core { kept: misread.core(), minimal: true },
@@ -104,7 +104,7 @@ impl Explainer<'_> {
         Anomaly { key: part.key.clone(), steps, ..Anomaly::new(kind, sentence, witness) }
     }
 
-    /// Why a key is undecided, and how much of it is decided.
+    /// A message that says why a key is undecided, and up to which point it is known to be linearizable.
     pub(crate) fn undecided(&self, part: &Part<'_>, report: &Report, limit: Limit) -> String {
         let why = match limit {
             Limit::Steps => format!("no answer after {} configurations; raise the limit", report.steps),
@@ -120,7 +120,8 @@ impl Explainer<'_> {
         format!("{}: {why}, or test fewer operations per key; {decided}", subject(part))
     }
 
-    /// The number of events before the first return that is undecided, or that no order gets past.
+    /// The length, in events, of the prefix that is known to be linearizable. It ends before the first completion that
+    /// is undecided or illegal.
     pub(crate) fn decided_events(&self, part: &Part<'_>, report: &Report) -> usize {
         let next = part.problem.steps.get(report.legal..).into_iter().flatten();
         let mut returns = next.filter_map(|step| if let Step::Return(at) = step { Some(*at) } else { None });
@@ -178,8 +179,8 @@ impl Explainer<'_> {
     /// Describes the longest legal order of a core's operations, and why none of the remaining ones can come next.
     fn longest(&self, problem: &Problem<'_>, core: &[usize]) -> Vec<String> {
         let all = witness::with_sources(problem, core, longest::OPS_MAX);
-        // If a source does not fit, that is because operations it depends on are missing, which proves nothing about
-        // the core.
+        // If one of the added source writes cannot be ordered, that is only because operations that it depends on are
+        // missing, which proves nothing about the core.
         let found =
             longest::find(problem, &all).filter(|longest| longest.next.iter().all(|at| core.contains(at)));
         let Some(Longest { order, next }) = found else { return Vec::new() };

@@ -25,7 +25,7 @@ pub(super) enum Fate {
     },
 }
 
-/// The fate of the entry `write`, which the entry `reader` missed.
+/// Decides whether the entry `write`, which the entry `reader` missed, was lost.
 pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader: usize) -> Fate {
     let ops: Vec<(&Entry, RegisterOp)> =
         problem.entries.iter().filter_map(|entry| Some((entry, problem.register(entry)?))).collect();

@@ -22,7 +22,7 @@ pub(crate) enum Limit {
     Steps,
     /// More operations were pending at once than the widest window can hold.
     Width,
-    /// The prelude of a sub-problem leads to too many possible states.
+    /// The operations that precede a sub-problem (its `prelude`) lead to too many possible initial states.
     States,
     Spent(Spent),
 }
@@ -59,7 +59,7 @@ pub(crate) struct Meter<'b> {
 }
 
 impl<'b> Meter<'b> {
-    /// Creates a meter for configurations whose windows have `words` words.
+    /// Creates a meter for a search whose bitsets of pending operations have `words` words.
     pub(crate) fn new(limits: &Limits<'b>, words: usize) -> Result<Meter<'b>, Limit> {
         let interval = (INTERVAL / words).max(4);
         let lease = limits.budget.lease(0)?;

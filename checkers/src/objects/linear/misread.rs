@@ -35,7 +35,7 @@ impl Misread {
         reader
     }
 
-    /// The entries that are illegal regardless of the other operations.
+    /// The entries that prove the violation, regardless of the other operations.
     pub(crate) fn core(&self) -> Vec<usize> {
         match *self {
             Misread::Phantom { reader } | Misread::Future { reader, .. } => vec![reader],
@@ -60,8 +60,8 @@ pub(crate) fn find(problem: &Problem<'_>, blocked: usize) -> Option<Misread> {
     Judge { registers: problem.registers()?, entries: &problem.entries }.judge(blocked)
 }
 
-/// The position in the schedule of the first return of a misread, if any. Checks all operations in O(n log n). Returns
-/// `None` if the problem has optional operations or a prelude.
+/// The position in `problem.steps` at which the first impossible read returns, if there is one. Checks all operations
+/// in O(n log n). Returns `None` if the problem has optional operations or a prelude.
 pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
     if !problem.prelude.is_empty() || problem.entries.iter().any(|entry| entry.optional) {
         return None;

@@ -88,7 +88,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         on: Object::Single,
         build: |facts| {
             let checker = Linearizable::new("linearizable-kv", Kv);
-            // A map has keys unless its operations show otherwise.
+            // Assume that a map's values are `[key, value]`, unless its operations show otherwise.
             Box::new(if facts.fs.is_empty() { checker.independent() } else { checker.keyed(facts) })
         },
     },

@@ -46,13 +46,13 @@ pub(crate) struct Problem<'m> {
     kinds: Arc<Kinds<'m>>,
     /// For each kind, whether several entries have it.
     pub(crate) repeated: Vec<bool>,
-    /// For each class of crashed operations its kind.
+    /// The kind of each class of crashed operations.
     pub(crate) classes: Vec<u32>,
     /// The number of slots: the maximum number of operations pending at once, not counting those that never return.
     pub(crate) width: usize,
     /// Number of operations that return.
     pub(crate) returns: usize,
-    /// Kinds that may have taken effect before the first step, in any order, any number of times.
+    /// The kinds of operation that may have taken effect before the first step, in any order and any number of times.
     pub(crate) prelude: Vec<u32>,
 }
 
@@ -134,7 +134,7 @@ impl<'m> Problem<'m> {
         self.kinds.read_only[kind as usize]
     }
 
-    /// How each kind affects a growing state.
+    /// For each kind of operation, how it affects a state that only grows, such as an appended string.
     pub(crate) fn growth(&self) -> &[Growth] {
         &self.kinds.growth
     }

@@ -12,6 +12,7 @@ use crate::model::{RegisterOp, Symbol};
 use crate::operations::operation;
 
 impl Explainer<'_> {
+    /// Describes an impossible read, such as
     /// `process 7 read the old value 12 at 14.203 s, after process 2 had written 15 and got ok at 13.880 s`.
     pub(super) fn misread(&self, part: &Part<'_>, misread: &Misread, fate: Fate) -> String {
         let entry = |at: usize| &part.problem.entries[at];
@@ -73,7 +74,7 @@ impl Explainer<'_> {
         }
     }
 
-    /// `two cas from 42 both succeeded: …`.
+    /// Describes a common pattern of contradiction, such as `two cas from 42 both succeeded: …`.
     pub(super) fn shape(&self, problem: &Problem<'_>, shape: Shape) -> String {
         let entry = |at: usize| &problem.entries[at];
         let value = |at: usize| self.value(problem, entry(at));
@@ -118,7 +119,8 @@ impl Explainer<'_> {
         }
     }
 
-    /// `process 7 read the old value 12`, or `process 7 replaced the old value 12 with 15`.
+    /// Describes a stale operation: `process 7 read the old value 12`, or
+    /// `process 7 replaced the old value 12 with 15`.
     fn old(&self, problem: &Problem<'_>, entry: &Entry) -> String {
         let (who, value) = (self.who(entry), self.value(problem, entry));
         match problem.register(entry) {
@@ -129,7 +131,7 @@ impl Explainer<'_> {
         }
     }
 
-    /// `process 7 read 12`, or `process 7 replaced 12 with 15`.
+    /// Describes what an operation observed: `process 7 read 12`, or `process 7 replaced 12 with 15`.
     fn found(&self, problem: &Problem<'_>, entry: &Entry) -> String {
         let (who, value) = (self.who(entry), self.value(problem, entry));
         match problem.register(entry) {

@@ -3,12 +3,12 @@
 use super::problem::{Entry, NEVER, Problem};
 use crate::model::{RegisterOp, Symbol};
 
-/// Operations that contradict each other, by entry. Every value that they name was set once.
+/// Operations that contradict each other, as entry indices. Every value involved was set only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     /// Two cas operations replaced the same value.
     TwoCas([usize; 2]),
-    /// Both values had been set when `known` returned, and both were found after that.
+    /// Two different values had both been set when `known` returned, yet both were observed after that.
     Apart { found: [usize; 2], known: usize },
     /// A value was found, then another, then the first again.
     Back { before: usize, between: usize, again: usize },

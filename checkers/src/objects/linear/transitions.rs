@@ -18,7 +18,7 @@ pub(crate) trait States {
     /// The state after an operation of this kind, where the model allows it.
     fn step(&mut self, state: u32, kind: u32) -> Option<u32>;
 
-    /// Whether the state that the operation leaves can grow into what the goal saw.
+    /// Whether the state after an operation of `kind` can still grow into the value that the later read `goal` saw.
     fn leads_to(&self, state: u32, kind: u32, goal: u32) -> bool;
 
     /// The bytes in use, plus an allowance for growth.
@@ -93,7 +93,7 @@ impl<'p> Space<'p> {
         (next != ILLEGAL).then_some(next)
     }
 
-    /// Whether the state that the operation leaves can grow into what the goal saw.
+    /// Whether the state after an operation of `kind` can still grow into the value that the later read `goal` saw.
     pub(crate) fn leads_to(&self, state: u32, kind: u32, goal: u32) -> bool {
         self.states.leads_to(state, kind, goal)
     }

@@ -54,7 +54,7 @@ pub(crate) fn judge(
     objects: &mut Objects,
     budget: &Budget,
 ) -> Result<Option<Direct>, Limit> {
-    // An append leaves its key undecided, so that with many of them this pass is wasted.
+    // This pass cannot decide a key that has appends, so skip it if appends are common.
     if history.labels().any(|label| label.f == "append" && label.events as usize * 16 > history.len()) {
         return Ok(None);
     }
@@ -142,7 +142,8 @@ const LATE: u32 = u32::MAX;
 const NOTHING: Open = Open { role: Role::Other, keyed: false, object: 0, called: NONE, cluster: NONE };
 
 impl Open {
-    /// The value that the completion returned. The invocation's key is looked up only if the value may repeat it.
+    /// The value that the completion returned, without its key. The invocation is looked up only if the value is a pair
+    /// that may repeat the key.
     #[inline]
     fn told<'h>(&self, end: OpRef<'h>) -> Raw<'h> {
         let value = end.raw();
@@ -180,7 +181,7 @@ struct Pass<'h> {
     of_texts: Vec<u32>,
     /// Operations of each object.
     ops: Vec<usize>,
-    /// Whether an operation has no key.
+    /// Whether any operation has no key.
     keyless: bool,
 }
 
@@ -388,7 +389,7 @@ impl<'h> Pass<'h> {
         self.rare(object, int, at)
     }
 
-    /// The cluster of an integer that is new or not in the table under this object.
+    /// The slow path of `cluster`, for an integer that `dense` does not hold for this object.
     fn rare(&mut self, object: u32, int: i64, at: usize) -> u32 {
         if at < 4 * self.clusters.len() + INTERVAL {
             if at >= self.dense.len() {

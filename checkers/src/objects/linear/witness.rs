@@ -20,7 +20,7 @@ const FIRST_WINDOW: usize = 8;
 /// The maximum number of background operations that an attempt replays exactly.
 const EXACT_BACKGROUND_MAX: usize = 32;
 
-/// The core of a failure.
+/// A small set of operations that has no legal order, regardless of the other operations.
 pub(crate) struct Core {
     /// The entries, in ascending order. None of them is a crashed operation.
     pub(crate) kept: Vec<usize>,
@@ -49,9 +49,9 @@ struct Shrinker<'a> {
     budget: &'a Budget,
     /// The number of entries that were called before the failing return.
     called: usize,
-    /// The operations that returned by then, the blocked one last.
+    /// The operations that had returned by the failing return, which comes last.
     by_return: Vec<usize>,
-    /// Where the object is a register: the entries that set each value.
+    /// If the object is a register, the entries that set each value.
     setters: Option<HashMap<Symbol, Vec<usize>>>,
     steps: u64,
     gave_up: bool,
@@ -195,7 +195,7 @@ pub(crate) fn sources(problem: &Problem<'_>, kept: &[usize]) -> Vec<usize> {
     found.into_values().collect()
 }
 
-/// These entries, the sources of what they observe, the sources of those, and so on while there are at most `max`.
+/// These entries plus, transitively, the writes whose values they observed, as long as the total is at most `max`.
 pub(crate) fn with_sources(problem: &Problem<'_>, kept: &[usize], max: usize) -> Vec<usize> {
     let mut all = kept.to_vec();
     while all.len() <= max {

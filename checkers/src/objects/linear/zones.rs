@@ -105,7 +105,7 @@ impl UniqueWrites {
         Some(shared)
     }
 
-    /// Bytes that a check takes.
+    /// The memory that a check needs, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.ops.len() * size_of::<Role>()
             + self.values * (size_of::<Cluster>() + BYTES_PER_CLUSTER + size_of::<(Symbol, u32)>() * 3)
@@ -122,7 +122,7 @@ impl UniqueWrites {
         if self.legal(problem, problem.steps.len(), budget)? {
             return Ok(None);
         }
-        // Legal below `low` steps, illegal with `high` of them.
+        // Invariant: the first `low` steps are linearizable, and the first `high` steps are not.
         let (mut low, mut high) = (0, problem.steps.len());
         while low + 1 < high {
             let middle = low + (high - low) / 2;

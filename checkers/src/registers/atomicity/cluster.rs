@@ -1,4 +1,5 @@
-//! The operations of one key, each write with its reads, and their zones.
+//! Groups the operations on a key into clusters, each a write and its reads, and compares their zones. A cluster's
+//! *zone* lies between its earliest end and its latest start; it is *forward* if that end comes first.
 
 use crate::History;
 use crate::registers::{NONE, Sessions};
@@ -41,7 +42,7 @@ impl Times {
     }
 }
 
-/// A write, or the initial value as one that ended before the first event.
+/// A write. The initial value counts as a write that ended before the first event.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
     /// `NONE` for the initial value.
@@ -70,9 +71,9 @@ pub(super) struct Read {
 pub(super) struct Key {
     pub(super) key: u32,
     pub(super) ops: Vec<u32>,
-    /// By end.
+    /// Sorted by end.
     pub(super) writes: Vec<Write>,
-    /// By start.
+    /// Sorted by start.
     pub(super) reads: Vec<Read>,
 }
 
@@ -146,8 +147,8 @@ impl Conflict {
     }
 }
 
-/// Why a key is not linearizable, where each read is taken to have begun `delta` earlier: two forward zones that
-/// overlap, or a backward one inside a forward one. O(n log n).
+/// Finds a conflict that makes the key non-linearizable even if each read began `delta` earlier: two forward zones that
+/// overlap, or a backward zone inside a forward one. O(n log n).
 pub(super) fn conflict(key: &Key, times: &Times, delta: u64) -> Option<Conflict> {
     let zone = |write: &Write| {
         let begun = times.at(write.start);
@@ -177,7 +178,7 @@ pub(super) fn conflict(key: &Key, times: &Times, delta: u64) -> Option<Conflict>
     })
 }
 
-/// The least Δ in nanoseconds, and the number of values tried.
+/// The least Δ, in nanoseconds, for which the key is Δ-atomic, and the number of candidates tried.
 pub(super) fn least_delta(key: &Key, times: &Times) -> (u64, u64) {
     if conflict(key, times, 0).is_none() {
         return (0, 1);

@@ -41,7 +41,7 @@ const SHOWN: usize = 10;
 /// The maximum size of a witness that is minimized operation by operation.
 const TRIED: usize = 500;
 
-/// Steps that the exact search for two versions may take, for each operation of a key.
+/// The step limit of the exact search for k = 2, per operation on the key.
 const STEPS: u64 = 1_000;
 
 /// The built-in checkers of this family.

@@ -9,7 +9,7 @@ fn real_time(a: &Timed, b: &Timed) -> bool {
     a.end < b.start
 }
 
-/// The least Δ in milliseconds, which is one event: by trying.
+/// Finds the least Δ by trying each value in turn. The unit is milliseconds, and events are one millisecond apart.
 fn least_delta(ops: &[Timed]) -> Option<usize> {
     let last = ops.iter().map(|op| op.start).max().unwrap_or(0);
     (0..=last + 1).find(|&delta| {
@@ -57,7 +57,7 @@ fn random_histories_agree_with_every_order() {
         };
         let (least, most) = (stat("k_at_least").unwrap(), stat("k_at_most").unwrap());
         assert!(least <= k as u64 && k as u64 <= most, "{k} {least} {most} {ops:?}");
-        // One and two are exact.
+        // The bounds must meet if k is 1 or 2.
         assert!(least == most || k > 2, "{k} {least} {most} {ops:?}");
         inexact += usize::from(least < most);
         *ks.entry(k).or_insert(0) += 1;

@@ -22,7 +22,7 @@ pub(super) struct Proof {
     pub(super) read: u32,
     /// Each write, with the operation that shows when it had taken effect: the write itself, or a read of it.
     pub(super) between: Vec<(u32, u32)>,
-    /// The operation that shows this for the write that the read saw, or `NONE` for the initial value.
+    /// The operation that shows when the read's own source write had taken effect, or `NONE` for the initial value.
     pub(super) saw: u32,
 }
 

@@ -15,7 +15,7 @@ pub(crate) enum Pattern {
     ThinAirRead { read: u32 },
     /// A read of a value that only a failed operation wrote.
     AbortedRead { event: u32, read: u32 },
-    /// A read of `old` although `new`, which comes causally after `old`, comes causally before it.
+    /// A read returned the value of `old`, although the write `new` is causally between `old` and the read.
     WriteCoRead { old: u32, new: u32, read: u32 },
     /// The conflict order and the causal order together have a cycle.
     CyclicCf(Vec<Step>),
@@ -55,7 +55,7 @@ pub(crate) struct Conflict {
 /// The data that a pass over the causal order keeps for checking other models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keep {
-    /// The patterns alone.
+    /// Keep only the bad patterns.
     Nothing,
     /// The conflict order.
     Conflicts,

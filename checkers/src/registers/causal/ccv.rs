@@ -33,7 +33,7 @@ pub(crate) fn cycles(
     let graph = Graph::new(kv.ops.len(), &arcs, budget)?;
     drop((arcs, lease));
     let mut work = (graph.nodes() + graph.edges()) as u64;
-    // One conflict edge and a causal path back would be a bad pattern of CC: a cycle has two or more.
+    // A cycle has at least two conflict edges: with only one, it would already be a bad pattern of CC.
     let mut found = Vec::new();
     for component in graph.components(CAUSAL | CONFLICT, |_| true, budget)? {
         found.push(Pattern::CyclicCf(shortest(&graph, &component, 2, cap, &mut work, budget)?));
@@ -41,8 +41,8 @@ pub(crate) fn cycles(
     Ok((found, work))
 }
 
-/// A cycle inside a component with the fewest conflict edges that a search of at most `cap` edges finds; the first
-/// search always runs to its end. No cycle has fewer than `least`.
+/// Finds the cycle in a component with the fewest conflict edges, examining at most `cap` edges, except that the first
+/// search always runs to completion. `least` is a known lower bound on the number of conflict edges.
 ///
 /// # Errors
 /// The limit that was reached, unless a cycle had already been found.

@@ -23,8 +23,8 @@ const STRIDE: usize = 1 << 10;
 /// from, and that write is at or after the next pair's read in the same session.
 pub(crate) type Circle = Vec<(u32, u32)>;
 
-/// Vector clocks. The clock of an operation counts, for each chain, the writes that come causally before it, the
-/// operation itself left out.
+/// Vector clocks. For each chain, an operation's clock counts the writes that causally precede the operation, not
+/// including the operation itself.
 pub(crate) struct Clocks<'a> {
     /// Whether to keep the clocks of all writes.
     keep: bool,
@@ -372,7 +372,7 @@ impl<'a> Clocks<'a> {
         clock.get(chain as usize).is_some_and(|&known| known > rank)
     }
 
-    /// Whether the write `a` comes causally before the write `b`: false where one of them was not visited.
+    /// Whether write `a` causally precedes write `b`. False if either was not visited.
     pub(crate) fn before(&self, a: u32, b: u32) -> bool {
         self.counts(self.row(b), a)
     }

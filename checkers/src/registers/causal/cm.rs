@@ -33,7 +33,7 @@ use crate::{Budget, Spent};
 
 /// The result of the search.
 pub(crate) struct Memory {
-    /// At most one for each session, with the sessions in order.
+    /// The bad patterns found: at most one per session, in session order.
     pub(crate) patterns: Vec<Pattern>,
     /// Number of sessions that were decided before a cap was reached.
     pub(crate) decided: usize,
@@ -184,12 +184,12 @@ struct Saturation<'a> {
     asked: u64,
     /// The session being checked.
     session: u32,
-    /// By operation; `NONE` outside the past of the session.
+    /// The level of each operation (see the module documentation); `NONE` outside the session's past.
     level: Vec<u32>,
     /// The past of the session.
     past: Vec<u32>,
     stack: Vec<(u32, u32)>,
-    /// By operation, while a graph is built: its node.
+    /// Each operation's node in the graph that is being built.
     node: Vec<u32>,
 }
 
@@ -305,7 +305,7 @@ impl<'a> Saturation<'a> {
         }
     }
 
-    /// Gives `op` and all before it a level of at most `level`.
+    /// Lowers the level of `op` and of all its predecessors to at most `level`.
     fn lower(&mut self, op: u32, level: u32) -> Result<(), Early> {
         self.stack.push((op, level));
         while let Some((op, level)) = self.stack.pop() {
@@ -325,7 +325,7 @@ impl<'a> Saturation<'a> {
         Ok(())
     }
 
-    /// Lowers levels until the rule holds everywhere.
+    /// Lowers levels until they satisfy the rule in the module documentation for every read.
     fn saturate(&mut self, first: u32, reads: &[u32]) -> Result<(), Early> {
         loop {
             let mut changed = false;
@@ -437,8 +437,8 @@ mod tests {
     use crate::registers::{resolve, tiny};
     use crate::testing::{Random, cases};
 
-    /// All threads drew on one cap, so that it depended on their pace which sessions were decided: of two runs on one
-    /// history one could say `unknown` and the other `false`.
+    /// All threads share one cap on steps. If their timing affected which sessions are decided, two runs on the same
+    /// history could give `unknown` and `false`.
     #[test]
     fn what_a_cap_leaves_undecided_does_not_depend_on_threads() {
         let mut rng = Random::of(41);

@@ -167,7 +167,7 @@ pub(crate) fn ops(kv: &Kv, pattern: &Pattern) -> Vec<u32> {
     ops
 }
 
-/// The session whose order a pattern of CM or PRAM is about.
+/// The session whose view a bad pattern of CM or PRAM violates.
 pub(crate) fn session(kv: &Kv, pattern: &Pattern) -> u32 {
     let conflict = |step: &Step| match *step {
         Step::Conflict { read, .. } => Some(read),

@@ -19,10 +19,10 @@
 //!
 //! The three models, and the bad patterns that decide them, are those of Bouajjani, Enea, Guerraoui and Hamza, *On
 //! verifying causal consistency*, POPL 2017. The causal order is the transitive closure of session order and
-//! reads-from. CC: what an operation returns follows from some order of the writes in its causal past. CCv: from one
-//! order of all writes that is the same for everyone. CM: all that a session returns follows from one order for that
-//! session. CCv and CM each imply CC; neither implies the other. PRAM (Lipton and Sandberg 1988) is CM with the session
-//! order in the place of the causal one: CM implies it.
+//! reads-from. Under CC, each result follows from some order of the writes in the operation's causal past. Under CCv,
+//! all results follow from one order of all writes, shared by all sessions. Under CM, all results of a session follow
+//! from one order for that session. CCv and CM each imply CC; neither implies the other. PRAM (Lipton and
+//! Sandberg 1988) is CM with session order instead of causal order, so CM implies it.
 
 pub(crate) mod cc;
 mod ccv;
@@ -90,9 +90,9 @@ pub enum CausalModel {
     Cc,
     /// Causal convergence: all sessions agree on one order of conflicting writes.
     Ccv,
-    /// Causal memory: with one order for each session.
+    /// Causal memory: all results of a session follow from one order of the writes, which may differ between sessions.
     Cm,
-    /// Pipelined RAM: with one order for each session, which need not respect what other sessions had read.
+    /// Pipelined RAM: like causal memory, but a session's order need not respect what other sessions had read.
     Pram,
 }
 
@@ -165,7 +165,7 @@ impl Causal {
         let mut causality = cc::causality(kv, keep, budget)?;
         (found.patterns, found.work) = (std::mem::take(&mut causality.patterns), causality.work);
         found.clock_bytes = causality.clocks.rows_most();
-        // The patterns of CCv and CM are defined over a causal order that has none of CC's.
+        // The bad patterns of CCv and CM are defined only for histories that satisfy CC.
         if !found.patterns.is_empty() {
             return Ok(found);
         }

@@ -10,7 +10,7 @@ use serde_json::json;
 
 const MODELS: [CausalModel; 4] = [CausalModel::Cc, CausalModel::Ccv, CausalModel::Cm, CausalModel::Pram];
 
-/// Whether a model holds of a history in which no read is ambiguous.
+/// Whether a history without ambiguous reads satisfies a model.
 pub(crate) fn holds(kv: &Sessions, model: CausalModel) -> bool {
     let found = Causal::new(model).examine(kv, &Budget::default()).unwrap();
     assert_eq!(found.unfinished, None);
@@ -135,8 +135,8 @@ fn the_models_differ_as_in_the_paper() {
     }
 }
 
-/// The last read puts 3 before 6, and with it 2 into the past of the second read of 5; that puts 2 before 5, and with
-/// it 1 into the past of the read of the initial value.
+/// Numbers stand for the writes of those values. The last read orders 3 before 6, which puts 2 into the past of the
+/// second read of 5. That orders 2 before 5, which puts 1 into the past of the read of the initial value.
 #[test]
 fn a_late_read_can_change_what_an_early_one_knew() {
     let (x, y, z, k) = (0, 1, 2, 3);
@@ -201,7 +201,7 @@ fn an_overwritten_value_is_told_in_a_sentence_with_its_edges() {
 
 #[test]
 fn a_write_of_unknown_outcome_counts_only_if_it_was_read() {
-    // Unread, it may never have happened: the second read of null stands.
+    // A write that was never read may never have happened, so the read of null is valid.
     let unread = [
         (0, Invoke, "write", json!(1)),
         (0, Info, "write", json!(1)),
@@ -231,8 +231,8 @@ fn a_cas_of_unknown_outcome_that_was_read_makes_its_old_value_count() {
     assert_eq!(verdict.anomalies[0].kind, "write-co-read", "{verdict:#?}");
 }
 
-/// The witness was the cas alone, which is valid: a cas of unknown outcome counts only because its value was read, here
-/// by another such cas, the value of which was read by an acknowledged operation.
+/// A cas with an unknown outcome counts only if its value was read, so alone it is valid. The witness must include its
+/// readers: here a second such cas, and the acknowledged operation that read the second one's value.
 #[test]
 fn a_cas_of_unknown_outcome_that_read_what_nobody_wrote_is_shown_with_its_readers() {
     let events = [

@@ -16,7 +16,7 @@ impl Writers {
             (0..kv.ops.len() as u32).filter(|&op| kv.ops[op as usize].is_write()).collect();
         let key = |op: u32| kv.ops[op as usize].key;
         let session = |op: u32| kv.ops[op as usize].session;
-        // Ids ascend within a session and sessions ascend with ids: a stable sort by key keeps both.
+        // Ids are ordered by session and then by position in the session. A stable sort by key preserves that order.
         writes.sort_by_key(|&op| key(op));
         let (mut starts, mut groups) = (vec![0u32], Vec::new());
         for (at, &op) in writes.iter().enumerate() {

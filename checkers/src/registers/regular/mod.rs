@@ -139,7 +139,7 @@ struct Key {
 struct Sweep<'a> {
     kv: &'a Kv<'a>,
     keys: Vec<Key>,
-    /// By read: the last write that had ended when it began, and whether a write was under way.
+    /// For each read: the last write that had ended when the read began, and whether a write was in progress then.
     before: Vec<(u32, bool)>,
     /// Writes of versions that were written several times.
     several: HashMap<(u32, u32), Vec<KvOp>, FastBuild>,
@@ -164,8 +164,8 @@ impl<'a> Sweep<'a> {
 
     fn misreads(mut self, model: LamportRegister, budget: &Budget) -> Result<Vec<Misread>, Spent> {
         let kv = self.kv;
-        // For each event, twice the number of its operation, plus 1 for a completion. Ghosts are numbered after
-        // `kv.ops`.
+        // For each event, twice the number of its operation, plus 1 for a completion. Unread writes with unknown
+        // outcomes (`kv.ghosts`) are numbered after `kv.ops`.
         let _lease = budget.lease(kv.history.len() * 8 + self.before.len() * 8)?;
         let mut at = vec![u64::MAX; kv.history.len()];
         for (id, op) in kv.ops.iter().chain(&kv.ghosts).enumerate() {

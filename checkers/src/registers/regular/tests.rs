@@ -23,7 +23,7 @@ fn safe(ops: &[Timed]) -> bool {
     })
 }
 
-/// Checks against the definitions; whether it is linearizable, regular and safe.
+/// Compares the checkers with the definitions. Returns whether the history is linearizable, regular and safe.
 fn agrees(ops: &[Timed], history: &History) -> (bool, [bool; 2]) {
     let expected = [regular(ops), safe(ops)];
     let models = [LamportRegister::Regular, LamportRegister::Safe];

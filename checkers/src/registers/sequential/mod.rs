@@ -173,7 +173,7 @@ impl Sequential {
     }
 }
 
-/// Whether it read a value that no successful write wrote.
+/// Whether the operation read a value that was never written, or written only by a failed operation.
 fn is_unreadable(op: &KvOp) -> bool {
     matches!(op.source, Source::ThinAir | Source::Aborted(_))
 }

@@ -4,9 +4,9 @@ use crate::registers::causal::Writers;
 use crate::registers::{Sessions, Source};
 use crate::{Budget, Lease, Spent};
 
-/// A partial order on the operations of a history that each of its sequential orders extends, as vector clocks.
+/// A partial order, stored as vector clocks, that every sequential order of the history must extend.
 pub(super) struct Order<'a> {
-    /// By operation and session: the number of operations of the session that come before.
+    /// For each operation and session, the number of the session's operations that precede the operation.
     clocks: Vec<u32>,
     width: usize,
     /// The number of pairs examined.
@@ -15,9 +15,9 @@ pub(super) struct Order<'a> {
 }
 
 impl<'a> Order<'a> {
-    /// The session order and reads-from, closed under transitivity and two rules, for a read `r` of what `w` wrote to a
-    /// key and another write `v` to it: if `v` comes before `r`, it comes before `w`; if `w` comes before `v`, so does
-    /// `r`. `None` if that is cyclic: no order exists. O(operations × sessions) for each of its rounds.
+    /// Computes the closure of session order and reads-from under transitivity and two rules. Let `r` read from write
+    /// `w`, and let `v` be another write to that key. If `v` precedes `r`, it precedes `w`; if `w` precedes `v`, so
+    /// does `r`. Returns `None` if the result is cyclic, so that no order exists. O(operations × sessions) per round.
     ///
     /// # Errors
     /// The limit that was reached.

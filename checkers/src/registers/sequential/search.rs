@@ -23,7 +23,7 @@ pub(super) enum Found {
 pub(super) struct Search<'a> {
     kv: &'a Sessions,
     order: &'a Order<'a>,
-    /// By session: the operations placed.
+    /// For each session, the number of its operations that are placed in the order.
     placed: Vec<u32>,
     /// By key: the last write placed, or `NONE`.
     store: Vec<u32>,
@@ -113,7 +113,7 @@ impl<'a> Search<'a> {
         self.placed.iter().chain(&self.store).copied().collect()
     }
 
-    /// Takes the reads that can be next and lists the writes that can.
+    /// Places all reads that are legal next, and returns a frame with the writes that may follow.
     fn frame(&mut self, mark: usize) -> Frame {
         let mut choices = Vec::new();
         let mut moved = true;

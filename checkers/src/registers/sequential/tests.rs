@@ -8,7 +8,7 @@ use crate::registers::tiny::{self, Tiny};
 use crate::testing::{Random, cases, chosen};
 use crate::{Causal, CausalModel, Op, Process, Type, Valid};
 
-/// Checks against every order; whether the history was valid.
+/// Compares the checker with a search over all orders. Returns whether the history is valid.
 fn agrees(ops: &[Tiny]) -> bool {
     let expected = oracle::sequential(ops);
     let history = tiny::record(ops);
@@ -68,7 +68,7 @@ fn random_histories_agree_with_every_order_and_imply_the_causal_models() {
 fn the_caps_give_unknown_with_how_far_it_came() {
     let write = |session, value| Tiny { session, key: 0, read: None, write: Some(value) };
     let read = |session, value| Tiny { session, key: 0, read: Some(value), write: None };
-    // Not linearizable in the order in which it was recorded.
+    // The history is not linearizable, so the checker has to search.
     let history = tiny::record(&[write(0, 1), read(1, 0)]);
     let verdict = Sequential::default().steps_max(0).check(&history);
     assert!(verdict.reason.unwrap().contains("1 of 2 operations placed"));
@@ -78,8 +78,8 @@ fn the_caps_give_unknown_with_how_far_it_came() {
 
 #[test]
 fn what_is_linearizable_on_each_key_needs_no_search() {
-    // 10^4 operations of 20 processes on one copy were undecided after 5 * 10^7 steps, though each key alone was
-    // linearizable and so was the whole.
+    // 10^4 operations by 20 processes on a single copy of the data. The search alone does not finish in 5 * 10^7 steps,
+    // so the checker must notice that each key is linearizable.
     let mut rng = Random::of(62);
     let (mut store, mut history) = ([json!(null), json!(null), json!(null)], crate::History::new());
     for n in 0..2_000 {
@@ -100,8 +100,8 @@ fn what_is_linearizable_on_each_key_needs_no_search() {
     assert_eq!((verdict.valid, verdict.stats["steps"].as_u64()), (Valid::True, Some(0)));
 }
 
-/// With its time used up, the search for a small witness went on, one operation at a time: the profile of a run of
-/// 12,000 operations took minutes instead of its one second.
+/// Shrinking a witness must stop when the time budget is spent. Otherwise it goes on one operation at a time, which
+/// takes minutes for 12,000 operations.
 #[test]
 fn a_witness_is_not_shrunk_once_the_budget_is_spent() {
     let text = "[0 :ok :write 1] [0 :ok :write 2] [1 :ok :read 2] [1 :ok :read 1] [2 :ok :write 3]";
@@ -115,7 +115,7 @@ fn a_witness_is_not_shrunk_once_the_budget_is_spent() {
     assert!(small.witness.len() < whole.witness.len(), "{small:?}");
 }
 
-/// Shrinking began with the whole history, and gave no answer at 10^5 operations.
+/// Shrinking must start from a short stretch around the violation. Starting from all 10^5 operations does not finish.
 #[test]
 fn a_local_violation_in_a_long_history_is_found_without_ordering_the_whole() {
     let mut clients = squall_testkit::histories::endless::Endless::new("register", 1);

@@ -33,7 +33,7 @@ pub(super) struct Finder {
     pub(super) violations: Vec<Violation>,
     /// The number of violations kept for each guarantee.
     kept: [usize; Guarantee::ALL.len()],
-    /// Lookups made.
+    /// The number of lookups made.
     pub(super) work: u64,
 }
 
@@ -149,7 +149,7 @@ impl Seen {
         self.place.clear();
     }
 
-    /// Notes what the operation `read` of `session` saw.
+    /// Records which write the operation `read` of `session` saw.
     fn take(&mut self, kv: &Sessions, session: u32, read: Option<u32>) {
         let Some(read) = read else { return };
         let Some(write) = kv.source(read) else { return };

@@ -133,8 +133,8 @@ impl Guarantee {
 
 /// Checks session guarantees; the verdict has a part for each. See the [module](self) for what exactly is checked.
 ///
-/// For n operations in k sessions, O(n k) where the history is causally consistent; more only for the keys on which it
-/// is not.
+/// For n operations in k sessions, a causally consistent history takes O(n k) time. Only keys that violate causal
+/// consistency take longer.
 ///
 /// ```
 /// use squall_checkers::{Checker, Guarantee, History, Op, Session, Type, Valid};

@@ -12,7 +12,7 @@ pub(super) struct KeyOrder<'a> {
     clocks: Clocks<'a>,
     /// Maps local ids to ids in the whole history.
     global: Vec<u32>,
-    /// Ascending: the sessions that use the key.
+    /// The sessions that use the key, in ascending order.
     sessions: Vec<u32>,
     /// For each local operation, the join of the clocks of all versions that its session has read or written, up to and
     /// including that operation. It covers the versions that are older than any of those.
@@ -35,8 +35,8 @@ pub(super) fn by_key(kv: &Sessions) -> Vec<Vec<u32>> {
 }
 
 impl<'a> KeyOrder<'a> {
-    /// The order of the key with these operations. `local_of` is scratch space, one place for each operation of the
-    /// history.
+    /// Builds the version order from the operations on one key. `local_of` is scratch space with one entry per
+    /// operation of the whole history.
     ///
     /// # Errors
     /// The limit that was reached.
@@ -138,7 +138,7 @@ impl<'a> KeyOrder<'a> {
         (wrote.map(global), read.map(global))
     }
 
-    /// The id of a local operation.
+    /// Converts a local id to the operation's id in the whole history.
     pub(super) fn global(&self, local: u32) -> u32 {
         self.global[local as usize]
     }

@@ -79,7 +79,7 @@ fn broken(ops: &[Tiny], older: &[Vec<bool>]) -> BTreeSet<(Guarantee, usize)> {
     broken
 }
 
-/// Checks against the definitions; whether the history was valid.
+/// Compares the checker with the definitions. Returns whether the history is valid.
 fn agrees(ops: &[Tiny]) -> bool {
     let history = tiny::record(ops);
     let verdict = Session::default().check(&history);

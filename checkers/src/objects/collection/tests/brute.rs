@@ -25,7 +25,7 @@ fn extend(kind: Kind, ops: &[Op], held: &mut Vec<u32>, done: u32) -> bool {
     false
 }
 
-/// Does an operation, if it is legal. The values lie in the order of their insertion.
+/// Applies an operation and returns whether it was legal. `held` lists the values in insertion order.
 fn apply(kind: Kind, op: &Op, held: &mut Vec<u32>) -> bool {
     let next = match kind {
         Kind::Queue => held.first().map(|_| 0),
@@ -48,7 +48,7 @@ fn apply(kind: Kind, op: &Op, held: &mut Vec<u32>) -> bool {
     true
 }
 
-/// The operations without those that are not wanted.
+/// The operations that `wanted` accepts.
 pub(super) fn only(object: &Object, wanted: impl Fn(&Op) -> bool) -> Vec<Op> {
     object.ops.iter().filter(|op| wanted(op)).copied().collect()
 }

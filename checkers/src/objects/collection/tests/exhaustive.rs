@@ -5,8 +5,8 @@ use crate::objects::collection::decision::Decision;
 use crate::objects::collection::object::{Act, NEVER, Object, Op};
 use crate::objects::collection::{Kind, judge_container, set};
 
-/// The interval orders of `count` elements: the first and the last block of each, where every block is the first
-/// of one and the last of one (Fishburn's matrices: 1, 2, 5, 15, 53, 217 of them).
+/// All ways for `count` intervals to overlap (interval orders). Each interval is given by its first and last block of
+/// time, and every block starts one interval and ends one. These are Fishburn's matrices: 1, 2, 5, 15, 53, 217, ….
 fn interval_orders(count: usize) -> Vec<Vec<(usize, usize)>> {
     let mut all = Vec::new();
     for blocks in 1..=count {
@@ -35,9 +35,10 @@ fn interval_orders(count: usize) -> Vec<Vec<(usize, usize)>> {
 /// An operation to be placed: what it does, to which value, and whether it returns.
 type Todo = (Act, u32, bool);
 
-/// The object in which each operation takes the place of the same number in an interval order, if that can be.
+/// Builds an object in which operation `i` of `todo` has interval `i` of `order`. `None` if an operation that never
+/// returns would get an interval that ends before the last block.
 fn object(order: &[(usize, usize)], todo: &[Todo], values: u32) -> Option<Object> {
-    // Block `b` begins at `2 b count` with the starts, and ends with the ends.
+    // Block `b` starts at position `2 * b * count`. Its first half holds invocations, and its second half completions.
     let (count, blocks) = (order.len() as u32, order.iter().map(|cell| cell.1).max()? + 1);
     let mut ops = Vec::new();
     for (at, (&(first, last), &(act, value, returns))) in order.iter().zip(todo).enumerate() {
@@ -51,7 +52,7 @@ fn object(order: &[(usize, usize)], todo: &[Todo], values: u32) -> Option<Object
     Some(Object::of(ops, 2 * blocks as u32 * count, values))
 }
 
-/// Calls `visit` with every order of `todo`, each once where operations are alike.
+/// Calls `visit` with every distinct permutation of `todo`.
 fn permutations(todo: &[Todo], visit: &mut impl FnMut(&[Todo])) {
     let mut todo: Vec<(usize, Todo)> =
         todo.iter().map(|op| (todo.iter().position(|other| other == op).unwrap(), *op)).collect();
@@ -102,12 +103,13 @@ impl Count {
     }
 }
 
-/// All histories of `count` operations that are made of these units: the operations on one value, or one operation.
+/// Checks all histories of `count` operations built from `units`. A unit is all operations on one value, or a single
+/// operation.
 fn exhaust(kind: Kind, count: usize, units: &[&[(Act, bool)]], tally: &mut Count) {
     let orders = interval_orders(count);
     let mut stack: Vec<(Vec<usize>, usize)> = vec![(vec![], 0)];
     while let Some((chosen, size)) = stack.pop() {
-        // The values of a priority queue differ in their rank, so there the order of the units matters.
+        // The values of a priority queue have different priorities, so the order of the units matters for it.
         let least =
             if matches!(kind, Kind::PriorityQueue { .. }) { 0 } else { chosen.last().copied().unwrap_or(0) };
         for (unit, ops) in units.iter().enumerate().skip(least) {
@@ -129,7 +131,7 @@ fn exhaust(kind: Kind, count: usize, units: &[&[(Act, bool)]], tally: &mut Count
             .collect();
         permutations(&todo, &mut |todo| {
             for order in &orders {
-                // Places alike are filled in order.
+                // Skip symmetric duplicates: operations with equal intervals must be in ascending order.
                 let twice =
                     (1..count).any(|at| order[at - 1] == order[at] && key(todo[at - 1]) > key(todo[at]));
                 if let Some(object) = object(order, todo, chosen.len() as u32).filter(|_| !twice) {
@@ -194,7 +196,7 @@ fn all_queues_and_stacks_of_six_operations_on_three_values() {
     }
 }
 
-/// One element of a set, which is all there is to a set.
+/// The elements of a set are independent, so histories of a single element cover all cases.
 #[test]
 fn all_small_sets() {
     let acts = [

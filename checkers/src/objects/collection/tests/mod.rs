@@ -1,4 +1,4 @@
-//! The engines against brute force and against the general search.
+//! Tests of the specialized collection checkers against brute force and against the general search.
 
 mod brute;
 mod exhaustive;

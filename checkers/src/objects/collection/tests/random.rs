@@ -1,4 +1,4 @@
-//! Random histories against brute force and the general search.
+//! Tests on random histories, against brute force and the general search.
 
 use super::{LEAST_FIRST, QUEUE, STACK, brute};
 use crate::model::{Model, PriorityQueue, Queue, Stack};
@@ -8,7 +8,7 @@ use crate::objects::collection::{Collection, Kind, judge_container, witness};
 use crate::testing::{Random, cases};
 use crate::{Checker, History, Linearizable, Process, Type, Valid};
 
-/// A history of a collection that keeps its promises, of which then up to two results or times are changed.
+/// A random history of a correct collection, in which up to two results or times are then changed.
 fn random_object(random: &mut Random, kind: Kind, count: usize) -> Object {
     let width = 1 + random.below(4);
     let crash_every = [usize::MAX, 3, 6][random.below(3)];
@@ -67,7 +67,7 @@ fn apply(kind: Kind, op: &mut Op, held: &mut Vec<u32>) {
     }
 }
 
-/// Exchanges two results, or two times that follow each other, or loses a result.
+/// Corrupts the history: swaps the results or the times of two removals, or makes one return "empty".
 fn disturb(random: &mut Random, ops: &mut [Op]) {
     let removals: Vec<usize> = (0..ops.len()).filter(|&at| ops[at].act == Act::Remove).collect();
     if removals.is_empty() {
@@ -86,7 +86,8 @@ fn disturb(random: &mut Random, ops: &mut [Op]) {
     }
 }
 
-/// Compares with brute force, and asserts that what was found fails alone and not without one of its values.
+/// Compares the checker with brute force, and asserts that each witness is invalid by itself but valid without any one
+/// of its values.
 fn agree(kind: Kind, seed: u64) {
     let mut random = Random::of(seed);
     let (mut legal, mut unsure, mut cores) = (0, 0, 0);
@@ -104,7 +105,7 @@ fn agree(kind: Kind, seed: u64) {
             Decision::Illegal(found) => {
                 assert!(!expected, "{}", shown());
                 let core = witness::core(kind, &object, found);
-                // Values were numbered anew.
+                // The witness has renumbered values.
                 let mut object = core.object;
                 if matches!(kind, Kind::PriorityQueue { .. }) {
                     let priorities = &object.priorities;
@@ -149,7 +150,7 @@ fn random_priority_queues_agree_with_brute_force() {
     agree(LEAST_FIRST, 3);
 }
 
-/// The history of an object's operations, each by a process of its own.
+/// The history of an object's operations, each in a separate process.
 fn history(object: &Object) -> History {
     let mut events: Vec<(u32, crate::Op)> = Vec::new();
     for (process, op) in (0..).zip(&object.ops) {
@@ -169,10 +170,10 @@ fn history(object: &Object) -> History {
     events.into_iter().map(|(_, op)| op).collect()
 }
 
-/// Configurations after which a search is no use for a test.
+/// The limit on configurations, beyond which a search is too slow for a test.
 const STEPS_MAX: u64 = 2_000;
 
-/// The checker against the general search. The values of some histories are made to coincide.
+/// Compares the checker with the general search. Some of the histories are given repeated values.
 fn agree_with_search<M: Model + Copy + 'static>(
     kind: Kind,
     checker: &Collection,

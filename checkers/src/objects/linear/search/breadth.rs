@@ -40,7 +40,7 @@ fn sweep<const N: usize>(
     Ok(Found::Linearizable)
 }
 
-/// The configurations that can get past the return at the frontier, reached with no more moves than necessary.
+/// Finds the configurations in which the next operation to return has taken effect, using no more moves than necessary.
 fn close<const N: usize>(
     board: &mut Board<'_, N>,
     from: Vec<Config<N>>,

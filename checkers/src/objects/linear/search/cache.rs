@@ -13,7 +13,7 @@ use crate::objects::linear::meter::growing;
 /// Its size depends on how many operations are pending at once, never on the length of the history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Config<const N: usize> {
-    /// Position of the frontier's return in the schedule.
+    /// The position in the schedule of the next return to pass (the *frontier*).
     pub(crate) position: u32,
     pub(crate) state: u32,
     /// The crashed operations used, as the number of a bag in [`Bags`].
@@ -77,7 +77,7 @@ impl<const N: usize> Cache<N> {
     pub(crate) fn clear(&mut self) {
         self.slots.clear();
         self.heads = 0;
-        // Shrink the table: if one hard return made it grow, every later clear would be slow.
+        // Shrink the table: if a single expensive step made it grow, every later clear would be slow.
         self.table.truncate(64);
         self.table.fill(EMPTY);
     }

@@ -13,7 +13,7 @@ pub(crate) struct Cursor<'p, const N: usize> {
     holder: Vec<u32>,
     pending: Window<N>,
     observers: Window<N>,
-    /// For each class how many of its operations were called.
+    /// For each class of interchangeable crashed operations, how many have been called.
     crashed: Vec<u32>,
 }
 
@@ -50,7 +50,7 @@ impl<'p, const N: usize> Cursor<'p, N> {
         }
     }
 
-    /// Operations that were called and not returned, by slot.
+    /// The slots of the operations that have been called but have not returned.
     pub(crate) fn pending(&self) -> &Window<N> {
         &self.pending
     }
@@ -76,7 +76,7 @@ impl<'p, const N: usize> Cursor<'p, N> {
         self.crashed[class]
     }
 
-    /// Passes the frontier's return.
+    /// Advances past the current return, to just before the next one.
     pub(crate) fn forward(&mut self) {
         let Step::Return(at) = self.problem.steps[self.position] else {
             unreachable!("a cursor stands before a return");

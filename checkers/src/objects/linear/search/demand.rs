@@ -9,15 +9,15 @@ use crate::objects::linear::problem::Problem;
 
 /// The classes of crashed operations, by the value that they set.
 pub(crate) struct Demand {
-    /// Sorted.
+    /// For each class: the value that it sets, its index and its operation. Sorted by value.
     setters: Vec<(Symbol, usize, RegisterOp)>,
 }
 
 impl Demand {
-    /// Bytes for each class.
+    /// The memory needed per class of crashed operations, in bytes.
     pub(crate) const BYTES: usize = size_of::<(Symbol, usize, RegisterOp)>() + size_of::<usize>();
 
-    /// None unless all crashed operations set a register.
+    /// Builds the index. Returns `None` unless all crashed operations set a register.
     pub(crate) fn new(problem: &Problem<'_>) -> Option<Demand> {
         let setter = |(class, &kind): (usize, &u32)| {
             let op = problem.register_of(kind)?;
@@ -28,8 +28,8 @@ impl Demand {
         Some(Demand { setters })
     }
 
-    /// The classes that lead to a value which an open operation expects, directly or through crashed compare-and-sets.
-    /// None if any class may help.
+    /// The classes that lead to a value that a pending operation expects, directly or through crashed cas operations.
+    /// `None` means that every class must be tried.
     pub(crate) fn classes(&self, open: impl Iterator<Item = Option<RegisterOp>>) -> Option<Vec<usize>> {
         let (mut values, mut classes) = (Vec::new(), Vec::new());
         for op in open {

@@ -21,7 +21,7 @@ pub(crate) enum Found {
     Exhausted(Limit),
 }
 
-/// The maximum number of states that a prelude may lead to.
+/// The maximum number of initial states that [`Problem::prelude`] may lead to.
 const PRELUDE_STATES_MAX: usize = 256;
 
 /// An engine's answer.
@@ -127,7 +127,7 @@ impl<'p, const N: usize> Board<'p, N> {
         }
     }
 
-    /// The configuration after the pending operation in `slot`, where that is legal.
+    /// The configuration after the pending operation in `slot` takes effect, if that is legal.
     pub(crate) fn take(&mut self, config: &Config<N>, slot: usize) -> Option<Config<N>> {
         let Entry { kind, complete, optional, .. } = self.cursor.entry(slot);
         if self.has_twin(config, kind, complete, optional) || self.hopeless(config, kind, slot) {
@@ -142,7 +142,7 @@ impl<'p, const N: usize> Board<'p, N> {
         Some(next)
     }
 
-    /// Adds the configurations after each crashed operation that may help.
+    /// Adds to `children` the configuration after each crashed operation that is worth trying.
     pub(crate) fn crashed_moves(&mut self, config: &Config<N>, children: &mut Vec<Config<N>>) {
         let all = 0..self.problem.classes.len();
         let open = self.cursor.pending().minus(&config.window);
@@ -155,7 +155,8 @@ impl<'p, const N: usize> Board<'p, N> {
         }
     }
 
-    /// The configuration after one more crashed operation of `class`, where there is one left and it changes something.
+    /// The configuration after one more crashed operation of `class`, if an unused one remains and it changes the
+    /// state.
     fn take_crashed(&mut self, config: &Config<N>, class: usize) -> Option<Config<N>> {
         if self.cursor.crashed(class) <= self.bags.count(config.used, class as u32) {
             return None;

@@ -21,7 +21,7 @@ const RESETS_MAX: usize = 64;
 /// The goal for each position in the schedule.
 pub(crate) struct Lookahead {
     resets: Vec<bool>,
-    /// For each step the kind of the goal after it; empty where nothing grows.
+    /// For each step, the kind of the later observation that serves as its goal. Empty if the state does not grow.
     goals: Vec<u32>,
 }
 
@@ -42,7 +42,7 @@ impl Lookahead {
         Lookahead { resets, goals: goals(problem) }
     }
 
-    /// Whether lookahead can be used. If so, a search may fail before it reaches the return that no order gets past.
+    /// Whether lookahead can be used. If so, a search may fail earlier than at the first return that is really illegal.
     pub(crate) fn applies(problem: &Problem<'_>) -> bool {
         problem.growth().contains(&Growth::Extends) && !problem.growth().contains(&Growth::Other)
     }

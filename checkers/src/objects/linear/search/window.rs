@@ -1,4 +1,4 @@
-//! A set of slots.
+//! A set of pending operations, each identified by its slot number.
 
 /// A bitset of `64 * N` slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

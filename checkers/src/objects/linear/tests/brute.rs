@@ -8,7 +8,7 @@ pub(super) fn linearizable<M: Model>(model: &M, ops: &[Timed<M::Op>]) -> bool {
     linearizable_without(model, ops, 0)
 }
 
-/// The same where the operations in this mask may be left out.
+/// Like `linearizable`, but the operations in the bitmask `optional` may be left out.
 pub(super) fn linearizable_without<M: Model>(model: &M, ops: &[Timed<M::Op>], optional: u32) -> bool {
     assert!(ops.len() <= 16);
     let crashed = (0..ops.len()).filter(|&at| ops[at].complete == NEVER).map(|at| 1 << at);

@@ -5,7 +5,7 @@ use crate::model::Model;
 use crate::objects::linear::problem::NEVER;
 use crate::testing::Random;
 
-/// The operations with these intervals, in the order of their invocations. At one position all begin before any ends.
+/// The operations with these intervals, in invocation order. At equal positions, invocations precede completions.
 pub(super) fn timed<O: Clone>(intervals: &[(u32, u32)], ops: &[(O, bool)]) -> Vec<Timed<O>> {
     let count = intervals.len() as u32;
     let mut timed: Vec<Timed<O>> = intervals
@@ -27,12 +27,11 @@ pub(super) fn timed<O: Clone>(intervals: &[(u32, u32)], ops: &[(O, bool)]) -> Ve
 pub(super) struct Shape {
     pub(super) ops: usize,
     pub(super) processes: usize,
-    /// One operation in so many never returns.
+    /// On average, one in this many operations never returns.
     pub(super) crash_every: usize,
 }
 
-/// A random execution of a model, in which every operation is legal where it takes effect, and half the time one
-/// operation of it replaced by another.
+/// A random legal execution of a specification. In half of the cases, one operation is then replaced with another.
 pub(super) fn random<M: Model>(
     model: &M,
     ops: &[M::Op],
@@ -41,7 +40,7 @@ pub(super) fn random<M: Model>(
 ) -> Vec<Timed<M::Op>> {
     let mut state = model.init();
     let mut done: Vec<Timed<M::Op>> = Vec::new();
-    // For each process its operation, by number, and whether it took effect.
+    // For each process: the index of its pending operation, and whether that has taken effect.
     let mut open: Vec<Option<(usize, bool)>> = vec![None; shape.processes];
     let mut time = 0;
     while done.len() < shape.ops || open.iter().any(Option::is_some) {

@@ -1,4 +1,4 @@
-//! The engines and the witnesses against brute force, and the engines against each other.
+//! Tests of the search engines and witnesses against brute force, and of the engines against each other.
 
 mod brute;
 mod generate;
@@ -11,12 +11,12 @@ mod witnesses;
 use super::problem::{Draft, NEVER, Problem};
 use crate::model::Model;
 
-/// An operation with its times, which order it as the indices of events do.
+/// An operation with its invocation and completion times, which play the role of event indices.
 #[derive(Clone, Debug)]
 struct Timed<O> {
     op: O,
     invoke: u32,
-    /// Or [`NEVER`].
+    /// The completion time, or [`NEVER`].
     complete: u32,
 }
 

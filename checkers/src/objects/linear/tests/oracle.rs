@@ -1,4 +1,4 @@
-//! Many random histories, against brute force and the engines against each other.
+//! Compares the search engines with brute force and with each other on many random histories.
 
 use super::generate::{Shape, random};
 use super::kinds::{A, B, counter_kinds, kv_ops, multi_kinds, ops, register_ops, semaphore_kinds};
@@ -23,7 +23,7 @@ pub(super) fn solve(problem: &Problem<'_>) -> Report {
     portfolio::solve(problem, &Limits { steps: STEPS, budget: &Budget::default() })
 }
 
-/// Asserts that each engine and their portfolio say what brute force says, and returns that.
+/// Asserts that each engine, and their combination, agrees with brute force. Returns whether `raw` is linearizable.
 pub(super) fn agree<M: Model>(model: &M, raw: &[Timed<M::Op>]) -> bool
 where
     M::Op: std::fmt::Debug,
@@ -55,7 +55,7 @@ fn until<O: Clone>(raw: &[Timed<O>], end: u32) -> Vec<Timed<O>> {
     raw.iter().filter(|timed| timed.invoke < end).map(cut).collect()
 }
 
-/// Random executions of up to 10 operations, half of them with one replaced, against brute force.
+/// Compares with brute force on random executions of up to 10 operations, half of which have one operation replaced.
 fn agree_at_random<M: Model>(name: &str, model: &M, ops: &[M::Op], seed: u64)
 where
     M::Op: std::fmt::Debug,
@@ -87,8 +87,8 @@ fn random_kvs_agree_with_brute_force() {
     agree_at_random("kv", &Kv, &kv_ops(), 3);
 }
 
-/// Where an order is cut short by a later read, the first return that none passes is found by halving. Each probe of it
-/// had all the configurations again, and one that gave up passed for legal: what was said to be linearizable was not.
+/// If lookahead ends a search early, the first illegal return is found by bisection. The probes must share one step
+/// limit, and a probe that gives up must not count as linearizable.
 #[test]
 fn halving_spends_no_more_than_there_is_and_knows_what_it_does_not() {
     let histories: usize = cases(100_000);
@@ -121,8 +121,8 @@ fn halving_spends_no_more_than_there_is_and_knows_what_it_does_not() {
     assert!(illegal > histories / 10 && gave_up > cases(100), "{illegal} {gave_up}");
 }
 
-/// Clients that all write one of a few values at once, and a read of another one: equal operations were told apart, so
-/// that there were 2^48 configurations, and it gave up after 5 * 10^7.
+/// Many clients concurrently write one of a few values, and a read returns another. Equal operations must be treated as
+/// interchangeable, or there are 2^48 configurations and the search gives up.
 #[test]
 fn many_clients_on_few_values_are_decided() {
     let values = [A, B, Symbol(3)];
@@ -159,7 +159,7 @@ fn random_locks_and_semaphores_agree_with_brute_force() {
     agree_at_random("semaphore", &Semaphore { permits: 2 }, &ops(&semaphore_kinds()), 11);
 }
 
-/// Larger ones, on which the engines agree.
+/// Asserts that the engines agree with each other on larger random histories.
 fn engines_agree<M: Model>(name: &str, model: &M, ops: &[M::Op], seed: u64)
 where
     M::Op: std::fmt::Debug,

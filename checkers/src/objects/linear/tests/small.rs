@@ -1,4 +1,4 @@
-//! Every small history against brute force.
+//! Compares the checker with brute force on every small history.
 
 use super::generate::timed;
 use super::kinds::{A, B, counter_kinds, crashing, kv_ops, multi_kinds, returning, semaphore_kinds};
@@ -10,7 +10,7 @@ use crate::testing::interval_orders;
 
 const FEW: [usize; 7] = [0, 0, 20, 20, 8, 4, 3];
 
-/// Runs all histories of so many operations of these kinds (operation, whether it returns), up to symmetry.
+/// Checks all histories of `count` operations, up to symmetry. Each kind is an operation and whether it returns.
 fn exhaust<M: Model>(name: &str, model: &M, count: usize, kinds: &[(M::Op, bool)])
 where
     M::Op: std::fmt::Debug,
@@ -24,7 +24,7 @@ where
             for digit in &mut digits[..count] {
                 (*digit, choice) = (choice % kinds.len(), choice / kinds.len());
             }
-            // Operations with one interval are interchangeable.
+            // Operations with the same interval are interchangeable, so skip symmetric duplicates.
             if (1..count).any(|at| order[at - 1] == order[at] && digits[at - 1] > digits[at]) {
                 continue;
             }
@@ -37,7 +37,7 @@ where
     assert!(0 < legal && legal < all, "{legal} of {all}");
 }
 
-/// All histories of these many operations, with fewer kinds the more there are.
+/// Checks all histories of two to six operations. Those of length `n` use only the first `kinds_max[n]` kinds.
 fn exhaust_each<M: Model>(name: &str, model: &M, kinds: &[(M::Op, bool)], kinds_max: [usize; 7])
 where
     M::Op: std::fmt::Debug,

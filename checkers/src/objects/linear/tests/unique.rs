@@ -1,4 +1,4 @@
-//! Registers whose values are set once, against brute force.
+//! Tests against brute force for registers whose values are each set once.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ use crate::objects::linear::zones::UniqueWrites;
 use crate::testing::{Random, cases};
 use crate::{Checker, History, Linearizable, Op, Process, Type, Valid};
 
-/// Registers whose values are set once: the clusters, on the problem and straight from a history, against brute force.
+/// Compares both forms of the unique-write check, on a `Problem` and directly on a history, with brute force.
 #[test]
 fn random_unique_values_agree_with_brute_force() {
     let histories: usize = cases(100_000);
@@ -38,11 +38,12 @@ fn random_unique_values_agree_with_brute_force() {
     assert!(histories / 20 < legal && legal < histories * 19 / 20, "{legal} of {histories}");
 }
 
-/// A random execution of a register in which every setter sets another value; half the time one read is then changed.
+/// A random execution of a register in which every write or cas sets a new value. In half of the cases, one read is
+/// then changed.
 fn unique_values(source: &mut Random, shape: Shape) -> Vec<Timed<RegisterOp>> {
     let mut raw = random(&Counter, &[CounterOp::Add(0)], shape, source);
     raw.iter_mut().for_each(|timed| timed.op = CounterOp::Add(0));
-    // Effects at random moments of the intervals, in order.
+    // Let each operation take effect at a random moment in its interval, and apply them in that order.
     let end =
         raw.iter().map(|t| if t.complete == NEVER { t.invoke + 2 } else { t.complete }).max().unwrap_or(0);
     let mut moments: Vec<(u32, usize)> = Vec::new();
@@ -62,7 +63,7 @@ fn unique_values(source: &mut Random, shape: Shape) -> Vec<Timed<RegisterOp>> {
                 if kind == 3 { RegisterOp::Write(Symbol(next)) } else { RegisterOp::Cas(value, Symbol(next)) }
             }
         };
-        // A crashed one may not have taken effect.
+        // A crashed operation need not take effect.
         if raw[at].complete != NEVER || source.below(2) == 0 {
             value = op.sets().unwrap_or(value);
         }
@@ -79,7 +80,7 @@ fn unique_values(source: &mut Random, shape: Shape) -> Vec<Timed<RegisterOp>> {
     raw.into_iter().zip(set).map(|(t, op)| Timed { op, invoke: t.invoke, complete: t.complete }).collect()
 }
 
-/// The events of these operations, each by a process of its own.
+/// The history of these operations, each in a separate process.
 fn history(raw: &[Timed<RegisterOp>]) -> History {
     let mut events: Vec<(u32, Op)> = Vec::new();
     for (at, timed) in raw.iter().enumerate() {

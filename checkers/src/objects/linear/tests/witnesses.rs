@@ -17,7 +17,7 @@ fn witnesses_fail_alone_and_hold_nothing_needless() {
     cores(&Mutex, &[MutexOp::Acquire, MutexOp::Release], 7);
 }
 
-/// Cores of random failing histories, judged by brute force.
+/// Shrinks random non-linearizable histories to their failing cores, and checks those by brute force.
 fn cores<M: Model>(model: &M, ops: &[M::Op], seed: u64)
 where
     M::Op: std::fmt::Debug,
@@ -86,9 +86,9 @@ fn random_history<O: Clone>(random: &mut Random, ops: &[O], count: usize, width:
 
 #[test]
 fn a_contended_lock_has_a_witness_of_which_nothing_can_be_taken() {
-    // A witness of 131 operations was not said to be minimal: an attempt to leave something out tried the subsets of
-    // the clients that wait, and counted as needed what it could not decide. Under contention every acquire is needed
-    // still, for without it the release that overlaps the next one could have come after that.
+    // Under contention the witness is long, because every acquire is needed: without one, the release that overlaps the
+    // next acquire could be ordered after it. Shrinking must still prove the witness minimal, rather than run out of
+    // steps by trying all subsets of the waiting clients.
     let mut random = Random::of(18);
     let mut sizes = Vec::new();
     for (clients, ops) in [(2, 20), (3, 60), (5, 100), (7, 140), (9, 180)] {
@@ -107,16 +107,16 @@ fn a_contended_lock_has_a_witness_of_which_nothing_can_be_taken() {
 #[derive(Clone, Copy, PartialEq)]
 enum Turn {
     Idle,
-    /// Its `acquire`, by number, which waits.
+    /// The client is waiting in the `acquire` with this index.
     Waits(usize),
-    /// It has the lock, and its `acquire` did not return yet.
+    /// The client has the lock, but its `acquire` has not returned yet.
     Has(usize),
     Holds,
-    /// Its `release`, and whether that took effect.
+    /// The client is in the `release` with this index. The flag is whether the release has taken effect.
     Releases(usize, bool),
 }
 
-/// Clients that contend for a lock; at the end one gets it that another one has.
+/// A history of clients that contend for a lock. At the end, one acquires the lock while another holds it.
 fn contended_lock(clients: usize, ops: usize, random: &mut Random) -> Vec<Timed<MutexOp>> {
     let mut raw: Vec<Timed<MutexOp>> = Vec::new();
     let (mut turns, mut free) = (vec![Turn::Idle; clients], true);
