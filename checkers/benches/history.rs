@@ -1,8 +1,8 @@
-//! Reading, writing and holding histories: `cargo bench -p squall-checkers --bench history`.
+//! Measures the time and memory to read, write and store histories: `cargo bench -p squall-checkers --bench history`.
 //!
-//! `-- --events N` sets the number of events (10^6 if not given), `-- --quick` makes it 10^4. Prints for each step its
-//! seconds on the CPU, the events a second, and the bytes an event takes in the file or in memory; last, the peak
-//! memory of the process. `-- --stream` only records a history and reads it back, which holds nothing but the
+//! `-- --events N` sets the number of events (default 10^6), and `-- --quick` sets it to 10^4. For each step, prints
+//! the CPU seconds, the events per second, and the bytes per event in the file or in memory; finally prints the
+//! process's peak memory. `-- --stream` only records a history and reads it back, so that memory holds nothing but the
 //! compressed file and the history.
 
 mod measure;

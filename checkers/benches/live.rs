@@ -1,8 +1,8 @@
 //! Measures the live checker on a long run: `cargo bench -p squall-checkers --bench live`.
 //!
 //! It feeds 10^8 register operations and 10^7 transactions, or a hundredth of that with `-- --quick`, and plants a
-//! violation at 99 %. It prints the most memory held in the first tenth and in all, and how long the violation took to
-//! be found. The processor time includes making the events.
+//! violation 99 % of the way through. It prints the peak memory in the first tenth and in the whole run, and how long
+//! it took to find the violation. The CPU time includes generating the events.
 
 use std::time::Instant;
 
@@ -28,7 +28,8 @@ fn main() {
     }
 }
 
-/// Feeds so many valid operations and a violation, and goes on until that is found. Returns the seconds that took.
+/// Feeds `operations` valid operations, then a violation, and continues until the violation is found. Returns the
+/// seconds from planting it to finding it.
 fn soak(workload: &'static str, operations: usize) -> f64 {
     let judge = Judge::new(registry::of_workload(workload).expect("a built-in workload"));
     let (mut live, mut clients) = (LiveJudge::new(&judge, workload), Endless::new(workload, 1));

@@ -1,6 +1,6 @@
 //! Memory caps are respected, as measured by the allocator, and a cancelled check stops.
 //!
-//! A row for each checker with an input that is hard for it. More rows are welcome: a name and a history.
+//! The tables have a row per checker, with an input that is hard for it. To add a row, give a name and a history.
 
 use std::sync::Mutex;
 use std::thread;
@@ -18,7 +18,7 @@ static ALLOCATOR: Counting = Counting;
 /// The allocator counts for all threads, so one test runs at a time.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Bytes beyond the cap: threads, the verdict, and what is smaller than one look at the budget.
+/// The allowed excess over the cap, for threads, the verdict, and allocations between two budget checks.
 const SLACK_BYTES: usize = 1 << 20;
 
 /// A checker's name, and a history that would cost it far more than the caps.
@@ -38,7 +38,7 @@ const LONG: &[Row] = &[
     ("linearizable-register", || simulate_register(0)),
     ("linearizable-register", || simulate_register(5)),
     ("linearizable-mutex", long_mutex),
-    // Processes whose numbers are far apart had a table of 64 MiB before it was asked whether there is so much.
+    // Widely spaced process numbers need a table of 64 MiB, which must be charged to the budget before it is allocated.
     ("linearizable-register", || far_processes(60_000, 40_000)),
     ("linearizable-register", || far_processes(100, 400_000)),
     ("sequential", || far_processes(100, 100_000)),
@@ -53,7 +53,7 @@ fn event(process: usize, f: &'static str, kind: Type, value: Value) -> Op {
     Op::new(f).process(Process::Client(process as u32)).kind(kind).value(value)
 }
 
-/// Clients that all have an operation pending, again and again, on few values; the last read is wrong.
+/// Repeated rounds in which all clients have an operation pending, on a few values. The last read is wrong.
 fn saturated(value: fn(Value) -> Value) -> History {
     let mut random = squall_testkit::Random(1);
     let mut ops = Vec::new();
@@ -75,7 +75,7 @@ fn saturated(value: fn(Value) -> Value) -> History {
     ops.into_iter().collect()
 }
 
-/// Appends whose order nothing shows, and a put that nobody saw: the strings are all different.
+/// Concurrent appends, each order of which gives a different string, and a read that no order explains.
 fn appends() -> History {
     let mut ops = Vec::new();
     for process in 0..24 {
@@ -90,7 +90,7 @@ fn appends() -> History {
     ops.into_iter().collect()
 }
 
-/// Operations at once whose numbers have very many sums, and one that fits none.
+/// Concurrent operations whose amounts have very many distinct sums, then one operation that matches no sum.
 fn distinct(more: &'static str, end: &'static str) -> History {
     let mut ops = Vec::new();
     let number = |process: usize| json!((1_u64 << process) % 1_000_003 + 7);

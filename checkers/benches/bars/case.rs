@@ -4,9 +4,10 @@ use squall_checkers::{Checker, History, Valid, Verdict};
 
 /// One benchmark: a checker on a generated input of any size, with the target time that it must meet.
 pub(crate) struct Case {
-    /// The row's name; `cargo bench -p squall-checkers --bench bars -- TEXT` runs the rows whose names hold the text.
+    /// The row's name. `cargo bench -p squall-checkers --bench bars -- TEXT` runs the rows whose names contain the
+    /// text.
     pub(crate) name: &'static str,
-    /// Number of operations or transactions, and with `--quick`.
+    /// The number of operations or transactions at full size; `quick` is the number with `--quick`.
     pub(crate) size: usize,
     pub(crate) quick: usize,
     /// Makes the input.
@@ -15,9 +16,9 @@ pub(crate) struct Case {
     pub(crate) checker: fn() -> Box<dyn Checker>,
     /// The expected verdict.
     pub(crate) valid: Valid,
-    /// Milliseconds of one core's time that are allowed at full size, where the design states them.
+    /// The target CPU time at full size, in milliseconds, if there is one.
     pub(crate) bar_ms: Option<f64>,
-    /// MiB that are allowed at full size, besides the input.
+    /// The target memory use at full size, in MiB, not counting the input.
     pub(crate) bar_mib: Option<f64>,
     /// The limits of `--quick` per operation: total bytes allocated, and steps if the checker counts them.
     pub(crate) quick_bytes_per_op: usize,
@@ -30,7 +31,7 @@ pub(crate) enum Input {
     Histories(Vec<History>),
     /// A file's bytes: reading it is measured too.
     File(Vec<u8>),
-    /// There is none here: recorded histories of others that are not part of this repository.
+    /// The input is unavailable: it is a history from another project, which is not part of this repository.
     Missing,
 }
 
@@ -40,7 +41,7 @@ impl Input {
         Input::Histories(vec![history])
     }
 
-    /// Judges all of it; the verdict of the last history.
+    /// Checks every history of the input, and returns the verdict on the last one.
     pub(crate) fn judge(&self, checker: &dyn Checker) -> Option<Verdict> {
         let read =
             |bytes: &[u8]| squall_checkers::history::read(bytes, "bench").expect("a readable file").history;

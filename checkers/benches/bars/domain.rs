@@ -49,8 +49,8 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// `ops` operations of 10 clients, each of which takes effect when it begins and completes while others run. `next`
-/// says what the `n`th does: the function, the argument and the result.
+/// A history of `ops` operations by 10 clients. Each takes effect at its invocation and completes while others are
+/// running. `next` returns the function, argument and result of the `n`th operation.
 fn run(ops: usize, mut next: impl FnMut(&mut Random, usize) -> (&'static str, Value, Value)) -> History {
     let mut random = Random(1);
     let mut open: Vec<Option<(&'static str, Value)>> = vec![None; 10];
@@ -157,7 +157,7 @@ fn batches(ops: usize) -> Input {
     sent_and_polled(ops, 10)
 }
 
-/// Ten logs, each with its producer and its consumer. One operation of `every` polls all that is new in one of them.
+/// Ten logs, each with one producer and one consumer. One in `every` operations polls all new messages of a log.
 fn sent_and_polled(ops: usize, every: usize) -> Input {
     let mut random = Random(2);
     let mut history = History::new();
@@ -176,14 +176,14 @@ fn sent_and_polled(ops: usize, every: usize) -> Input {
         } else {
             push("send", json!([["send", log, n]]), json!([["send", log, [ends[log], n]]]));
             new[log].push(json!([ends[log], n]));
-            // A transaction's end takes an offset.
+            // Skip an offset, as a transaction's commit marker would.
             ends[log] += 2;
         }
     }
     Input::of(history)
 }
 
-/// Three watchers who look at what is new after every ten writes.
+/// Three watchers that each fetch the new changes after every ten writes.
 fn changes(ops: usize) -> Input {
     let mut history = History::new();
     let mut new = Vec::new();

@@ -160,7 +160,7 @@ fn cas_crashed(ops: usize) -> Input {
     registers(Shape { ops, values: 5, cas: true, crash_every: 20, ..UNIQUE })
 }
 
-/// A hot key.
+/// A heavily used register on which one in ten operations times out.
 fn timed_out(ops: usize) -> Input {
     registers(Shape { ops, values: 5, cas: true, crash_every: 10, ..UNIQUE })
 }
@@ -253,7 +253,7 @@ fn cas(ops: usize) -> Input {
     registers(Shape { ops, values: 5, cas: true, ..UNIQUE })
 }
 
-/// A recorded history of others, or all in a folder, found as the conformance test finds them.
+/// Loads a history recorded by another project, or all histories in a folder, from where the conformance test does.
 fn recorded(path: &str) -> Input {
     let beside = || PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/histories"));
     let path = env::var_os("SQUALL_HISTORIES").map_or_else(beside, PathBuf::from).join(path);

@@ -1,4 +1,4 @@
-//! Elle's family: list-append and rw-register transactions.
+//! Benchmarks of the Elle-style checkers: list-append and rw-register transactions.
 
 use squall_checkers::history::write_jsonl;
 use squall_checkers::{Append, History, RwRegister, Valid};
@@ -35,7 +35,7 @@ pub(crate) fn cases() -> Vec<Case> {
             input: values,
             checker: || Box::new(RwRegister::default()),
             bar_ms: None,
-            // The search over what is left open of the order of versions comes after, and holds as much again.
+            // A search over the unknown part of the version order follows, which doubles the memory needed.
             quick_bytes_per_op: 5_000,
             quick_steps_per_op: Some(16.0),
             ..base

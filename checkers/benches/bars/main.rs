@@ -1,8 +1,7 @@
 //! Measures every checker against its target time ("bar"): `cargo bench -p squall-checkers --bench bars`.
 //!
-//! Prints for each row its size, the time on the CPU of all cores together (the best of a few rounds), wall-clock time,
-//! the most memory held beyond the input, and the bars of the design beside them. `-- TEXT` runs the rows whose names
-//! hold the text.
+//! For each row, prints its size, the CPU time summed over all cores (the best of a few rounds), the wall-clock time,
+//! the peak memory beyond the input, and the targets. `-- TEXT` runs the rows whose names contain the text.
 //!
 //! As a test (`cargo test`, or `-- --quick`) it measures no time: each row runs on a small input and fails where its
 //! checker allocates more bytes, or takes more steps, for each operation than the row allows. That does not depend on
@@ -28,7 +27,7 @@ use squall_testkit::counting::{Counting, counted};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// Rounds of a row, unless they take longer than a few seconds.
+/// How often each row is measured, unless the rounds together take longer than `ENOUGH`.
 const ROUNDS: usize = 5;
 const ENOUGH: Duration = Duration::from_secs(5);
 

@@ -6,7 +6,7 @@ use crate::case::{Case, Input};
 use squall_testkit::Random;
 use squall_testkit::histories::isolated::{Load, Store, transactions};
 
-/// The general load of PolySI, with as many transactions as are asked for.
+/// The "general" workload from the PolySI paper. Each benchmark sets the number of transactions.
 const GENERAL: Load = Load { txns: 0, clients: 20, mops: 15, keys: 10_000, reads: 50, skew: 1.0 };
 const FEW_KEYS: Load = Load { mops: 4, keys: 10, skew: 0.0, ..GENERAL };
 

@@ -124,7 +124,7 @@ fn convergent(ops: usize) -> Input {
     Input::of(replicated(&mut Random(1), ops, 20, 100, Conflicts::LastWritten))
 }
 
-/// Ten clients of one copy.
+/// A history of ten clients on a single copy of the data.
 fn single_copy(ops: usize) -> Input {
     let shape = Shape { ops, clients: 10, keys: 100, values: 0, crash_every: 0, cas: false };
     Input::of(simulate(shape, 1).into_iter().collect())
@@ -135,8 +135,8 @@ fn busy_copy(ops: usize) -> Input {
     Input::of(simulate(shape, 1).into_iter().collect())
 }
 
-/// One copy, whose clients' operations are recorded late, each client by a delay of its own: sequential, and far from
-/// linearizable.
+/// A history of a single copy of the data, in which each client's operations are recorded with a different delay. It is
+/// sequentially consistent, but far from linearizable.
 fn lagging(ops: usize) -> Input {
     const PROCESSES: usize = 20;
     let mut rng = Random(1);

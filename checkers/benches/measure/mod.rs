@@ -8,7 +8,7 @@ pub(crate) fn cpu_seconds() -> f64 {
     ns as f64 / 1e9
 }
 
-/// The most memory that the process has had.
+/// The peak memory use of this process, in KiB.
 pub(crate) fn peak_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

@@ -1,4 +1,4 @@
-//! Each claim in the sentence of an anomaly is true of its history.
+//! Tests that each claim in an anomaly's description is true of the history.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use squall_testkit::Random;
 
 use crate::prefixes::{Menu, history, menus, text};
 
-/// Operations that once drew false sentences: a wrong read after a right one, and repeated duplicates.
+/// Operations that tend to provoke false claims: a wrong read after a correct one, and repeated duplicates.
 fn tricky_menus() -> [Menu; 2] {
     let write = |key, value| ("txn", json!([["w", key, value]]), json!([["w", key, value]]));
     let read = |a, b| ("txn", json!([["r", 1, null], ["r", 2, null]]), json!([["r", 1, a], ["r", 2, b]]));
@@ -27,7 +27,7 @@ fn tricky_menus() -> [Menu; 2] {
     ]
 }
 
-/// The text between two others.
+/// The part of `text` between `before` and `after`.
 fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     let head = text.split_once(after)?.0;
     Some(head.rsplit_once(before).map_or(head, |(_, found)| found))

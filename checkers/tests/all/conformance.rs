@@ -1,6 +1,6 @@
 //! The expected verdicts on histories recorded by other projects.
 //!
-//! See [`foreign`] for where they are.
+//! See [`foreign`] for the location of these histories.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ fn checker(model: &str, claim: &str) -> Option<&'static str> {
         ("list-append", "snapshot-isolation") => "append-snapshot-isolation",
         ("list-append", "repeatable-read") => "append-repeatable-read",
         ("list-append", "strict-serializable") => "append",
-        // Elle says so of a read of what nobody wrote.
+        // Elle accepts a read of a value that was never written, so compare with the checker that does too.
         ("rw-register", "strict-serializable") => "rw-register-open",
         ("kv-txn", "read-committed") => "txn-read-committed",
         ("kv-txn", "read-atomic") => "txn-read-atomic",

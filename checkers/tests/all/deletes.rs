@@ -59,7 +59,7 @@ fn weaker_models_are_decided_where_the_history_is_linearizable() {
     // Another process may see the value after the delete; whether process 2 saw the delete is not known.
     let back = done(3, "read", json!(1));
     assert_eq!(weaker(&[write.clone(), delete.clone(), gone.clone(), back]), Valid::Unknown);
-    // The process that deleted what it had read may not.
+    // The process that read the value and then deleted it must not see it again.
     let [before, after] = [done(1, "read", json!(1)), done(1, "read", json!(1))];
     assert_eq!(weaker(&[write, before, delete, gone, after]), Valid::False);
 }

@@ -77,7 +77,7 @@ fn planted_anomalies_are_found_and_named() {
     for seed in 0..8 {
         let txns = registers(&mut Random(seed), LOAD);
         let at = 500 + rng.below(2_000);
-        // Fresh keys, so that what is planted is the only thing wrong.
+        // Use fresh keys, so that the planted transactions cause the only anomalies.
         let (x, y) = (LOAD.keys, LOAD.keys + 1);
         let planted = |patterns: &[(usize, &[Mop])]| {
             let mut txns = txns.clone();

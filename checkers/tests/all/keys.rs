@@ -1,5 +1,5 @@
-//! Keys of every kind of object, in every form, under every checker: the form changes no verdict, and a checker of
-//! single objects judges a history with keys as it judges each key alone.
+//! Tests of keyed histories for every kind of object and checker. The way that keys are written must not change a
+//! verdict, and a single-object checker must judge a keyed history as it judges each key separately.
 
 use serde_json::{Value, json};
 use squall_checkers::history::read;
@@ -7,10 +7,10 @@ use squall_checkers::{History, Valid, check_model};
 
 use squall_testkit::Random;
 
-/// A function, its argument and its result, drawn for the operation with this number.
+/// Generates a random function, argument and result for the operation with this number.
 type Draw = fn(&mut Random, usize) -> (&'static str, Value, Value);
 
-/// A number of an earlier operation, or null.
+/// The number of a random earlier operation, or null.
 fn earlier(rng: &mut Random, n: usize) -> Value {
     Some(rng.below(n)).filter(|&n| n > 0 && rng.below(3) > 0).into()
 }
@@ -22,7 +22,7 @@ fn put_or_get(rng: &mut Random, n: usize, [put, get]: [&'static str; 2]) -> (&'s
 const REGISTERS: &str =
     "linearizable register regular-register k-atomicity staleness eventual-consistency convergence";
 
-/// The objects, each with the models that judge keys one by one.
+/// A generator for each kind of object, with the models that check its keys separately.
 const OBJECTS: [(Draw, &str); 10] = [
     (|rng, n| put_or_get(rng, n, ["write", "read"]), REGISTERS),
     (|rng, n| put_or_get(rng, n, ["put", "get"]), REGISTERS),
@@ -101,7 +101,7 @@ fn keys_are_judged_one_by_one_in_every_form() {
         let (mut valid, mut invalid) = (0, 0);
         for _ in 0..100 {
             let events = events(&mut rng, draw);
-            // Without an operation that names a key alone, pairs may be values.
+            // Skip histories in which every event has a value: `[key, value]` could then be read as one plain value.
             if !events.iter().any(|event| event["value"].is_null()) {
                 continue;
             }
@@ -115,7 +115,7 @@ fn keys_are_judged_one_by_one_in_every_form() {
             let forms = FORMS.map(|form| written(events.iter(), form));
             for model in models.split(' ') {
                 let judge = |history| check_model(history, model).unwrap();
-                // A key without reads is unknown alone, and need not be among others.
+                // A key without reads is unknown when checked alone, but need not make the whole history unknown.
                 let worst = judge(&alone[0]).valid.max(judge(&alone[1]).valid);
                 let expected =
                     if worst == Valid::Unknown { judge(&forms[0].1).valid.min(worst) } else { worst };

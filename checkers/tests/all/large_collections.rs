@@ -55,14 +55,14 @@ fn removals_out_of_order_are_found() {
     }
 }
 
-/// One value that was inserted twice sent the whole history to the search, which gave up.
+/// A few values that are inserted twice must not send the whole history to the general search, which would give up.
 #[test]
 fn a_few_repeated_values_need_no_search() {
     for (order, crash_every) in
         [Order::Fifo, Order::Lifo, Order::Least].into_iter().flat_map(|order| [(order, 0), (order, 20)])
     {
         let history = collection(Use { order, crash_every, ops: 20_000, ..QUEUE }, 3);
-        // Neighbours become one value, which keeps the order of priorities.
+        // Merge adjacent values, which preserves the order of priorities.
         let mut values: Vec<i64> = history.iter().filter_map(|op| op.value().as_i64()).collect();
         values.sort_unstable();
         values.dedup();

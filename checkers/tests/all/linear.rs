@@ -24,7 +24,7 @@ fn simulated_histories_are_linearizable() {
     }
 }
 
-/// Each of hundreds of crashed writes was tried at every dead end.
+/// The search must not try each of hundreds of timed-out writes at every dead end.
 #[test]
 fn time_outs_on_a_hot_key_with_many_values_do_not_multiply_the_search() {
     for cas in [false, true] {
@@ -53,7 +53,8 @@ fn the_search_is_linear_in_a_history_of_few_clients() {
     }
 }
 
-/// The last read of `key` that begins after `from` events and that `wanted` accepts; (invocation, completion).
+/// The invocation and completion indices of the first successful read of `key`, from event `from` on, that `wanted`
+/// accepts.
 fn a_read(ops: &[Op], from: usize, key: u64, wanted: impl Fn(&Op) -> bool) -> (usize, usize) {
     let completion = |at: usize| (at + 1..ops.len()).find(|&c| ops[c].process == ops[at].process);
     (from..ops.len())
@@ -68,8 +69,8 @@ fn only(ops: &[Op], events: &[usize]) -> Vec<Op> {
     events.iter().map(|&at| ops[at].clone()).collect()
 }
 
-/// Asserts that the verdict convicts `key` with this kind, and that the witness fails alone, holds `reader` and is
-/// small.
+/// Asserts that the verdict reports an anomaly of this kind on `key`, and that the witness is small, contains `reader`
+/// and is invalid by itself.
 fn convicts(
     ops: &[Op],
     verdict: &Verdict,
@@ -130,7 +131,7 @@ fn a_planted_stale_read_among_few_values_is_found() {
         let value = ops[reader.1].value[1].as_u64().unwrap_or(0);
         ops[reader.1].value = json!([0, (value + 2) % 5]);
         let verdict = check(&ops);
-        // Another operation that overlaps may have set that value after all.
+        // The history may still be valid, because a concurrent operation may have set that value.
         if verdict.valid == Valid::False {
             found += 1;
             let anomaly = &verdict.anomalies[0];
@@ -200,7 +201,7 @@ fn crashed_writes(k: u32, distinct: bool) -> Vec<Op> {
         ops.push(by(p, "write", Type::Info, json!(if distinct { p } else { 0 })));
     }
     for round in 0..10 {
-        // Twice the same value, so that the writes are not unique and the zones do not apply.
+        // Write one value twice, so that the fast path for unique writes does not apply.
         for value in ["x", "x", "y"] {
             ops.push(by(k, "write", Type::Invoke, json!(value)));
             ops.push(by(k + 1, "read", Type::Invoke, Value::Null));
@@ -269,7 +270,7 @@ fn a_sentence_says_what_was_read_and_what_had_been_acknowledged() {
         ]
     );
 
-    // Two readers that miss it, and no one who ever saw it: the write is lost.
+    // If two readers miss the write and no reader ever saw it, it is reported as lost.
     let mut lost = ops.to_vec();
     lost.insert(4, op(8, "read", Type::Invoke, Value::Null, at(14.0)));
     lost.push(op(8, "read", Type::Ok, json!(12), at(14.3)));
@@ -278,7 +279,7 @@ fn a_sentence_says_what_was_read_and_what_had_been_acknowledged() {
         read returned it; process 7 read 12 at 14.203 s";
     assert_eq!((anomaly.kind.as_str(), anomaly.sentence.as_str()), ("lost-write", sentence));
 
-    // A write that failed, and shows.
+    // A write that failed, but whose value was read.
     let mut failed = ops.to_vec();
     failed[1].kind = Type::Fail;
     let sentence = "key 4 is not linearizable: process 7 read 12 at 14.203 s, but process 1 failed to write it at \
@@ -337,7 +338,8 @@ fn a_contradiction_that_has_a_name_is_told_by_it() {
         "1 came back: process 1 read 1 at 2.500 s, then process 2 wrote 2 at 3.500 s, then process 1 read 1 at \
          4.500 s; nothing wrote 1 again"
     );
-    // The value is there though the cas to it was refused: the client is not to blame.
+    // The value was read although the cas that would set it failed on its comparison. The message must not blame the
+    // client.
     assert_eq!(
         said(&[cas(1, 42, 5, Type::Fail, true), write(0, 42), read(2, 5)]),
         "process 2 read 5 at 3.500 s, though the cas to it by process 1 was refused with cas-mismatch at \
@@ -345,7 +347,8 @@ fn a_contradiction_that_has_a_name_is_told_by_it() {
     );
 }
 
-/// A write that failed long after the read was named as the source of what had been there from the beginning.
+/// A value that is read before any write may be the initial value. The message must suggest that, and not blame a write
+/// that failed long after the read.
 #[test]
 fn a_value_that_may_have_been_there_at_first_is_told_as_that() {
     let read = (1, "read", Value::Null, json!(0), Type::Ok, false);
@@ -392,7 +395,7 @@ fn an_object_holds_its_initial_value_at_first() {
     let register = register.starting_at(0);
     assert_eq!(valid(&register, &read("read", json!(0))), Valid::True);
     assert_eq!(valid(&register, &read("read", null)), Valid::False);
-    // The same where writes are not unique, and the search decides.
+    // The same must hold if writes are not unique, so that the general search decides.
     let twice = [done(0, "write", json!(1), json!(1)), done(0, "write", json!(1), json!(1))].concat();
     let first = |value: Value| -> History {
         done(0, "read", Value::Null, value).into_iter().chain(twice.clone()).collect()
@@ -439,14 +442,14 @@ fn thousands_of_operations_pending_at_once_are_decided() {
     assert_eq!(check(&ops).valid, Valid::True);
     ops.extend(done(0, "read", json!([0, null]), json!([0, 3])));
     assert_eq!(check(&ops).valid, Valid::True);
-    // To refute every order takes more than there is, but three operations prove it.
+    // Refuting every order would exceed the budget, but three operations suffice to prove the violation.
     ops.extend(done(0, "read", json!([0, null]), json!([0, 4])));
     let (history, budget) = (ops.into_iter().collect(), Budget::default().memory_bytes(64 << 20));
     let verdict = Linearizable::new("register", Register).independent().check_within(&history, &budget);
     assert_eq!((verdict.valid, verdict.anomalies[0].kind.as_str()), (Valid::False, "stale-read"));
 }
 
-/// A later write of the same value hid the stale read from the rule that is asked before the search.
+/// The check for stale reads that runs before the search must not be misled by a later write of the same value.
 #[test]
 fn a_stale_read_needs_no_search_where_its_value_is_written_again() {
     let open: String = (1..=40)
@@ -458,7 +461,7 @@ fn a_stale_read_needs_no_search_where_its_value_is_written_again() {
     assert_eq!(verdict.anomalies.first().map(|anomaly| &*anomaly.kind), Some("stale-read"), "{verdict}");
 }
 
-/// A write that was read once and then forgotten in a power failure was called a stale read.
+/// A write that was read once and then disappeared in a power failure is a lost write, not a stale read.
 #[test]
 fn a_missed_write_is_called_lost_only_as_far_as_the_history_shows() {
     let finding = |steps: &str| {

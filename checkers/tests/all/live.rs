@@ -23,7 +23,7 @@ fn memory_stays_bounded_and_a_late_violation_is_found() {
     for workload in ["register", "append", "set", "bank"] {
         let (judge, mut clients) = (judge_of(workload), Endless::new(workload, 1));
         let mut live = LiveJudge::new(&judge, workload).window_bytes(WINDOW_BYTES);
-        // Without dropping, this would be more than twenty windows.
+        // If no events were dropped, these would take more than twenty times `WINDOW_BYTES`.
         for _ in 0..120 {
             let events = (0..10).flat_map(|_| clients.round()).collect();
             assert_eq!(
@@ -41,7 +41,7 @@ fn memory_stays_bounded_and_a_late_violation_is_found() {
     }
 }
 
-/// The window is cut down after almost every event, and now and then given up.
+/// The window is trimmed after almost every event, and occasionally dropped because checks run out of time.
 #[test]
 fn a_violation_in_the_window_is_one_of_the_whole_history() {
     let menus = menus();

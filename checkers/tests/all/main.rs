@@ -1,6 +1,6 @@
 //! Tests of the checkers' public API: large histories, other projects' histories, and all input formats.
 //!
-//! One test binary, so that it is linked once; `caps` counts its own memory and stands apart.
+//! These tests share one binary, so that it is linked only once. `caps` is separate because it measures its own memory.
 
 mod claims;
 mod conformance;

@@ -85,7 +85,7 @@ impl Drawn {
     }
 }
 
-/// Whether the operations that are left can follow in some order that respects real time.
+/// Whether the remaining operations have a legal order from `state` that respects real time.
 fn has_order(left: &[&Drawn], state: &[Value; 2]) -> bool {
     left.iter().all(|op| op.kind != Type::Ok)
         || left.iter().enumerate().any(|(at, op)| {

@@ -1,4 +1,5 @@
-//! Large histories of correct stores have no anomaly, and one that is planted in them is found where it is.
+//! Tests that large histories of correct stores have no anomalies, and that a planted anomaly is found at the right
+//! place.
 
 use serde_json::json;
 use squall_checkers::{
@@ -29,16 +30,16 @@ fn a_causal_store_passes_in_linear_work() {
         for model in [CausalModel::Cc, model] {
             let verdict = causal(model, &history);
             assert_eq!(verdict.valid, Valid::True, "{conflicts:?} {model:?}: {}", verdict.summary);
-            // Each read looks at one write of each session; CM does so in two rounds and for the cycles, and walks over
-            // the past of each session.
+            // Each read examines one write per session. CM does so in two rounds and again for cycles, and also walks
+            // each session's past. Hence the factor of 5.
             assert!(steps(&verdict) <= 5 * ops * SESSIONS, "{model:?}: {} steps", steps(&verdict));
         }
         assert_eq!(Session::default().check(&history).valid, Valid::True);
     }
 }
 
-/// Clients that crash go on under ever new process ids: here 2,000 sessions, of which ten are under way at a time. The
-/// clocks once had a column for each and were all kept, took 76 MB here, and long runs hit the memory cap.
+/// Crashed clients continue under new process ids: here there are 2,000 sessions, of which ten are active at a time.
+/// Keeping every vector clock, with a column per session, would take 76 MB.
 #[test]
 fn many_sessions_one_after_the_other_need_little_memory() {
     let shape = Shape { ops: 20_000, clients: 10, keys: 5, values: 0, crash_every: 10, cas: false };
@@ -51,7 +52,7 @@ fn many_sessions_one_after_the_other_need_little_memory() {
     assert_eq!(Session::default().check(&history).valid, Valid::True);
 }
 
-/// The history with these operations put in at an event, each by a process of its own number.
+/// The history with these operations inserted before event `at`. Each is given as `(process, function, value)`.
 fn planted(history: &History, at: usize, extra: &[(usize, &'static str, serde_json::Value)]) -> History {
     let mut mixed = History::new();
     for op in history.iter() {
@@ -154,7 +155,7 @@ fn a_serializable_list_store_passes_with_few_edges_and_a_planted_stale_read_is_f
     assert!(verdict.anomalies.iter().all(|anomaly| anomaly.witness.contains(&spoilt)), "{verdict:#?}");
 }
 
-/// Transactions put into a history at some event, by processes of their own, one after the other.
+/// The history with these transactions inserted one after the other before event `at`, each by the given process.
 fn plant_txns(history: &History, at: usize, txns: &[(usize, serde_json::Value)]) -> History {
     let extra: Vec<(usize, &'static str, serde_json::Value)> =
         txns.iter().map(|(process, txn)| (SESSIONS + process, "txn", txn.clone())).collect();
@@ -319,7 +320,7 @@ fn every_planted_anomaly_of_registers_is_found_by_its_name() {
     }
 }
 
-/// Thousands of broken transactions are counted, a few are told.
+/// With thousands of anomalous transactions, all are counted but only a few are described.
 #[test]
 fn many_anomalies_take_no_more_than_linear_work() {
     let n = 4_000;
@@ -341,7 +342,7 @@ fn many_anomalies_take_no_more_than_linear_work() {
     assert!(verdict.stats["anomalies_at_least"].as_u64().unwrap() >= n as u64);
     assert!(verdict.anomalies.len() < 50, "{}", verdict.anomalies.len());
     assert!(steps(&verdict) < 2_000 * n, "{}", steps(&verdict));
-    // One component of everybody: each reads what the next appends, and the last what the first does.
+    // One cycle through all transactions: each reads the next one's append, and the last reads the first one's.
     let ring = (0..n).map(|at| json!([["append", at, 1], ["r", (at + 1) % n, [1]]]));
     let mut whole = History::new();
     ring.enumerate().for_each(|(at, txn)| push(&mut whole, at % 5, "txn", txn.clone(), txn));

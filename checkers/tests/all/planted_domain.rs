@@ -18,13 +18,13 @@ type Done = (u32, &'static str, Value, Value);
 struct Case {
     checker: Box<dyn Checker>,
     valid: Vec<Done>,
-    /// Where to plant what, and what that shows.
+    /// The position at which to insert `planted`, and the kind of anomaly that this causes.
     at: usize,
     planted: Vec<Done>,
     kind: &'static str,
-    /// Events of the witness.
+    /// The expected number of events in the witness.
     witness: usize,
-    /// Whether it takes real time to say so.
+    /// Whether finding the anomaly requires real-time order.
     timed: bool,
 }
 
@@ -60,7 +60,7 @@ fn check(case: Case) {
     assert_eq!(checker.check(&broken).valid, expected, "{name} without real time");
 }
 
-/// `f`, and what it takes and returns.
+/// Operation number `n`, with its function, argument and result. Ten processes take turns.
 fn op(n: usize, f: &'static str, asked: Value, told: Value) -> Done {
     ((n % 10) as u32, f, asked, told)
 }

@@ -41,7 +41,7 @@ fn stores_keep_what_they_promise() {
     }
 }
 
-/// The history with these transactions put in at an event, all at once, each by a process of its own.
+/// The history with these concurrent transactions inserted before event `at`, each in a separate process.
 fn planted(history: &History, at: usize, txns: &[Value]) -> History {
     let mut mixed = History::new();
     for op in history.iter() {

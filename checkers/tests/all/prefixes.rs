@@ -9,10 +9,10 @@ use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Budget, Checker, DeltaAtomicity, History, KAtomicity, Op, Process, Type, Valid};
 use squall_testkit::Random;
 
-/// Operations that a family of checkers knows: the function, its argument, and what it may return.
+/// The operations to choose from for one family of checkers, each as a function, an argument and a possible result.
 pub(crate) type Menu = Vec<(&'static str, Value, Value)>;
 
-/// Random histories of each menu.
+/// The number of random histories per list of operations.
 const ROUNDS: u64 = 500;
 
 pub(crate) fn menus() -> Vec<Menu> {
@@ -117,8 +117,8 @@ pub(crate) fn menus() -> Vec<Menu> {
     ]
 }
 
-/// A random history of the menu: each operation with an argument is invoked once, and one in ten fails, or is of
-/// unknown outcome.
+/// A random history of operations from `menu`. Each operation with an argument is invoked at most once, and one in ten
+/// fails or has an unknown outcome.
 pub(crate) fn history(random: &mut Random, menu: &Menu) -> History {
     let (ops, clients) = (2 + random.below(4), 1 + random.below(3));
     let mut open: Vec<Option<usize>> = vec![None; clients];
@@ -172,7 +172,7 @@ pub(crate) fn text(history: &History) -> String {
     history.iter().map(|op| format!("{:>4} {}\n", op.index(), op.to_op())).collect()
 }
 
-/// The ready-made checkers that judge prefixes, and two that need a bound.
+/// The built-in checkers that judge prefixes, plus two that must be constructed with a bound.
 fn checkers(facts: &Facts) -> Vec<Box<dyn Checker>> {
     let bounded: [Box<dyn Checker>; 2] =
         [Box::new(KAtomicity::at_most(1)), Box::new(DeltaAtomicity::at_most(Duration::ZERO))];
@@ -204,7 +204,7 @@ pub(crate) fn reads_ahead(history: &History) -> bool {
     false
 }
 
-/// Runs end at their first violation. One that the rest of the history explains would be a false alarm.
+/// A run stops at its first violation, so a violation in a prefix of a valid history would be a false alarm.
 #[test]
 fn no_beginning_of_a_valid_history_is_invalid() {
     let rounds = squall_testkit::cases(7 * ROUNDS);
@@ -236,8 +236,8 @@ fn no_beginning_of_a_valid_history_is_invalid() {
     }
     println!("valid and invalid histories: {seen:#?}");
     assert!(seen.len() > 20);
-    // Five random operations seldom violate these. The tests of the workloads try long forks and sessions on long
-    // histories.
+    // Five random operations rarely violate these models. The workloads' tests cover long forks and session guarantees
+    // on long histories.
     let is_rare = |name: &str| ["long-fork", "monotonic-reads", "monotonic-writes"].contains(&name);
     let few = rounds.min(ROUNDS) / 25;
     assert!(
@@ -246,7 +246,7 @@ fn no_beginning_of_a_valid_history_is_invalid() {
     );
 }
 
-/// `--json` had keys such as `anomalies, at least`, which jq cannot name without quotes.
+/// The names of statistics become keys in `--json` output, so jq must be able to address them without quotes.
 #[test]
 fn the_figures_of_a_verdict_have_plain_names() {
     for (seed, menu) in (0..).zip(&menus()) {
@@ -266,7 +266,8 @@ fn the_figures_of_a_verdict_have_plain_names() {
     }
 }
 
-/// Readers find processes and headlines in the stored parts, so every checker must store them and leave no markup.
+/// Consumers of a verdict look up processes and headlines in the stored parts of its sentences. So every checker must
+/// store those parts, and leave no markup in the rendered text.
 #[test]
 fn every_checker_renders_its_sentences_and_stores_their_parts() {
     let mut anomalies = 0;

@@ -7,7 +7,7 @@ pub(crate) fn parsed(text: &str) -> Parsed {
     read(text.as_bytes(), "h").unwrap_or_else(|error| panic!("{error} in {text}"))
 }
 
-/// An empty model is the one that fits.
+/// Asserts the verdict on the history in `text`. If `model` is empty, the model is chosen automatically.
 #[track_caller]
 pub(crate) fn is(valid: Valid, model: &str, text: &str) {
     let history = parsed(text).history;
@@ -15,7 +15,7 @@ pub(crate) fn is(valid: Valid, model: &str, text: &str) {
     assert_eq!(verdict.valid, valid, "{model}: {verdict} of {text}");
 }
 
-/// Acknowledged operations of process 0: `f|input|output;…`.
+/// Expands `f|input|output;…` into a history of acknowledged operations by process 0.
 pub(crate) fn ops(text: &str) -> String {
     let op = |op: &str| {
         let parts: Vec<&str> = op.split('|').collect();
@@ -24,7 +24,7 @@ pub(crate) fn ops(text: &str) -> String {
     text.split(';').map(op).collect()
 }
 
-/// JSON lines: `process type f value time;…`.
+/// Expands `process type f value time;…` into a history in JSON lines.
 pub(crate) fn timed(text: &str) -> String {
     let event = |event: &str| {
         let [process, kind, f, value, time] = event.split(' ').collect::<Vec<_>>()[..] else {

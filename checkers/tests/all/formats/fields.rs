@@ -1,11 +1,12 @@
-//! Fields, cells and results as other recorders name and write them.
+//! Tests of the names and layouts that other recorders use for fields, table cells and results.
 
 use squall_checkers::Valid::{False, True};
 use squall_checkers::check;
 
 use crate::small::{is, ops, parsed, timed};
 
-/// Enough events that most are read by their shape: writes to two keys in turns, and a read of the first.
+/// Alternating writes to two keys, then a read of the first. There are enough events that the parser's fast path for
+/// lines of a repeated layout handles most of them.
 fn two_keys(read: u32) -> String {
     let write = |n: u32| ["invoke", "ok"].map(|kind| (kind, "write", n % 2, n.to_string()));
     let reads = [("invoke", "read", 0, "null".to_owned()), ("ok", "read", 0, read.to_string())];
@@ -15,7 +16,7 @@ fn two_keys(read: u32) -> String {
     (0..6).flat_map(write).chain(reads).map(event).collect()
 }
 
-/// Every value was null, or all keys were one, without a word.
+/// If such a field were silently ignored, every value would be null, or all keys would be merged into one.
 #[test]
 fn a_value_or_a_key_may_have_another_name() {
     for (usual, other) in
@@ -99,7 +100,7 @@ fn a_title_in_brackets_and_a_line_of_metadata_are_skipped() {
             "{first}"
         );
     }
-    // Events behind a prefix are no titles.
+    // Lines that hold an event after a prefix must not be skipped as title lines.
     let dated: String = events.lines().map(|line| format!("[2024-01-01] {line}\n")).collect();
     assert!(squall_checkers::history::read((dated + &events).as_bytes(), "h").is_err());
 }
@@ -115,7 +116,7 @@ fn a_key_may_stand_in_a_map_with_the_value() {
         is(True, "", &ops(&format!("{write};cas|{cas};read|{{:key :x}}|{{:value 2 :version 7}}")));
         is(False, "", &ops(&format!("{write};cas|{cas}|{{:key :x :value false}};read|{{:key :x}}|2")));
     }
-    // One register that holds such maps.
+    // Here the maps are the values of a single register, not keys with values.
     is(False, "", &ops("write|{:key :x :value 1};write|{:key :y :value 2};read|nil|{:key :x :value 1}"));
 }
 

@@ -1,6 +1,6 @@
 //! Histories recorded by other projects: every file in a supported format loads with the expected content.
 //!
-//! See [`foreign`] for where they are.
+//! See [`foreign`] for the location of these histories.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,7 +11,7 @@ use squall_checkers::history::{
 };
 use squall_testkit::histories::foreign;
 
-/// Every file once: file, path, format.
+/// The name, path and format of each file, without duplicates.
 fn files() -> Vec<(String, PathBuf, FileFormat)> {
     let format =
         |name: &str| FileFormat::from_name(name).unwrap_or_else(|| panic!("there is no format {name}"));
@@ -43,7 +43,7 @@ fn written_again_they_say_the_same() {
         write_edn(&history, &mut edn).unwrap();
         write_jsonl(&history, &mut jsonl).unwrap();
         let mut again = read(&edn, &file).unwrap_or_else(|e| panic!("{e}")).history;
-        // EDN has no place for these.
+        // EDN cannot store the real-time flag or the object type, so copy them.
         again.set_real_time(history.has_real_time());
         history.object().into_iter().for_each(|object| again.set_object(object));
         let mut jsonl_again = Vec::new();
@@ -57,7 +57,7 @@ fn written_again_they_say_the_same() {
     }
 }
 
-/// How many events each file has was counted with other tools.
+/// The expected numbers of events were counted with independent tools.
 #[test]
 fn no_event_is_lost() {
     let counts = [

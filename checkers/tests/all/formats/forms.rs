@@ -26,7 +26,7 @@ struct Call {
 /// An event of a call: the call, whether it is the completion, and when.
 type Event<'a> = (&'a Call, bool, u64);
 
-/// Calls of a few clients that overlap. Each value is written once; reads return what might be there, or not.
+/// Random overlapping calls by a few clients. Each value is written once. Reads return plausible values or stale nulls.
 fn calls(rng: &mut Random) -> Vec<Call> {
     let mut calls = Vec::new();
     let mut free = [0; 3];
@@ -77,7 +77,7 @@ fn by_end(calls: &[Call]) -> Vec<Event<'_>> {
     .collect()
 }
 
-/// Returns an event's content apart from time and process: its function, and fields with `value` and perhaps `key`.
+/// Returns an event's function and its remaining fields (`value` and perhaps `key`), without its time and process.
 type Fields = fn(&Call, bool) -> (&'static str, Value);
 
 fn f(call: &Call) -> &'static str {
@@ -97,7 +97,7 @@ fn beside(call: &Call, ends: bool) -> (&'static str, Value) {
     (f(call), json!({"key": call.key, "value": known(call, ends)}))
 }
 
-/// A map that is asked for a name, and answers with the value alone.
+/// A map whose `get` is invoked with just the key and returns just the value.
 fn map(call: &Call, ends: bool) -> (&'static str, Value) {
     match (call.writes, ends) {
         (true, _) => ("put", json!({"value": [call.key, call.value]})),
@@ -122,7 +122,7 @@ fn txn(call: &Call, ends: bool) -> (&'static str, Value) {
     ("txn", json!({"value": [[if call.writes { "w" } else { "r" }, call.key, known(call, ends)]]}))
 }
 
-/// As Jepsen's long-fork and Knossos' multi-register name them.
+/// A transaction with the micro-operation names that Jepsen's long-fork and Knossos' multi-register use.
 fn txn_by_other_names(call: &Call, ends: bool) -> (&'static str, Value) {
     (f(call), json!({"value": [[f(call), call.key, known(call, ends)]]}))
 }
@@ -147,7 +147,7 @@ fn lines(objects: &[Value]) -> String {
     objects.iter().fold(String::new(), |text, object| text + &object.to_string() + "\n")
 }
 
-/// A value in EDN, where texts are keywords.
+/// A value in EDN, with strings written as keywords.
 fn edn(value: &Value) -> String {
     match value {
         Value::Null => "nil".to_owned(),
@@ -166,7 +166,7 @@ fn edn_lines(objects: &[Value]) -> String {
     objects.iter().fold(String::new(), |text, object| text + &edn(object) + "\n")
 }
 
-/// `process type f value`, between these.
+/// Writes each event as the columns `process type f value`, with the given opening, separator and closing text.
 fn columns(events: &[Event<'_>], [open, between, close]: [&str; 3]) -> String {
     let mut text = String::new();
     for &(call, ends, _) in events {
@@ -187,7 +187,7 @@ fn renamed(objects: &[Value], names: &[(&str, &str)]) -> Vec<Value> {
     objects.iter().map(|object| object.as_object().unwrap().iter().map(rename).collect()).collect()
 }
 
-/// The objects with another value in one field.
+/// The objects with `change` applied to one field.
 fn changed(objects: &[Value], field: &str, change: impl Fn(&Value) -> Value) -> Vec<Value> {
     let mut objects = objects.to_vec();
     objects.iter_mut().for_each(|object| object[field] = change(&object[field]));
@@ -241,7 +241,7 @@ fn forms(calls: &[Call]) -> Vec<(&'static str, Vec<u8>)> {
     let plain = own(inside);
     let capitals = |name: &Value| json!(name.as_str().unwrap().to_uppercase());
     let since_1970 = |per_second: u64| {
-        // Events are numbered instead, so that even seconds keep them apart.
+        // Use each event's rank as its time, so that times stay distinct even at a resolution of seconds.
         let rank = |time: &Value| events.iter().position(|event| *time == event.2).unwrap() as u64;
         changed(&plain, "time", |time| json!(1_790_000_000 * per_second + rank(time)))
     };
@@ -291,7 +291,7 @@ fn forms(calls: &[Call]) -> Vec<(&'static str, Vec<u8>)> {
     texts.into_iter().map(|(name, text)| (name, text.into_bytes())).chain(packed).collect()
 }
 
-/// The objects with names that only [`options_for`] explains.
+/// The objects with non-standard names, which can be read only with the options from [`options_for`].
 fn stated(objects: &[Value]) -> Vec<Value> {
     let fetching = changed(objects, "f", |f| if f == "read" { json!("fetch") } else { f.clone() });
     renamed(&fetching, &[("key", "path"), ("value", "payload")])
@@ -307,7 +307,7 @@ fn options_for(text: &str) -> ReadOptions {
     }
 }
 
-/// The verdicts of the model that fits and of a weak one.
+/// The verdicts under the automatically chosen model and under a weak model.
 fn judge(text: &[u8]) -> [Verdict; 2] {
     let shown = String::from_utf8_lossy(text);
     let history =
@@ -322,7 +322,7 @@ fn the_form_of_a_history_changes_no_verdict() {
     let rounds: usize = squall_testkit::cases(5_000);
     let mut rng = Random::of(12);
     let mut valid = 0;
-    // Without an acknowledged read, some forms say less than others.
+    // Without an acknowledged read, some forms carry less information than others, so skip such histories.
     let has_read = |calls: &Vec<Call>| calls.iter().any(|call| call.end == "ok" && !call.writes);
     for calls in std::iter::repeat_with(|| calls(&mut rng)).filter(has_read).take(rounds) {
         let forms = forms(&calls);

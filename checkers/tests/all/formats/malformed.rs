@@ -47,7 +47,7 @@ fn samples() -> Vec<(FileFormat, Vec<u8>)> {
     ]
 }
 
-/// Whether reading gives an error; one without a place or a reason fails the test.
+/// Whether reading returns an error. An error without a location or a reason fails the test.
 fn refused(bytes: &[u8], format: Option<FileFormat>) -> bool {
     let Err(error) = read_in(bytes, "h", format) else { return false };
     let ReadError { line, column, expected, got, .. } = &error;
@@ -55,7 +55,7 @@ fn refused(bytes: &[u8], format: Option<FileFormat>) -> bool {
     true
 }
 
-/// The sample cut at a byte, and with that byte changed, removed, or another put before it.
+/// Corrupted copies of the sample: truncated at byte `at`, and with that byte changed, removed or preceded by another.
 fn damaged(sample: &[u8], at: usize) -> Vec<Vec<u8>> {
     let (before, after) = sample.split_at(at);
     let flips = [0x01, 0x20, 0x80, 0xFF].map(|flip| [before, &[sample[at] ^ flip], &after[1..]].concat());
@@ -74,7 +74,7 @@ fn no_change_of_a_byte_makes_a_reader_panic() {
         for at in 0..sample.len() {
             for bytes in damaged(&sample, at) {
                 errors += usize::from(refused(&bytes, Some(format)));
-                // Elsewhere the format is recognised as before.
+                // Damage beyond the first bytes does not affect format detection, so test detection only here.
                 if at < 64 {
                     refused(&bytes, None);
                 }
@@ -194,7 +194,7 @@ fn what_is_odd_but_readable_is_a_warning() {
         ["the file ends in the middle of a record, on line 2, column 7 (expected a closing quote): the 1 \
              whole events before it were read"]
     );
-    // There was nothing but "no operation" of a file of which not even the first record was whole.
+    // If even the first record is truncated, the warning must say so, not just that there are no operations.
     assert_eq!(
         warnings("{\"process\":0,"),
         ["the file ends in the middle of its first record, on line 1, column 14 (expected a key in \

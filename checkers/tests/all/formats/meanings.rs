@@ -5,7 +5,7 @@ use squall_checkers::{check, check_model};
 
 use crate::small::{is, ops, parsed};
 
-/// Transactions at once, each of a process of its own.
+/// A history of concurrent transactions, each in a separate process.
 fn at_once(txns: &str) -> String {
     let events =
         |kind| txns.split(';').zip(0..).map(move |(txn, process)| format!("[{process} {kind} :txn {txn}]\n"));
@@ -34,7 +34,7 @@ fn weak_models_of_registers_hold_for_no_order_of_versions() {
     let chain = "[[:w :y 1]];[[:r :y 1] [:w :y 3]];[[:r :y 3] [:w :y 2] [:w :x 2]];[[:r :x 2] [:r :y 1]]";
     is(False, "MAV", &at_once(chain));
     is(True, "pl-2", &at_once(chain));
-    // Sessions count for none of them.
+    // None of these models requires session order.
     for model in ["MAV", "update-atomic", "causal-cerone", "consistent-view"] {
         is(True, model, &ops("txn|[[:w :x 1]];txn|[[:r :x nil]]"));
     }

@@ -7,7 +7,8 @@ use squall_checkers::{check, check_model};
 
 use crate::small::{is, ops, parsed, timed};
 
-/// The read of a named process was dropped, so that the log was valid; other layouts and unquoted errors were refused.
+/// Every layout must parse, including unquoted errors. A process with a name instead of a number must keep its read, or
+/// the log would appear valid.
 #[test]
 fn every_layout_of_a_log_has_the_same_operations() {
     let lines = "0|:invoke|:write|[:x 1];0|:ok|:write|[:x 1];0|:invoke|:cas|[:x 1 2];0|:ok|:cas|[:x 1 \
@@ -54,7 +55,8 @@ fn times_count_where_they_refute_the_order_of_lines() {
         (True, "\"nemesis\" info start null 25;1 invoke write 1 10;1 ok write 1 40"),
         (True, "0 invoke write 1 10;0 ok write 1 40"),
         (True, "1 invoke write 1 10;2 invoke write 2 5"),
-        // A coarse clock, a late nemesis and a clock that was set back refute nothing.
+        // A coarse clock, a nemesis event that was logged late, or a clock that was set back does not override the
+        // order of the lines.
         (False, "1 invoke write 1 30;1 ok write 1 31"),
         (False, "\"nemesis\" info start null 25;1 invoke write 1 30;1 ok write 1 31"),
         (False, "0 invoke write 1 10;0 ok write 1 11"),
@@ -151,7 +153,7 @@ fn collections_and_locks_have_initial_values() {
     }
 }
 
-/// The one-pass check of maps takes the empty string for a missing key; that of registers must not.
+/// The fast path treats the empty string as a missing key for maps, but must not do so for registers.
 #[test]
 fn the_empty_string_is_the_initial_value_of_maps_only() {
     is(True, "kv", &ops(r#"get|nil|"";put|"a";put|"";get|nil"#));
@@ -187,7 +189,7 @@ fn a_key_may_stand_both_beside_and_inside_the_value() {
             is(valid, "", &keyed(&format!("{changed};0 invoke read {asked} 5;0 ok read {read} 6")));
         }
     }
-    // Values that begin with their key by chance.
+    // The first item of a value happens to equal the key, and must not be mistaken for it.
     is(True, "", &keyed("0 invoke cas [1,2] 1;0 info cas [1,2] 2;1 invoke read null 3;1 ok read null 4"));
     is(
         True,

@@ -107,7 +107,7 @@ fn plain_lines_torn_anywhere_give_all_whole_lines() {
         assert_eq!(parsed.history.len(), whole, "cut {cut}");
         assert_eq!(parsed.torn, cut > 0 && text[cut - 1] != b'\n' && text[cut] != b'\n', "cut {cut}");
         let zeros = read(&[&text[..cut], &[0; 100]].concat(), "h.jsonl");
-        // The first two bytes tell the format.
+        // Format detection needs the first two bytes.
         if cut > 1 {
             let zeros = zeros.unwrap_or_else(|e| panic!("cut {cut}, then zeros: {e}"));
             assert!(zeros.torn && zeros.history.len() == whole, "cut {cut}, then zeros");

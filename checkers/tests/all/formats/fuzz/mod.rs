@@ -15,10 +15,10 @@ use squall_testkit::histories::random_history;
 
 const INPUTS: u64 = 15_000;
 
-/// Bytes of an input, at most: more finds no more.
+/// The maximum size of an input in bytes. Larger inputs find no additional bugs.
 const BYTES_MAX: usize = 8_192;
 
-/// The caps on a checker, and how long it may take in all before it counts as hanging: the machine may be busy.
+/// A checker's time and memory limits, and the time after which it counts as hanging, which allows for a busy machine.
 const TIME_CAP: Duration = Duration::from_millis(50);
 const MEMORY_CAP: usize = 16 << 20;
 const HANGS_AFTER: Duration = Duration::from_secs(20);
@@ -63,7 +63,7 @@ fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// dbcop's bincode: two sessions of a transaction each.
+/// A history in dbcop's bincode format: two sessions with one transaction each.
 fn dbcop() -> Vec<u8> {
     let mut out = Vec::new();
     let integer = |out: &mut Vec<u8>, n: u64| out.extend_from_slice(&n.to_le_bytes());
@@ -124,7 +124,7 @@ const TOKENS: [&[u8]; 36] = [
     b"=====\n",
 ];
 
-/// A few changes to a seed, some with a piece of another.
+/// A random seed input with a few mutations, some of which splice in a piece of another seed.
 fn mutated(random: &mut Random, seeds: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = seeds[random.below(seeds.len())].clone();
     for _ in 0..1 + random.below(4) {
@@ -137,7 +137,7 @@ fn mutated(random: &mut Random, seeds: &[Vec<u8>]) -> Vec<u8> {
             4 => drop(bytes.drain(at.min(end)..end)),
             5 | 6 => {
                 let token = TOKENS[random.below(TOKENS.len())];
-                // In the place of a word, now and then.
+                // Sometimes replace a word instead of inserting before it.
                 let word = bytes[at..].iter().position(|b| b" \t\n,:[]{}()".contains(b)).unwrap_or(0);
                 let end = if random.below(2) == 0 { at + word } else { at };
                 drop(bytes.splice(at..end, token.iter().copied()));
@@ -159,7 +159,7 @@ fn mutated(random: &mut Random, seeds: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
-/// A line goes, or stands elsewhere, or twice.
+/// Deletes, moves or duplicates a line.
 fn line_moved(random: &mut Random, bytes: &mut Vec<u8>) {
     let mut lines: Vec<Vec<u8>> = bytes.split(|&b| b == b'\n').map(<[u8]>::to_vec).collect();
     let from = random.below(lines.len());
@@ -173,7 +173,7 @@ fn line_moved(random: &mut Random, bytes: &mut Vec<u8>) {
     *bytes = lines.join(&b'\n');
 }
 
-/// The verdict on a witness, written and read again.
+/// The verdict on a witness after it has been serialized and parsed again.
 fn alone(entry: &CheckerEntry, facts: &Facts, witness: &History) -> (String, Valid) {
     let mut text = Vec::new();
     write_jsonl(witness, &mut text).unwrap();
@@ -182,7 +182,7 @@ fn alone(entry: &CheckerEntry, facts: &Facts, witness: &History) -> (String, Val
     (String::from_utf8_lossy(&text).into_owned(), (entry.build)(facts).check_within(&read, &budget).valid)
 }
 
-/// Runs the checkers on a history: all of them on a few, one on the others.
+/// Runs all checkers on every 16th input. On the others, runs two random checkers and the one that fits the history.
 fn check(
     history: &History,
     checkers: &[&CheckerEntry],
@@ -214,7 +214,7 @@ fn check(
         if let Some(anomaly) = verdict.anomalies.first() {
             *witnesses += 1;
             let (witness, again) = alone(entry, &facts, &history.witness(&anomaly.witness));
-            // Where the cap on time was reached before a witness was found that stands alone, the anomaly says so.
+            // If the time limit was reached before a self-contained witness was found, the anomaly says so.
             let said = anomaly.steps.iter().any(|step| step.contains("alone do not show it"));
             *unfinished += u64::from(said);
             assert!(
