@@ -1,6 +1,7 @@
-//! Random numbers that are a function of what they decide, so that one decision more or less changes no other.
+//! Keyed random numbers. Each is a hash of the decision that it is for, so adding or removing a decision changes no
+//! other.
 
-/// A random number for each pair of a key and a value: the output function of SplitMix64.
+/// Hashes a key and a value to a random number, with the output function of SplitMix64.
 pub(crate) fn mix(key: u64, value: u64) -> u64 {
     let mut bits = key.wrapping_add(value.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -8,8 +9,8 @@ pub(crate) fn mix(key: u64, value: u64) -> u64 {
     bits ^ bits >> 31
 }
 
-/// A delay from `least_ns` to five times as much. One in 128 is up to a hundred times as long instead, as on a machine
-/// that has other work.
+/// A random delay between 1 and 5 times `least_ns`. One delay in 128 is up to 100 times `least_ns` instead, to imitate
+/// a busy machine.
 pub(crate) fn delay_ns(random: u64, least_ns: u64) -> u64 {
     let spread = if random.is_multiple_of(128) { 99 } else { 4 };
     least_ns + (random >> 8) % (spread * least_ns)

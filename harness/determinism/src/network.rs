@@ -1,8 +1,8 @@
 //! TCP in virtual time. The kernel's TCP is not used, because its timers run on the real clock.
 //!
-//! Each TCP socket of a program is really a Unix socket, whose other end the network holds. The network reads what a
-//! program has written, and passes it on after a delay. A segment that a fault drops is sent again later, and holds up
-//! those behind it.
+//! Each TCP socket of a program is really a Unix socket, whose other end the simulated network holds. The network reads
+//! the bytes that a program writes, and delivers them after a delay. A segment that a fault drops is retransmitted
+//! later, and blocks the segments behind it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -25,7 +25,8 @@ use crate::chance::{self, mix};
 use crate::steps::Steps;
 use crate::sys;
 
-/// The socket at which the network accepts its end of each socket. `/run` is private to the cell.
+/// The listening Unix socket on which the network accepts its end of each program's socket. `/run` is private to the
+/// run.
 const MEETING_POINT: &str = "/run/squall-network";
 
 /// The shortest time that a segment takes between two hosts, and within one.
@@ -35,7 +36,7 @@ const LOOPBACK_NS: u64 = 10_000;
 /// The first retransmission time-out, as in Linux. It doubles up to [`TCP_RTO_MAX_MS`].
 const RTO_NS: u64 = 200_000_000;
 
-/// The number of bytes that a socket may have sent and that its peer has no room for.
+/// The send window: the maximum number of bytes that a socket has sent and that the peer's program has not received.
 const WINDOW: usize = 1 << 20;
 const SEGMENT_MAX: usize = 1 << 16;
 
@@ -48,7 +49,7 @@ pub(crate) struct Host(pub(crate) u8);
 pub(crate) const CONTROLLER: Host = Host(CONTROLLER_IP.octets()[3]);
 
 impl Host {
-    /// The host that has this address, as seen from this one.
+    /// The host that `address` refers to when this host connects to it.
     fn find(self, address: IpAddr) -> Option<Host> {
         let last = match address {
             _ if address.is_loopback() || address.is_unspecified() => return Some(self),
@@ -82,9 +83,10 @@ pub(crate) type SocketId = usize;
 pub(crate) enum Stage {
     #[default]
     New,
-    /// With the connections that wait to be accepted. The program has one byte to read for each.
+    /// Holds the connections that wait to be accepted. The program's socket has one readable byte for each.
     Listening(VecDeque<SocketId>),
-    /// With the number of bytes that fill the program's send buffer, so that it cannot write yet.
+    /// Holds the number of filler bytes in the program's send buffer, which keep the socket unwritable until it
+    /// connects.
     Connecting(usize),
     Connected,
     Closed,
@@ -99,20 +101,20 @@ enum Segment {
 }
 
 enum Event {
-    /// A segment of this sender arrives.
+    /// A segment sent by this socket arrives at its peer.
     Arrival(SocketId, Segment),
     Retransmission(SocketId),
 }
 
 pub(crate) struct Socket {
     host: Host,
-    /// Decides the delays of its segments.
+    /// The random key from which the delays of this socket's segments are derived.
     key: u64,
     pub(crate) is_ipv6: bool,
     pub(crate) is_ipv6_only: bool,
     /// The value of `SO_REUSEPORT`.
     pub(crate) shares_port: bool,
-    /// Whether no call of `connect` has yet reported the success of its handshake.
+    /// Whether the success of the handshake has yet to be reported to the program by a `connect` call.
     pub(crate) owes_connect_result: bool,
     pub(crate) stage: Stage,
     /// IPv4 addresses are stored as such, also for an IPv6 socket.
@@ -126,7 +128,7 @@ pub(crate) struct Socket {
     /// The events of `end` that epoll reports, if it is registered.
     interest: Option<EpollFlags>,
     sending: Sending,
-    /// The bytes that have arrived and that the program has no room for.
+    /// Received bytes that do not yet fit into the buffer of the program's socket.
     inbox: VecDeque<u8>,
     has_received_fin: bool,
 }
@@ -166,7 +168,7 @@ impl Socket {
         }
     }
 
-    /// Whether it is bound to this address, or to a wildcard that includes it.
+    /// Whether the socket is bound to this address, or to a wildcard that includes it.
     fn covers(&self, address: SocketAddr) -> bool {
         self.local.is_some_and(|local| {
             let has_version = local.is_ipv4() == address.is_ipv4() || local.is_ipv6() && !self.is_ipv6_only;
@@ -175,7 +177,7 @@ impl Socket {
         })
     }
 
-    /// Whether it is connected, and the program can still write to it.
+    /// Whether the socket is connected, and the program can still write to it.
     fn sends(&self) -> bool {
         self.stage == Stage::Connected && !self.sending.is_over
     }
@@ -191,7 +193,7 @@ pub(crate) struct Network {
     listeners: Vec<SocketId>,
     /// The number of ephemeral ports that each host has used.
     ports: BTreeMap<Host, u32>,
-    /// By time, and then in the order of their creation.
+    /// The pending events, ordered by time and then by order of creation.
     events: BTreeMap<(u64, u64), Event>,
     serial: u64,
     meeting_point: UnixListener,
@@ -199,14 +201,14 @@ pub(crate) struct Network {
     buffer: Vec<u8>,
 }
 
-/// The parts of the world that the network uses when it sends.
+/// The parts of the supervisor's state that the network needs to send segments.
 pub(crate) struct Surroundings<'a> {
     pub(crate) now_ns: u64,
     pub(crate) faults: &'a mut Faults,
     pub(crate) steps: &'a mut Steps,
 }
 
-/// The calls of programs.
+/// The operations behind the socket calls that programs make.
 impl Network {
     pub(crate) fn new(epoll: Rc<Epoll>) -> Result<Network> {
         let meeting_point = UnixListener::bind(MEETING_POINT).context("creating the simulated network")?;
@@ -232,7 +234,7 @@ impl Network {
         Ok((fstat(theirs)?.st_ino, end))
     }
 
-    /// Makes a new Unix socket of a program stand for a socket of the network.
+    /// Associates a program's new Unix socket with the simulated TCP socket `id`.
     pub(crate) fn attach(&mut self, id: SocketId, theirs: &OwnedFd) -> nix::Result<()> {
         let (inode, end) = self.meet(theirs)?;
         self.by_inode.insert(inode, id);
@@ -252,7 +254,7 @@ impl Network {
         if address.port() == 0 {
             address.set_port(self.ephemeral_port(host));
         }
-        // A listener may have been closed earlier in this turn.
+        // Release the addresses of listeners that the program has closed since events were last polled.
         for listener in self.listeners.clone() {
             if self.sockets[listener].end.as_ref().is_some_and(|end| sys::poll(end, 0) != 0) {
                 self.close(listener);
@@ -290,7 +292,7 @@ impl Network {
         Ok(())
     }
 
-    /// Begins a handshake. `theirs` becomes writable when it has succeeded or failed.
+    /// Begins a TCP handshake. `theirs`, the program's socket, becomes writable when the handshake succeeds or fails.
     pub(crate) fn connect(
         &mut self,
         id: SocketId,
@@ -386,7 +388,7 @@ impl Network {
         Some(last)
     }
 
-    /// Hands the program as much of the data that has arrived as it has room for.
+    /// Delivers as much of the received data as fits into the buffer of the program's socket.
     fn flush(&mut self, id: SocketId) {
         let socket = &mut self.sockets[id];
         let Some(end) = &mut socket.end else { return };
@@ -418,7 +420,8 @@ impl Network {
         events.set(EpollFlags::EPOLLIN, sends && !is_full);
         events.set(EpollFlags::EPOLLOUT, !socket.inbox.is_empty());
         events.set(EpollFlags::EPOLLRDHUP, matches!(socket.stage, Stage::Listening(_)));
-        // Epoll always reports a hang-up, which must wait until the window has room for the data before it.
+        // Epoll reports a hang-up even if not asked to. Unregister while the window is full, so that the hang-up is not
+        // handled before the data that precedes it.
         let wanted = (!is_full || !events.is_empty()).then_some(events);
         let mut event = EpollEvent::new(events, id as u64);
         let changed = match (std::mem::replace(&mut socket.interest, wanted), wanted) {
@@ -560,7 +563,7 @@ impl Network {
         if let Socket { stage: Stage::Listening(waiting), end: Some(end), .. } = &mut self.sockets[listener]
             && !waiting.is_empty()
         {
-            // If its buffer is full, it is readable already.
+            // Ignore the error: if the buffer is full, the listener is already readable.
             let _ = end.write(&[0]);
         }
     }

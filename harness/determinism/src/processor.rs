@@ -1,5 +1,5 @@
-//! Keeps the supervisor and its tracees on one processor. They take turns, and a wake-up on another processor costs
-//! several times as much.
+//! Pins the supervisor and its tracees to one processor. Only one of them runs at a time, and waking a thread on
+//! another processor costs several times as much.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use nix::unistd::Pid;
 
 use crate::tracee::Tid;
 
-/// A processor counts as free if it was idle for this many hundredths of a second between two looks.
+/// A processor counts as free if it was idle for this many hundredths of a second between two samples.
 const FREE_TICKS: u64 = 15;
 
 pub(crate) struct Processor {
     allowed: CpuSet,
-    /// The idle time of each processor at the last look.
+    /// The idle time of each processor at the last sample.
     idle: BTreeMap<usize, u64>,
 }
 
@@ -26,8 +26,8 @@ impl Processor {
         Ok(Processor { allowed, idle: idle_times() })
     }
 
-    /// Makes the files from which C libraries count the processors show one, in the cell and in its nodes. A machine
-    /// without those files needs nothing.
+    /// Makes C libraries count a single processor, in the cell and in its nodes, by mounting over the `/sys` files that
+    /// they read. Missing files are ignored.
     pub(crate) fn hide_others() {
         const ONE: &str = "/run/squall-processors";
         let _ = std::fs::write(ONE, "0\n");
@@ -36,8 +36,8 @@ impl Processor {
         }
     }
 
-    /// Moves everything to a free processor, if there is one, since runs side by side may have begun on the same. It
-    /// does so only half of the time, or two runs would always move together.
+    /// Moves the supervisor and all tracees to a free processor, if there is one, since parallel runs may have started
+    /// on the same one. Moves only half of the time, because otherwise two runs would always move together.
     pub(crate) fn balance(&mut self, threads: impl IntoIterator<Item = Tid>) {
         let before = std::mem::replace(&mut self.idle, idle_times());
         let is_free = |(number, idle): &(&usize, &u64)| {
@@ -52,7 +52,7 @@ impl Processor {
     }
 }
 
-/// A failure only costs time.
+/// Pins the supervisor and these threads to a processor. Errors are ignored, because they only affect speed.
 fn move_to(number: usize, threads: impl IntoIterator<Item = Tid>) {
     let mut set = CpuSet::new();
     if set.set(number).is_ok() {

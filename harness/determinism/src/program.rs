@@ -1,4 +1,4 @@
-//! Closes the sources of time and randomness that a program can use without a system call.
+//! Replaces the sources of time and randomness that a program can use without a system call.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
@@ -13,8 +13,8 @@ use crate::state::{Role, World};
 use crate::sys::{CLOCK_CODE, CLOCK_SLOT_BYTES};
 use crate::tracee::Tid;
 
-/// The virtual time that a program of the controller takes to start. The controller polls a node less often if a probe
-/// is slow, and a probe that starts a program costs much more than one that does not.
+/// The virtual time charged for starting a program on the controller's host. Probes that start a program are expensive,
+/// and this delay makes them look slow, so that the controller polls less often.
 const START_NS: u64 = 20_000_000;
 
 /// A copy of the kernel's vDSO whose clock functions read the clock page.
@@ -37,7 +37,7 @@ impl VirtualVdso {
             let distance = (spare + slot * CLOCK_SLOT_BYTES - (function.start + 5)) as u32;
             image[function.start..][..5].copy_from_slice(&[&[0xe9][..], &distance.to_le_bytes()].concat());
         }
-        // Without these symbols, programs make the system calls.
+        // Hide these symbols, so that programs fall back to system calls, which can be intercepted.
         for name in [&b"getrandom\0"[..], b"getcpu\0"] {
             while let Some(at) = image.windows(name.len()).position(|bytes| bytes == name) {
                 image[at] = b'_';
@@ -50,7 +50,7 @@ impl VirtualVdso {
 
     fn install(&mut self, process: Tid, address: u64, clock_page: u64) -> std::io::Result<()> {
         self.image[self.address_at..][..8].copy_from_slice(&clock_page.to_ne_bytes());
-        // Unlike other writes, those to this file ignore that the pages are read-only.
+        // Write through the process's `mem` file, which can modify read-only pages.
         OpenOptions::new()
             .write(true)
             .open(format!("/proc/{}/mem", process.0))?
@@ -74,8 +74,8 @@ pub(crate) fn prepare(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) ->
     Ok(())
 }
 
-/// Replaces the vDSO, and the random bytes that the kernel has put on the stack. Returns the address of the clock page,
-/// for which it makes room on the stack.
+/// Replaces the vDSO, and the random bytes that the kernel has put on the stack. Allocates the clock page on the stack,
+/// and returns its address.
 fn replace_sources(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) -> Result<u64> {
     let word = |address| thread.read_words::<1>(address).map(|[word]| word);
     // The stack holds argc, the arguments and the environment, each ended by null, and then the auxiliary vector.

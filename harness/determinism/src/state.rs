@@ -30,11 +30,11 @@ pub(crate) const THREAD_TOKEN: u64 = 1 << 63;
 pub(crate) struct World {
     /// The virtual time since the supervisor started.
     pub(crate) now_ns: u64,
-    /// The first process.
+    /// The controller, which is the first traced process.
     pub(crate) controller: Tid,
     pub(crate) processes: BTreeMap<Tid, Process>,
     pub(crate) threads: BTreeMap<Tid, Thread>,
-    /// The threads that have a time at which they run next.
+    /// The run queue: the threads that are scheduled to run, ordered by when they are due.
     pub(crate) agenda: BTreeSet<(Due, Tid)>,
     /// The threads that wait for a futex, the earliest first.
     pub(crate) futex_waiters: Vec<FutexWaiter>,
@@ -43,10 +43,10 @@ pub(crate) struct World {
     /// The timerfds and signalfds, by the inode numbers of the sockets that stand for them.
     pub(crate) notifiers: BTreeMap<u64, Notifier>,
     pub(crate) notifiers_created: u64,
-    /// The calls that are crash points. Empty unless the run records those.
+    /// The system calls that count as crash points. Empty unless the run records crash points.
     pub(crate) points: Vec<Watched>,
     pub(crate) observers: BTreeMap<Host, Observer>,
-    /// Reports the descriptors for which threads wait, and the sockets of the network.
+    /// Watches the descriptors for which threads wait, and the sockets of the network.
     pub(crate) epoll: Rc<Epoll>,
     pub(crate) network: Network,
     pub(crate) faults: Faults,
@@ -62,7 +62,7 @@ pub(crate) struct World {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Real time has no effect.
+    /// The history is being recorded. Real time has no effect on the run.
     Recording,
     /// The history is complete. Computing takes virtual time now, so that the checkers' time limits apply.
     Judging,
@@ -70,7 +70,7 @@ pub(crate) enum Phase {
     Held,
 }
 
-/// A virtual time, and a random rank among the threads that have the same.
+/// When a thread runs next: a virtual time, and a random number that breaks ties.
 pub(crate) type Due = (u64, u64);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub(crate) enum Role {
     Harness,
     /// A program that an agent has started.
     Target,
-    /// A FUSE server. It runs outside the schedule, as a device would, while its caller keeps the turn.
+    /// A FUSE server. Like a device, it is not scheduled: it runs during the turn of the thread that calls it.
     Device,
 }
 
@@ -92,16 +92,16 @@ pub(crate) struct Process {
     pub(crate) program: String,
     pub(crate) pidfd: OwnedFd,
     pub(crate) started_ns: u64,
-    /// The address of the words from which it reads the time.
+    /// The address of the memory from which the process reads the virtual time.
     pub(crate) clock_page: u64,
-    /// The address of a `syscall` instruction, with which the supervisor makes it execute a call.
+    /// The address of a `syscall` instruction, which the supervisor uses to make the process execute a call.
     pub(crate) syscall_instruction: u64,
     /// The `sigaction` of SIGSEGV, unless it is the default.
     pub(crate) segv_action: Option<[u64; 4]>,
     /// Whether SIGSTOP is pending. The process is not scheduled then, so the signal is never delivered, and SIGCONT
     /// removes it.
     pub(crate) is_paused: bool,
-    /// Whether its agent sees its crash points.
+    /// Whether the node's agent is told when this process reaches a crash point.
     pub(crate) is_observed: bool,
     /// The thread that called `vfork`, and waits until this process starts a program or ends.
     pub(crate) suspended_parent: Option<Tid>,
@@ -135,7 +135,7 @@ impl Process {
 
 pub(crate) struct Thread {
     pub(crate) process: Tid,
-    /// Its number in the process, from 1.
+    /// The thread's number within its process, starting at 1.
     pub(crate) number: u64,
     key: u64,
     pub(crate) random: Bytes,
@@ -143,13 +143,13 @@ pub(crate) struct Thread {
     due: Option<Due>,
     /// Copies of the descriptors for which it waits.
     watched: Vec<OwnedFd>,
-    /// Whether its time came while its process was paused.
+    /// Whether the thread became due to run while its process was paused.
     pub(crate) is_overdue: bool,
     /// Whether a signal may have become pending since this was last checked.
     pub(crate) may_be_signalled: bool,
     /// The number of intercepted calls since it last waited.
     pub(crate) calls: u64,
-    /// The time that its next intercepted call is delayed, for a slow disk or the start of a program.
+    /// The delay to add to the thread's next intercepted call, for a slow disk or the start of a program.
     pub(crate) owed_ns: u64,
     /// Whether the kernel executes its calls unchanged, while it talks to a [`Role::Device`].
     pub(crate) is_direct: bool,
@@ -177,15 +177,15 @@ pub(crate) struct PartialWrite {
 }
 
 pub(crate) enum State {
-    /// It runs, or continues with its next instruction at its next turn.
+    /// The thread is running, or will continue with its next instruction at its next turn.
     Runnable,
-    /// It is stopped at the entry of a call, which is evaluated at its next turn.
+    /// The thread is stopped at the entry of a system call, which is evaluated at its next turn.
     InCall(Box<Call>),
-    /// It is stopped at a crash point, until its agent releases it.
+    /// The thread is stopped at a crash point, until the node's agent releases it.
     Observed(Box<Call>),
-    /// It waits for its child after `vfork`.
+    /// The thread waits for its child after `vfork`.
     Suspended,
-    /// It has exited, but it is the first thread of a process that has others.
+    /// The main thread has exited, but other threads of its process still run.
     Zombie,
 }
 
@@ -232,7 +232,8 @@ pub(crate) struct FutexWaiter {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Futex {
     Private(Tid, u64),
-    /// With only the offset in its page, because processes can map shared memory at different addresses.
+    /// A shared futex, identified only by its offset in the page: processes can map shared memory at different
+    /// addresses.
     Shared(Host, u64),
 }
 
@@ -304,7 +305,7 @@ impl World {
         self.threads.iter().filter(move |(_, thread)| thread.process == process).map(|(&id, _)| id)
     }
 
-    /// Whether this is the first thread of a process that has others.
+    /// Whether this is the main thread of a process that still has other threads.
     pub(crate) fn leads_others(&self, thread: Tid) -> bool {
         self.threads_of(thread).any(|other| other != thread)
     }
@@ -342,7 +343,7 @@ impl World {
 
     pub(crate) fn remove_process(&mut self, process: Tid) -> Option<Process> {
         self.timers.remove(&Timer::Alarm(process));
-        // A child may have inherited a notifier, so only those that nothing has open are removed.
+        // A child may have inherited a timerfd or signalfd, so remove only those that no process has open.
         self.notifiers
             .retain(|_, notifier| notifier.process != process || (&notifier.end).write(&[]).is_ok());
         self.processes.remove(&process)
@@ -464,7 +465,7 @@ impl World {
             self.process_of(id).is_paused = paused.contains(&process);
             for notifier in self.notifiers.values().filter(|notifier| notifier.process == process) {
                 if matches!(notifier.reports, Reports::Signals { mask } if signals.pending & mask != 0) {
-                    // If its buffer is full, it is readable already.
+                    // Ignore the error: if the buffer is full, the signalfd is already readable.
                     let _ = (&notifier.end).write(&[0]);
                 }
             }
@@ -473,7 +474,7 @@ impl World {
             if !paused.contains(&process) && std::mem::take(&mut thread.is_overdue) {
                 self.wake(id);
             } else if signals.pending != 0 && matches!(thread.state, State::InCall(_)) {
-                // The kernel, too, prefers the first thread for a signal to the process.
+                // Like the kernel, prefer the main thread for a signal that is sent to the process.
                 if id == process { self.run_at(id, self.now_ns) } else { self.wake(id) }
             }
         }
@@ -485,7 +486,7 @@ impl World {
         Name(&self.processes[&thread.process], thread.number)
     }
 
-    /// Records that a thread of the target has ended its turn in this way.
+    /// Records a step: a thread of the target has ended its turn, for the reason `how`.
     pub(crate) fn record(&mut self, thread: Tid, how: &str) {
         let thread = &self.threads[&thread];
         let process = &self.processes[&thread.process];

@@ -25,7 +25,7 @@ use crate::tracee::Tid;
 use crate::watchdog::{TICK, Watchdog};
 use crate::{program, sys};
 
-/// The signal number of a stop at the return of a system call.
+/// The stop signal that ptrace reports when a tracee returns from a system call.
 const CALL_RETURNS: i32 = libc::SIGTRAP | 0x80;
 
 struct Supervisor {
@@ -148,7 +148,7 @@ impl Supervisor {
         }
     }
 
-    /// Lets real time pass, until `next_ns` at most.
+    /// Advances the virtual time at the speed of real time, up to `next_ns` at most.
     fn follow_real_time(&mut self, next_ns: u64) -> Result<()> {
         let (began, wait_ms) = (sys::real_time(), (next_ns - self.world.now_ns).div_ceil(1_000_000).min(100));
         self.collect_events(PollTimeout::from(wait_ms as u8))?;
@@ -156,7 +156,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Passes the user's signals on. Returns whether the timer has ticked.
+    /// Forwards the user's signals to the controller. Returns whether the supervisor's periodic timer has fired.
     fn handle_own_signals(&mut self) -> Result<bool> {
         let mut has_ticked = false;
         while let Some(signal) = sys::take_signal() {
@@ -164,7 +164,8 @@ impl Supervisor {
                 self.processor.balance(self.world.threads.keys().copied());
                 has_ticked = true;
             } else if std::mem::replace(&mut self.is_stopping, true) {
-                // The controller may be waiting for its turn. Everything in the cell ends with this process.
+                // On a second signal, exit at once: the controller may not get a turn soon. That ends all processes of
+                // the run.
                 std::process::exit(128 + signal as i32);
             } else {
                 kill(self.world.controller.pid(), signal)?;
@@ -197,7 +198,7 @@ impl Supervisor {
                 Next::Resume => None,
                 Next::Return(then) => Some(then),
             };
-            // If the thread has been killed, the wait reports that.
+            // Ignore the error: if the thread has been killed, the following wait reports that.
             let _ = sys::resume(thread.0, then.is_some(), std::mem::take(&mut signal));
             if self.world.process_of(thread).role == Role::Device {
                 break;
@@ -264,7 +265,7 @@ impl Supervisor {
                     return Ok(Some(status));
                 }
                 Some((thread, status)) => {
-                    // The running thread may sleep because its file system is at work.
+                    // The running thread may be blocked on a FUSE server that is still working, so reset the watchdog.
                     watchdog = Watchdog::default();
                     self.serve_device(thread, status)?;
                 }
@@ -279,7 +280,7 @@ impl Supervisor {
         }
     }
 
-    /// The next stop or end of any tracee, or `None` at a tick. An end is handled here.
+    /// Waits until any tracee stops or exits; `None` if the periodic timer fires first. Exits are also handled here.
     fn next_status(&mut self) -> Result<Option<(Tid, i32)>> {
         loop {
             match sys::wait(-1) {
@@ -367,7 +368,8 @@ impl Supervisor {
         }
     }
 
-    /// The kernel reports the exit of a process's first thread only after those of all others, so this polls for it.
+    /// Lets a process's main thread exit, and polls until it has: the kernel reports its exit only after all other
+    /// threads'.
     fn let_first_thread_exit(&mut self, thread: Tid) {
         let _ = sys::resume(thread.0, false, 0);
         while thread.activity().is_some_and(|(state, _)| state != 'Z') {
@@ -376,8 +378,8 @@ impl Supervisor {
         self.wake_joiners(thread);
     }
 
-    /// When a thread exits, the kernel wakes a shared futex that the supervisor does not know. Futex waiters tolerate
-    /// a wake-up without a reason.
+    /// Wakes all of a process's waiters on shared futexes. When a thread exits, the kernel wakes its joiner through a
+    /// shared futex whose address the supervisor does not know. The other waiters tolerate a spurious wake-up.
     fn wake_joiners(&mut self, process: Tid) {
         let threads = BTreeSet::from_iter(self.world.threads_of(process));
         self.world.wake_from_futex(usize::MAX, |waiter| {
@@ -402,7 +404,7 @@ impl Supervisor {
         }
     }
 
-    /// Forgets a thread that has ended, and wakes those that may have waited for that.
+    /// Removes a thread that has exited, and wakes the threads that may be waiting for its exit.
     fn remove(&mut self, id: Tid, status: i32) {
         self.unannounced.remove(&id);
         let Some(thread) = self.world.remove_thread(id) else { return };

@@ -12,8 +12,8 @@ use nix::sys::personality::{self, Persona};
 use nix::sys::ptrace;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
-/// Makes the child of `command` a tracee of this process, with this seccomp filter and with fixed addresses. Its
-/// descendants inherit all three.
+/// Makes the child of `command` a tracee of this process, with this seccomp filter and without address space
+/// randomization. Its descendants inherit all three.
 pub(crate) fn be_traced(command: &mut Command, filter: Vec<libc::sock_filter>) {
     // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
     unsafe {
@@ -63,7 +63,7 @@ pub(crate) fn wait(thread: i32) -> nix::Result<(i32, i32)> {
     Ok((found, status))
 }
 
-/// The events that a descriptor has now, of `events` and of those that are always reported. nix lacks `POLLRDHUP`.
+/// Polls a descriptor without blocking, for `events`, errors and hang-ups. Used because nix lacks `POLLRDHUP`.
 pub(crate) fn poll(descriptor: &impl AsRawFd, events: i16) -> i16 {
     let mut asked = libc::pollfd { fd: descriptor.as_raw_fd(), events, revents: 0 };
     // SAFETY: the structure lives on this stack for the call.
@@ -102,7 +102,7 @@ pub(crate) fn catch(signals: &[Signal]) -> nix::Result<()> {
     signals.iter().try_for_each(|&signal| unsafe { sigaction(signal, &action) }.map(drop))
 }
 
-/// One of the caught signals that have arrived since it was last returned.
+/// Takes one pending signal from those that the handler has recorded.
 pub(crate) fn take_signal() -> Option<Signal> {
     let number = ARRIVED.load(Ordering::Relaxed).trailing_zeros();
     let signal = Signal::try_from(number as i32).ok()?;
@@ -110,7 +110,7 @@ pub(crate) fn take_signal() -> Option<Signal> {
     Some(signal)
 }
 
-/// Sends SIGALRM to this process at this interval, or no longer if it is zero.
+/// Sends SIGALRM to this process at this interval. An interval of zero stops the timer.
 pub(crate) fn tick_every(interval: Duration) -> nix::Result<()> {
     let time = libc::timeval { tv_sec: interval.as_secs() as _, tv_usec: interval.subsec_micros().into() };
     let timer = libc::itimerval { it_interval: time, it_value: time };

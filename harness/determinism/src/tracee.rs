@@ -100,7 +100,7 @@ impl Tid {
         Ok(std::array::from_fn(|at| u64::from_ne_bytes(words[at])))
     }
 
-    /// Does nothing if the address is null, which system calls take for "not wanted".
+    /// Writes words to the thread's memory. Does nothing for a null address, which marks an unwanted output of a call.
     pub(crate) fn write_words(self, address: u64, words: &[u64]) -> nix::Result<()> {
         if address == 0 {
             return Ok(());

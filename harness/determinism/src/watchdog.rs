@@ -20,7 +20,7 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Call this at every tick. Returns what the thread does, once it has done so for too long.
+    /// Call this at every tick. If the thread has computed or slept for too long, returns a description of that.
     pub(crate) fn check(&mut self, thread: Tid) -> Option<String> {
         let (state, cpu) = thread.activity()?;
         self.sleeps = if state == 'S' { self.sleeps + 1 } else { 0 };

@@ -1,4 +1,4 @@
-//! The time stamp counter, each read of which raises SIGSEGV.
+//! Emulates the CPU's time stamp counter (`rdtsc`), which is configured to raise SIGSEGV on each read.
 //!
 //! If that signal is blocked or ignored, the kernel resets its action before the supervisor sees it. Go and the JVM
 //! depend on their handlers, so the supervisor records the action and installs it again.
@@ -12,15 +12,15 @@ use crate::tracee::Tid;
 /// The rate of the counter, in cycles per nanosecond.
 const CYCLES_PER_NS: u64 = 2;
 
-/// The bytes below the stack pointer that a function may use, and room for a `sigaction` below those.
+/// The red zone (the 128 bytes below the stack pointer that a function may use), plus space for a `sigaction`.
 const BELOW_STACK: u64 = 128 + 32;
 
-/// The filter selects only the calls for SIGSEGV.
+/// The seccomp filter intercepts `rt_sigaction` only for SIGSEGV.
 pub(super) const CALLS: &[Entry] = entries! {
     SYS_rt_sigaction => sigaction,
 };
 
-/// Emulates the instruction at which a thread has received SIGSEGV. `None` if that does not read the counter.
+/// Emulates the instruction at which a thread received SIGSEGV. `None` if the instruction does not read the counter.
 pub(crate) fn read_counter(world: &mut World, thread: Tid) -> Option<Next> {
     let mut registers = thread.registers().ok()?;
     match thread.read(registers.rip, 3).ok()?[..] {

@@ -55,7 +55,7 @@ pub(super) fn create_stand_in(
     Outcome::Execute(user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }.into(), Then::new(finish))
 }
 
-/// Discards the bytes with which the supervisor has made a stand-in readable.
+/// Discards the bytes that the supervisor wrote to make a program's substitute Unix socket readable.
 pub(super) fn drain(theirs: &OwnedFd) {
     while recv(theirs.as_raw_fd(), &mut [0; 1024], MsgFlags::MSG_DONTWAIT).is_ok_and(|length| length > 0) {}
 }
@@ -64,12 +64,12 @@ pub(super) fn blocks(descriptor: &OwnedFd) -> nix::Result<bool> {
     Ok(fcntl(descriptor, FcntlArg::F_GETFL)? & libc::O_NONBLOCK == 0)
 }
 
-/// The events that a descriptor has now, of `events` and of those that are always reported.
+/// Polls a descriptor without blocking. Returns which of `events` are ready, plus any error or hang-up.
 pub(super) fn ready(descriptor: &OwnedFd, events: PollFlags) -> PollFlags {
     PollFlags::from_bits_retain(sys::poll(descriptor, events.bits()))
 }
 
-/// The wait of a blocking call for one descriptor, or `None` if that is ready.
+/// Describes how a blocking call must wait for a descriptor. `None` if the descriptor is already ready.
 ///
 /// # Errors
 /// EAGAIN once the socket's own time-out has passed.
@@ -94,12 +94,12 @@ pub(super) fn wait_for(
     Ok(Some(Wait { until_ns, descriptors: vec![(descriptor, for_epoll(events))], ..Wait::default() }))
 }
 
-/// The two kinds of flags have the same values.
+/// Converts `poll` flags to `epoll` flags, which have the same numeric values.
 fn for_epoll(events: PollFlags) -> EpollFlags {
     EpollFlags::from_bits_retain(i32::from(events.bits() as u16))
 }
 
-/// Polls descriptors of a thread. Returns the events of each, and the wait for any of them.
+/// Polls a thread's descriptors. Returns the ready events of each, and a [`Wait`] that ends when any becomes ready.
 fn poll_all(world: &mut World, thread: Tid, asked: &[(i32, PollFlags)]) -> (Vec<PollFlags>, Wait) {
     let mut wait = Wait::default();
     let mut poll_one = |&(number, events): &(i32, PollFlags)| match thread.descriptor(number) {
@@ -117,7 +117,7 @@ fn poll_all(world: &mut World, thread: Tid, asked: &[(i32, PollFlags)]) -> (Vec<
     (asked.iter().map(&mut poll_one).collect(), wait)
 }
 
-/// A time-out in milliseconds, where a negative one means none.
+/// Converts a time-out from milliseconds to nanoseconds. A negative value means no time-out.
 fn millis(timeout: u64) -> Option<u64> {
     u64::try_from(timeout as i32).ok().map(|ms| ms * 1_000_000)
 }

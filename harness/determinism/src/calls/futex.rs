@@ -21,8 +21,8 @@ fn futex(world: &mut World, call: &Call) -> Handled {
         0 => Futex::Shared(world.process_of(call.thread).host, address % PAGE_BYTES),
         _ => Futex::Private(process, address),
     };
-    // A thread that is woken without a reason waits again. So all waiters are woken instead of being moved to another
-    // futex, or where the address may belong to the memory of different processes.
+    // Futex waiters tolerate spurious wake-ups. So wake all waiters instead of requeueing them to another futex, and
+    // also for a shared futex, whose address may refer to the memory of different processes.
     let most = if let Futex::Private(..) = futex { value as u32 } else { u32::MAX };
     match operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME) {
         libc::FUTEX_WAIT => wait(world, call, futex, None),
@@ -34,7 +34,7 @@ fn futex(world: &mut World, call: &Call) -> Handled {
     }
 }
 
-/// With `bits`, the time-out is a time of a clock. Without, it is a duration.
+/// Handles a futex wait. With `bits` (`FUTEX_WAIT_BITSET`) the time-out is absolute; otherwise it is relative.
 fn wait(world: &mut World, call: &Call, futex: Futex, bits: Option<u32>) -> Handled {
     let [address, operation, value, timeout_at, ..] = call.args();
     if call.is_woken {
@@ -61,7 +61,7 @@ fn wait(world: &mut World, call: &Call, futex: Futex, bits: Option<u32>) -> Hand
 fn wake(world: &mut World, call: &Call, futex: Futex, most: u32, bits: u32) -> Handled {
     let woken =
         world.wake_from_futex(most as usize, |waiter| waiter.futex == futex && waiter.bits & bits != 0);
-    // In one case of four the waker is preempted, so that either of the two threads can come first.
+    // Preempt the waking thread one time in four, so that either it or the woken thread can run first.
     let is_preempted = woken > 0
         && world.process_of(call.thread).role == Role::Target
         && (world.chance(call.thread) >> 32).is_multiple_of(4);

@@ -34,13 +34,13 @@ use crate::tracee::Tid;
 const FREE_CALLS: u64 = 2_000;
 const CALL_NS_MAX: u64 = 50_000;
 
-/// The longest turn, in real time, once the history is complete.
+/// The maximum real time for which one thread runs before another gets a turn, once the history is complete.
 const JUDGING_TURN: Duration = Duration::from_millis(20);
 
 /// The length of the `syscall` instruction.
 const SYSCALL_BYTES: u64 = 2;
 
-/// The result with which the kernel's own calls leave it to the action of a signal whether they are restarted.
+/// The kernel's internal error for an interrupted call. The signal's action then decides whether the call restarts.
 const ERESTARTSYS: i64 = 512;
 
 /// A handler's decision. An error makes the call fail with it.
@@ -54,13 +54,13 @@ enum Outcome {
     Wait(Wait),
     /// The kernel executes the call with these registers, and the supervisor then completes it.
     Execute(Box<user_regs_struct>, Then),
-    /// The handler has ended the turn.
+    /// The handler has already ended the thread's turn.
     Yielded,
 }
 
 type Handled = nix::Result<Outcome>;
 
-/// The end of a wait, besides a signal.
+/// The conditions that end a thread's wait, apart from a signal.
 #[derive(Default)]
 struct Wait {
     until_ns: Option<u64>,
@@ -77,7 +77,7 @@ enum Interruption {
     /// The kernel executes the call, sees the signal, and restarts the call or makes it fail.
     #[default]
     ByKernel,
-    /// The same, and the remaining time is then stored at this address, since the kernel's is real time.
+    /// Like `ByKernel`, but the remaining virtual time is then stored at `address`: the kernel would report real time.
     ByKernelWithRemainder { address: u64, unit_ns: u64 },
     /// The call is not executed. It is restarted if the signal's action has `SA_RESTART`, and fails otherwise.
     Restartable,
@@ -90,15 +90,15 @@ enum Interruption {
 /// The supervisor's next action for the running thread.
 pub(crate) enum Next {
     Resume,
-    /// Resume it until its call returns.
+    /// Resume the thread until its system call returns.
     Return(Then),
-    /// Its turn is over.
+    /// The thread's turn is over.
     Yield,
 }
 
 type Finish = dyn FnOnce(&mut World, Tid, user_regs_struct) -> Next;
 
-/// The rest of a call, after the kernel has executed it.
+/// The work that the supervisor does to complete a call after the kernel has executed it.
 pub(crate) struct Then {
     may_kill: bool,
     finish: Box<Finish>,
@@ -110,7 +110,7 @@ impl Then {
         Then { may_kill: false, finish: Box::new(finish) }
     }
 
-    /// Whether threads may have received SIGKILL.
+    /// Whether the call may have sent SIGKILL to any thread.
     pub(crate) fn may_kill(&self) -> bool {
         self.may_kill
     }
@@ -165,7 +165,7 @@ pub(crate) fn filter(points: &[Watched]) -> Vec<libc::sock_filter> {
     tracing_filter(&Vec::from_iter(simulated.chain(points.iter().cloned())))
 }
 
-/// `None` for a call that is not simulated, such as one that is only a crash point.
+/// Looks up the handler of a call. `None` for a call that is not simulated, such as one that is only a crash point.
 fn entry(call: &Call) -> Option<&'static Entry> {
     *ENTRIES.get(call.number() as usize)?
 }
@@ -209,7 +209,7 @@ fn polling_delay_ns(thread: &mut Thread) -> u64 {
 pub(crate) fn evaluate(world: &mut World, call: Box<Call>) -> Next {
     let thread = call.thread;
     if call.since_ns > world.now_ns {
-        // A signal has woken it before its delay was over.
+        // A signal woke the thread before the call's delay had elapsed, so schedule it again.
         world.run_at(thread, call.since_ns);
         world.thread(thread).state = State::InCall(call);
         return Next::Yield;

@@ -65,7 +65,7 @@ fn find(world: &World, call: &Call) -> nix::Result<(u64, Reports)> {
     Ok((inode, world.notifiers.get(&inode).ok_or(Errno::EINVAL)?.reports))
 }
 
-/// Discards what the supervisor has written to the descriptor that is a call's first argument.
+/// Resets a timerfd or signalfd, the call's first argument, by discarding the bytes that the supervisor wrote to it.
 fn clear(world: &mut World, call: &Call, inode: u64) -> nix::Result<OwnedFd> {
     world.notifiers.entry(inode).and_modify(|notifier| notifier.expirations = 0);
     let theirs = copy(world, call.thread, call.args()[0] as i32)?;
@@ -119,7 +119,7 @@ fn read_signal(call: &Call, mask: u64) -> Handled {
     call.thread.write_words(buffer, &[mask])?;
     let finish = move |world: &mut World, thread: Tid, _| {
         let convert = |info: Vec<u8>| {
-            // Signal, error and code; pid and uid; and, after five other fields, the status of a child.
+            // Build a `signalfd_siginfo`: signal, errno and code; pid and uid; five zeroed fields; the child's status.
             let mut result = [&info[..12], &info[16..24], &[0; 20], &info[24..28]].concat();
             result.resize(INFO_BYTES, 0);
             thread.write(buffer, &result)

@@ -39,7 +39,8 @@ fn send_signal(world: &mut World, call: &Call) -> Handled {
         return Ok(Outcome::Pass);
     }
     let (own, host) = (world.thread(call.thread).process, world.process_of(call.thread).host);
-    // Go signals its own threads all the time. The last of a process's ids is the one that it knows.
+    // Go constantly signals its own threads, so recognize that case. The last id in `NStgid` is the pid as the process
+    // itself sees it.
     let status = if is_for_thread { own.proc_file("status") } else { String::new() };
     let known_as =
         status.lines().find(|line| line.starts_with("NStgid:")).and_then(|ids| ids.rsplit('\t').next());
@@ -78,8 +79,8 @@ fn sigtimedwait(world: &mut World, call: &Call) -> Handled {
     Ok(Outcome::Wait(Wait { until_ns, ..Wait::default() }))
 }
 
-/// Executes a call with the registers `changed`, which keep it from blocking. If `would_block` then says so, the thread
-/// makes the call again, and this time waits before it tries.
+/// Executes a call with the registers `changed`, which make it non-blocking. If `would_block` finds that the original
+/// call would have blocked, the thread repeats the call, and this time waits before it tries again.
 fn try_or_wait(
     world: &mut World,
     call: &Call,
@@ -112,7 +113,7 @@ fn try_or_wait(
     Ok(Outcome::Execute(changed.into(), Then::new(finish)))
 }
 
-/// The end of a process wakes the threads that wait here.
+/// Handles a wait for a child process. A thread that blocks here is woken when a process exits.
 fn wait_for_child(world: &mut World, call: &Call) -> Handled {
     let (mut changed, is_waitid) = (call.registers, call.number() == libc::SYS_waitid);
     let options = if is_waitid { &mut changed.r10 } else { &mut changed.rdx };

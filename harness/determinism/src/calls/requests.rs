@@ -1,4 +1,4 @@
-//! The requests of the controller and the agents: see [`squall_targets::supervision`].
+//! Handles requests from the controller and the agents to the supervisor: see [`squall_targets::supervision`].
 
 use anyhow::{Context as _, Result};
 use nix::errno::Errno;
@@ -38,7 +38,7 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
     Ok(Outcome::Return(world.thread(thread).answer.len() as i64))
 }
 
-/// Returns `None` if the thread must wait for the answer.
+/// Performs a request and returns the answer, or `None` if the thread must wait for it.
 fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Value>> {
     match request {
         Request::Join { node } => world.process_of(thread).host = Host(node),
@@ -77,7 +77,7 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Va
     Ok(Some(Value::Null))
 }
 
-/// Makes a call at a crash point wait for its agent.
+/// Blocks a call at a crash point, and queues it for the node's agent.
 pub(super) fn forward(world: &mut World, call: Box<Call>) {
     let (thread, host) = (call.thread, world.process_of(call.thread).host);
     world.thread(thread).state = State::Observed(call);
@@ -93,7 +93,7 @@ fn next_call(world: &mut World, agent: Tid) -> Option<ObservedCall> {
     let observer = world.observers.entry(host).or_default();
     while let Some(id) = observer.callers.pop_front() {
         if let Some(State::Observed(call)) = world.threads.get(&id).map(|thread| &thread.state) {
-            // The first id is the supervisor's, and the second is the node's.
+            // `NSpid` lists the thread's id in the supervisor's pid namespace first, then its id in the node's.
             let status = id.proc_file("status");
             let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
             let thread = ids.and_then(|ids| ids.split_whitespace().nth(1)?.parse().ok()).unwrap_or_default();
@@ -115,7 +115,7 @@ fn release_call(world: &mut World, id: Tid) {
     world.run_at(id, world.now_ns);
 }
 
-/// Stops the target's processes for good, and ends their tracing so that a debugger can attach to them.
+/// Stops the target's processes permanently, and detaches from them so that a debugger can attach.
 fn hold(world: &mut World) {
     let targets = world.processes.iter().filter(|(_, process)| process.role == Role::Target);
     for process in Vec::from_iter(targets.map(|(&id, _)| id)) {

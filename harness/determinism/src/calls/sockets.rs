@@ -25,7 +25,7 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_getsockopt => |world, call| on_socket(world, call, get_option),
 };
 
-/// The socket of the network that is a call's first argument. `None` for other descriptors.
+/// The simulated TCP socket that a call's first argument refers to. `None` for other descriptors.
 fn find(world: &World, call: &Call) -> nix::Result<Option<SocketId>> {
     Ok(match call.thread.descriptor(call.args()[0] as i32)? {
         Descriptor::Socket(inode) => world.network.find(inode),
@@ -73,7 +73,7 @@ fn read_address(call: &Call) -> nix::Result<SocketAddr> {
     Ok(SocketAddr::new(ip.ok_or(Errno::EINVAL)?.to_canonical(), u16::from_be_bytes(port)))
 }
 
-/// Stores a value and its length, as the calls on sockets do. It is cut to the length that the program has room for.
+/// Writes a value and its length to the program's memory, truncating the value to the buffer as socket calls do.
 fn write_sized(thread: Tid, [address, length_at]: [u64; 2], value: &[u8]) -> nix::Result<()> {
     let room = usize::try_from(thread.read_int(length_at)?).map_err(|_| Errno::EINVAL)?;
     thread.write(address, &value[..value.len().min(room)])?;
@@ -120,7 +120,7 @@ fn accept(world: &mut World, call: &Call) -> Handled {
     let (Some(listener), Some(id)) = (listener, accepted) else {
         let is_readable = !ready(&theirs, PollFlags::POLLIN).is_empty();
         return match listener {
-            // Without a connection, it is readable because the program has shut it down.
+            // No connection is waiting, so the listener is readable only because the program has shut it down.
             Some(_) if is_readable => Err(Errno::EINVAL),
             None if is_readable || !blocks(&theirs)? => Ok(Outcome::Pass),
             Some(_) if !blocks(&theirs)? => Err(Errno::EAGAIN),
@@ -131,7 +131,7 @@ fn accept(world: &mut World, call: &Call) -> Handled {
     world.network.announce(listener);
     let socket = &world.network.sockets[id];
     if socket.stage == Stage::Closed {
-        // It was reset while it waited.
+        // The connection was reset while it waited to be accepted, so take the next one.
         return accept(world, call);
     }
     if let Some(remote) = socket.remote.filter(|_| address != 0) {
@@ -140,7 +140,8 @@ fn accept(world: &mut World, call: &Call) -> Handled {
     Ok(create_descriptor(call, if call.number() == libc::SYS_accept4 { flags } else { 0 }, id))
 }
 
-/// The kernel cannot interrupt a call that makes no sense for the Unix socket.
+/// A wait whose interruption by a signal is emulated: the kernel cannot execute this call on the substitute Unix
+/// socket.
 fn restartable(wait: Wait) -> Outcome {
     Outcome::Wait(Wait { interruption: Interruption::Restartable, ..wait })
 }
@@ -187,7 +188,7 @@ fn name(world: &mut World, call: &Call, id: SocketId) -> Handled {
     write_address(call, address, socket.is_ipv6).map(|()| Outcome::Return(0))
 }
 
-/// Options other than these have no effect on the simulated network.
+/// Handles `setsockopt`. Options that are not matched here have no effect on the simulated network.
 fn set_option(world: &mut World, call: &Call, id: SocketId) -> Handled {
     let [_, level, option, value_at, ..] = call.args();
     match (level as i32, option as i32) {
@@ -214,7 +215,7 @@ fn get_option(world: &mut World, call: &Call, id: SocketId) -> Handled {
         (libc::SOL_SOCKET, _) => return Ok(Outcome::Pass),
         (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => socket.is_ipv6_only.into(),
         (libc::IPPROTO_TCP, libc::TCP_NODELAY) => 1,
-        // A socket has no IP options, and this value is their bytes.
+        // `IP_OPTIONS` returns the bytes of the socket's IP options. A simulated socket has none.
         (libc::IPPROTO_IP, libc::IP_OPTIONS) => {
             return write_sized(call.thread, [value_at, length_at], &[]).map(|()| Outcome::Return(0));
         }

@@ -14,9 +14,9 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// The monotonic time at the start of a run. Programs subtract time-outs from it, so it is not zero.
 pub(crate) const BOOTED_NS: u64 = 100_000 * SECOND_NS;
 
-/// The length of a process's clock page, from which it reads the time without a system call. The words are the number
-/// of reads that remain, the real time and the monotonic time as seconds and nanoseconds, and the real time's
-/// microseconds.
+/// The number of words in a process's clock page, from which it reads the time without a system call. They hold: the
+/// number of reads left; the real time and the monotonic time, each as seconds and nanoseconds; and the microseconds of
+/// the real time.
 pub(crate) const CLOCK_WORDS: usize = 6;
 
 /// The shortest time that an fsync takes.
@@ -36,7 +36,7 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_timer_create => |world, call| unsupported(world, call, "a POSIX timer"),
 };
 
-/// Seconds, and the rest in units of `unit_ns`: a `timespec` for 1, and a `timeval` for 1,000.
+/// Splits `ns` into seconds and a remainder in units of `unit_ns`: 1 for a `timespec`, 1,000 for a `timeval`.
 pub(super) fn split(ns: u64, unit_ns: u64) -> [u64; 2] {
     [ns / SECOND_NS, ns % SECOND_NS / unit_ns]
 }
@@ -71,8 +71,8 @@ fn read_clock(world: &mut World, thread: Tid, clock: i32) -> u64 {
     true_ns.saturating_add_signed(error_ns)
 }
 
-/// Updates the clock page of a thread's process. Its reads become system calls where they must be counted: for the
-/// receipt of a clock fault, or because the thread polls the clock.
+/// Writes the current time to the clock page of a thread's process. Clock reads are forced to be system calls when they
+/// must be counted: to confirm that a clock fault took effect, or because the thread is polling the clock.
 pub(crate) fn show_time(world: &mut World, thread: Tid) {
     let (polls, process) = (world.thread(thread).calls > FREE_CALLS, world.process_of(thread));
     let (address, host, role) = (process.clock_page, process.host, process.role);
@@ -83,7 +83,7 @@ pub(crate) fn show_time(world: &mut World, thread: Tid) {
             .map(|clock| split(read_clock(world, thread, clock), 1));
         page = [FREE_CALLS, real[0], real[1], monotonic[0], monotonic[1], real[1] / 1_000];
     }
-    // It fails only if the thread has been killed.
+    // The write fails only if the thread has been killed.
     let _ = thread.write_words(address, &page);
 }
 
@@ -92,7 +92,7 @@ pub(super) fn when_clock_shows(world: &mut World, thread: Tid, clock: i32, deadl
     deadline_ns.saturating_sub(read_clock(world, thread, clock)).saturating_add(world.now_ns)
 }
 
-/// The time at which a call times out, and whether that has come.
+/// The time at which a call times out, and whether that time has been reached.
 pub(super) fn deadline(world: &World, call: &Call, timeout_ns: Option<u64>) -> (Option<u64>, bool) {
     let until_ns = timeout_ns.map(|ns| call.since_ns.saturating_add(ns));
     (until_ns, until_ns.is_some_and(|until_ns| until_ns <= world.now_ns))
@@ -139,7 +139,7 @@ fn sleep(world: &mut World, call: &Call) -> Handled {
     Ok(Outcome::Wait(Wait { until_ns: Some(until_ns), interruption, ..Wait::default() }))
 }
 
-/// An fsync of the target takes time, in which other threads run and faults can come before the data is durable.
+/// Delays the target's fsync, so that other threads can run and faults can occur before the data is durable.
 fn fsync(world: &mut World, call: &Call) -> Handled {
     let until_ns = call.since_ns + chance::delay_ns(world.chance(call.thread), FSYNC_NS);
     if call.has_waited || world.process_of(call.thread).role != Role::Target {

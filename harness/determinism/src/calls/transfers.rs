@@ -17,7 +17,8 @@ use crate::tracee::{Descriptor, Tid};
 /// The most bytes that one call receives from a random device.
 const RANDOM_MAX: u64 = 1 << 20;
 
-/// `MSG_WAITALL` waits for at most this many bytes, which fit into a socket's buffer, and looks for them this often.
+/// A read with `MSG_WAITALL` waits for at most this many bytes (they fit a socket's buffer), polling every
+/// `WAIT_ALL_NS`.
 const WAIT_ALL_MAX: u64 = 1 << 16;
 const WAIT_ALL_NS: u64 = 100_000;
 
@@ -54,7 +55,7 @@ fn blocking_descriptor(world: &mut World, call: &Call, kind: Descriptor) -> nix:
     Ok(blocks(&descriptor)?.then_some(descriptor))
 }
 
-/// The error of a connection that was reset or refused. The first read or write that meets it clears it.
+/// The pending error of a connection that was reset or refused. The next read or write reports and clears it.
 fn pending_error(world: &mut World, kind: Descriptor) -> Option<&mut Option<Errno>> {
     let Descriptor::Socket(inode) = kind else { return None };
     let id = world.network.find(inode)?;
@@ -115,7 +116,7 @@ fn without_blocking(
 
 fn write(world: &mut World, call: &Call) -> Handled {
     let ([number, address, length, ..], entry) = (call.args(), call.registers);
-    // The reader of the controller's output is not supervised, so it is waited for in real time.
+    // The process that reads the controller's output is not supervised, so let the write block in real time.
     if number <= 2 && world.threads[&call.thread].process == world.controller {
         return Ok(Outcome::Pass);
     }
@@ -141,7 +142,7 @@ fn write(world: &mut World, call: &Call) -> Handled {
         (Err(_), _) => return Ok(Outcome::Return(written as i64)),
     }
     if ![libc::SYS_write, libc::SYS_sendto].contains(&call.number()) {
-        // A call with several buffers returns early where it would block halfway, as it does after a signal.
+        // A write of several buffers returns a partial count instead of blocking midway, as it would after a signal.
         return without_blocking(entry, own, |_, _, _| Next::Resume);
     } else if length <= libc::PIPE_BUF as u64 {
         return Ok(Outcome::Pass);
