@@ -1,9 +1,9 @@
 //! How long it takes to find the bugs planted in the reference KV: `cargo bench -p squall --bench bugs`.
 //!
-//! `-- --for 1m vote-by-length` looks for that one only, and for a minute. `--beside PATH` also looks with another
-//! squall, one from before `squall hunt`, in the two ways that it had: `test -n swarm` again and again, and short runs
-//! of a few kinds of fault, drawn at random, three at a time. `--unseen` looks for the bugs of `unseen.patch`, which
-//! must be applied. `--deterministic` hunts with that flag.
+//! `-- --for 1m vote-by-length` searches only for that bug, for one minute. `--beside PATH` also searches with an older
+//! squall that has no `squall hunt`, in two ways: by repeating `test -n swarm`, and with short runs of a few random
+//! kinds of fault, three at a time. `--unseen` searches for the bugs of `unseen.patch`, which must be applied first.
+//! `--deterministic` is passed on to the hunts.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -23,9 +23,9 @@ use squall_results::hunt::Outcome;
 
 /// The exit code of `squall test` for an invalid run.
 const INVALID: Option<i32> = Some(1);
-/// How often it is looked whether a process has ended.
+/// How often to check whether a process has ended.
 const LOOK: Duration = Duration::from_millis(50);
-/// Short runs side by side.
+/// The number of short runs that are made in parallel.
 const SIDE_BY_SIDE: u64 = 3;
 
 #[derive(Parser)]
@@ -71,7 +71,7 @@ impl Bug {
         table.split('"').skip(1).step_by(2).filter(is_name).map(bug).collect()
     }
 
-    /// A subcommand of `squall` with this bug on.
+    /// Builds a `squall` subcommand with this bug switched on.
     fn command(&self, squall: &Path, subcommand: &str) -> Command {
         let mut command = Command::new(squall);
         command.arg(subcommand);
@@ -83,7 +83,7 @@ impl Bug {
     }
 }
 
-/// A way to look for a bug: whether it was found before the deadline.
+/// A search method: its name, and a function that returns whether the bug was found before the deadline.
 type Way<'a> = (&'a str, Box<dyn Fn(&Bug, Search<'_>) -> bool + 'a>);
 
 /// The limits of a search, and the location of its runs.
@@ -149,8 +149,8 @@ fn seconds(time_s: Option<f64>) -> String {
     time_s.map_or("-".to_owned(), |time_s| format!("{time_s:.1}"))
 }
 
-/// The seconds after which the hunt in this folder, if there is one, recorded its first invalid run. It ends later,
-/// because its other runs heal first.
+/// The seconds after which the hunt in this folder, if there is one, recorded its first invalid run. The hunt itself
+/// ends later, because its other runs must first heal their faults.
 fn recorded_after(results: &Path) -> Option<f64> {
     let hunt = Store::open(results).hunts(|_| true).next()?;
     hunt.runs_with(Outcome::Invalid).next().map(|run| run.after_s)
@@ -160,12 +160,12 @@ fn hunt(bug: &Bug, is_deterministic: bool, search: Search<'_>) -> bool {
     let left = search.deadline.saturating_duration_since(Instant::now()).as_secs().max(1);
     let mut command = bug.command(Path::new(env!("CARGO_BIN_EXE_squall")), "hunt");
     command.args(["--for", &format!("{left}s")]).args(is_deterministic.then_some("--deterministic"));
-    // It ends by itself, a moment after its time.
+    // The hunt ends by itself shortly after its time limit, so extend the deadline.
     let search = Search { deadline: search.deadline + Duration::from_secs(60), ..search };
     is_invalid(&mut command, search, &AtomicBool::new(false))
 }
 
-/// One default run after the other.
+/// Searches by repeating `test -n swarm`, one run at a time.
 fn swarms(old: &Path, bug: &Bug, search: Search<'_>) -> bool {
     let mut seeds = 1..;
     while Instant::now() < search.deadline {
@@ -179,7 +179,7 @@ fn swarms(old: &Path, bug: &Bug, search: Search<'_>) -> bool {
     false
 }
 
-/// Short runs side by side, until one is invalid.
+/// Searches with short runs in parallel, until one is invalid.
 fn short_runs(old: &Path, bug: &Bug, search: Search<'_>) -> bool {
     let found = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -200,7 +200,7 @@ fn short_runs(old: &Path, bug: &Bug, search: Search<'_>) -> bool {
     found.into_inner()
 }
 
-/// One main fault, half of the time a partition, and up to two others.
+/// Random flags for a short run: one main fault, which is a partition half of the time, and up to two others.
 fn short_run(rng: &mut ChaCha8Rng) -> Vec<String> {
     const MAIN: [&str; 10] = [
         "partition",
@@ -240,7 +240,7 @@ fn short_run(rng: &mut ChaCha8Rng) -> Vec<String> {
     .collect()
 }
 
-/// Whether a command says that a run is invalid. It is ended at the deadline, or when `over` is set.
+/// Runs a command and returns whether it reports an invalid run. Stops it at the deadline, or when `over` is set.
 fn is_invalid(command: &mut Command, search: Search<'_>, over: &AtomicBool) -> bool {
     command.arg("-q").arg("--results").arg(search.results);
     let mut child: Child = command

@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     if all_well { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// The last columns: how many of its faults bit, and how long they took.
+/// Runs a nemesis and returns the last columns of its row: how many faults took effect, and how long they took.
 fn measured(nemesis: &str) -> Result<String, String> {
     let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
     let run = Command::new(env!("CARGO_BIN_EXE_squall"))

@@ -52,7 +52,7 @@ fn children_seconds() -> io::Result<f64> {
     Ok((usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6)
 }
 
-/// The least times of several runs, each of which must end with this exit code.
+/// The shortest CPU and wall-clock times over several runs of a command. Each run must exit with `code`.
 fn measure(command: &mut Command, file: &Path, runs: usize, code: i32) -> io::Result<Times> {
     let mut least = Times { cpu: f64::INFINITY, wall: f64::INFINITY };
     command.arg(file).stdout(Stdio::null()).stderr(Stdio::null());

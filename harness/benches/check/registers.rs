@@ -12,7 +12,7 @@ const CLIENTS: usize = 10;
 pub(crate) struct Load {
     pub(crate) ops: u64,
     pub(crate) keys: u64,
-    /// Shares of the operations.
+    /// The fractions of operations that are appends, and that time out.
     pub(crate) appends: f64,
     pub(crate) time_outs: f64,
     pub(crate) line: fn(&Event) -> String,
@@ -25,7 +25,7 @@ pub(crate) struct Event {
     kind: &'static str,
     f: &'static str,
     key: u64,
-    /// The numbers that were written since the last write, that one included.
+    /// A register's value: the number of the last write, followed by the numbers appended since.
     value: Vec<u64>,
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn porcupine(Event { process, kind, f, key, value, .. }: &Event) -> S
     format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"{key}\", :value {value}}}")
 }
 
-/// Clients move at random, and an operation takes effect at its completion.
+/// Writes a history in which clients take steps in random order, and each operation takes effect at its completion.
 pub(crate) fn write(load: Load, out: &mut dyn Write) -> io::Result<()> {
     let mut rng = SmallRng::seed_from_u64(1);
     let mut state = vec![Vec::new(); load.keys as usize];

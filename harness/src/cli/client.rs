@@ -383,7 +383,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers as the correct store does, but for these operations.
+    /// Returns the mistakes reported for a client that answers correctly, except where `wrong` supplies an answer.
     async fn mistakes(op_set: &str, wrong: impl Fn(&Op) -> Option<Completion>) -> Vec<String> {
         let (store, model) = (AtomClient::new().serving(op_set), AtomClient::new().serving(op_set));
         let mut trial = Trial {

@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(nodes(file, &["squall", "test", "--nodes", "7"]), Ok(7));
     }
 
-    /// Every switch counted as given, so a hunt never drew `--sticky`.
+    /// Regression: every boolean flag counted as set by the user, so a hunt never chose `--sticky`.
     #[test]
     fn a_switch_is_given_only_if_it_is_set() {
         let matches = Cli::command().get_matches_from(["squall", "hunt", "--keep-runs", "-w", "set"]);

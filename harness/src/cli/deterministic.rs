@@ -1,5 +1,5 @@
 //! `squall test` and `squall rerun` for deterministic runs. Such a run is always a child process without a terminal, so
-//! that it does the same under every command.
+//! that it behaves identically whichever command starts it.
 
 use std::time::Duration;
 

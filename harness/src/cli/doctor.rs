@@ -34,7 +34,7 @@ use crate::spec::EnvironmentSpec;
 /// The nemeses of `squall demo`. They must work if the user names no others.
 const DEMO: &str = "partition,kill,pause";
 
-/// For a swarm, the faults that this seed selects are tried.
+/// The seed that selects the faults to try when the nemesis is `swarm`, a random mixture of faults.
 const SEED: u64 = 0;
 
 /// The result of one check.
@@ -329,7 +329,7 @@ impl<'a> Asked<'a> {
     fn verdict(&self, fine: bool) -> String {
         let nemeses = match (&self.target, &self.nemeses) {
             (None, None) if !self.environment.ssh && self.environment.via.is_none() => None,
-            // The nemeses that were required of the nodes.
+            // If the user named no nemeses, the remote nodes were checked for those of the demo.
             (None, None) => Some(DEMO),
             (_, nemeses) => nemeses.as_deref(),
         };

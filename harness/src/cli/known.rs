@@ -1,4 +1,4 @@
-//! `squall known`, and how other commands read the file of known findings.
+//! `squall known`, and the loading of the file of known findings for other commands.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `squall test` and `squall demo`: one run, from the arguments to the last line.
+//! `squall test` and `squall demo`: one run, from the arguments to the printed summary.
 
 use std::time::Duration;
 
@@ -27,10 +27,10 @@ use crate::{Squall, seed};
 /// How long the clients of a demo run.
 const DEMO_TIME: Duration = Duration::from_secs(10);
 
-/// The same with a bug, some of which need luck.
+/// How long the clients of a demo with a bug run: longer, because some bugs appear only by chance.
 const DEMO_BUG_TIME: Duration = Duration::from_secs(40);
 
-/// `squall demo`: the reference KV, under everything or under what brings its bug out.
+/// `squall demo`: tests the reference KV under partitions, kills and pauses, or under the faults that expose `--bug`.
 pub(super) fn demo(
     squall: &Squall,
     args: &DemoArgs,
@@ -51,7 +51,7 @@ pub(super) fn demo(
             spec.workload(bug.workload).nemesis(RECIPE).nodes(bug.nodes).with_flags(bug.test_args())?
         }
     };
-    // `quorum` stands for `quorum-sloppy`, too, with a bug of that design.
+    // Accept `--design quorum` for a bug of `quorum-sloppy`, and keep the bug's own design in that case.
     let family = bug.and_then(|bug| bug.design.split('-').next());
     if let Some(design) = args.design.as_deref().filter(|&design| Some(design) != family) {
         spec = spec.option("design", design);
@@ -65,7 +65,7 @@ pub(super) fn demo(
     Ok(ended)
 }
 
-/// A test that the runner has started. An error is reported to the runner as a document, too.
+/// Runs a test as a child process of the runner. An error is also reported to the runner, as a JSON document.
 pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts: Shortcuts) -> Result<Ended> {
     let mode =
         Mode { json: shortcuts.hold_at.is_none(), quiet: true, hold: false, is_child: true, shortcuts };
@@ -79,7 +79,7 @@ pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts:
 /// The message for a target that cannot report its primaries.
 const PRIMARIES: &str = "this target does not say which nodes lead (in a target file, [primaries] does)";
 
-/// The flags of `squall test` that are not part of the test, and so not of the command that repeats it.
+/// The flags of `squall test` that do not affect the test itself, and so are left out of the command that repeats it.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Mode {
     pub(super) json: bool,
@@ -94,7 +94,7 @@ pub(super) struct Mode {
 pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) -> Result<Ended> {
     let Mode { json, quiet, hold, is_child, shortcuts: Shortcuts { ends_at_crash, hold_at, .. } } = mode;
     let seed = spec.seed.unwrap_or_else(seed::fresh);
-    // Mistakes in the arguments are found out before the cell is made.
+    // Report mistakes in the arguments before the cluster's namespaces are created.
     let plan = Plan { hold, hold_at, ends_at_crash, ..plan(squall, spec, store, seed, quiet || json)? };
     if hold && matches!(plan.environment, Environment::Running(_)) {
         let what = "--hold would leave faults in force on a cluster that squall did not start: leave it out";
@@ -149,18 +149,18 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
     Ok(Ended::Exit(exit))
 }
 
-/// The name of the part of a verdict which says that the run broke off, so that it cannot be valid.
+/// The name of the verdict part that records that the run was aborted, in which case it cannot be valid.
 pub(super) const BROKEN: &str = "run";
 
-/// Runs the plan, and whatever came of it is judged, written down and told.
+/// Runs the plan, then judges, stores and prints the result, however the run ended.
 async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -> Result<Exit> {
     let json = mode.json;
     let is_held_at = plan.hold_at.is_some();
     let next = if is_held_at { "ending the cluster" } else { "healing faults and saving the run" };
-    // Before there is a folder, so that none is left without a word.
+    // Handle signals before creating the run's folder, so that a signal cannot leave an unexplained folder behind.
     let stop = Stop::on_signal(next, SecondSignal::Exit)?;
     let dir = store.create(&plan.config)?;
-    // For lists, which show that it is running. A file system without locks does without.
+    // Lock the folder, so that listings show the run as running. Ignore a file system that has no locks.
     let _running = dir.hold().ok();
     let (judge, hold, prepared) =
         (plan.judge.clone(), plan.hold, plan.schedule.preparations(plan.config.seed));
@@ -178,13 +178,13 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
             return Ok(exit);
         }
         (Err(error), None) => {
-            // The error is printed in any case.
+            // Ignore a failure to store the error: it is printed in any case.
             let _ = dir.refuse(&format!("{error:#}"));
             return Err(error);
         }
         (Ok(ran), _) => ran,
     };
-    // On a thread of its own, so that a second signal is heard while a long history is judged.
+    // Judge on a separate thread, so that a second signal is handled while a long history is checked.
     let history = std::mem::take(&mut ran.history);
     let judging = move || (judge.judge(&history, &Budget::default().time(JUDGE_MAX)), history);
     let (mut judging, mut open) = (tokio::task::spawn_blocking(judging), Some(open));
@@ -262,7 +262,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         _ if !ran.lacking.is_empty() => Exit::Environment,
         valid => valid.into(),
     };
-    // A signal is the usual end of a hold.
+    // A held cluster normally ends with a signal, so in that case the verdict decides the exit code.
     Ok(stop.signal().filter(|_| !was_held).unwrap_or(judged))
 }
 
@@ -270,14 +270,14 @@ fn warn(error: anyhow::Error) {
     eprintln!("warning  {error:#}");
 }
 
-/// Heals the faults that were left in force for a hold.
+/// Heals the faults that were left active while the cluster was held.
 async fn heal(open: &mut OpenCluster, ran: &mut Ran) {
     let (warnings, journal) = open.heal().await;
     ran.notes.extend(warnings);
     ran.faults = journal.unwrap_or_else(|| std::mem::take(&mut ran.faults));
 }
 
-/// Ends the cluster, unless that was done before.
+/// Shuts down the cluster, unless it is already closed.
 async fn close(open: &mut Option<OpenCluster>, ran: &mut Ran) {
     if let Some(mut open) = open.take() {
         heal(&mut open, ran).await;
@@ -285,8 +285,8 @@ async fn close(open: &mut Option<OpenCluster>, ran: &mut Ran) {
     }
 }
 
-/// Writes verdict and report, and hands the run and the report's path to `then`. What cannot be written changes no
-/// verdict.
+/// Writes the verdict and the report, and passes the run and the report's path to `then`. A write error does not change
+/// the verdict.
 fn keep(
     dir: &Run,
     ran: &mut Ran,
@@ -300,7 +300,8 @@ fn keep(
     data.history = std::mem::take(&mut ran.history);
     data.faults.clone_from(&ran.faults);
     data.verdict = Some(verdict.clone());
-    // Somebody may have judged it while it went on, and noted that it was cut short.
+    // `squall check` may have judged the run while it was in progress, and noted that it was cut short. Drop such
+    // notes.
     let noted = std::mem::take(&mut data.config.notes);
     data.notes.retain(|note| !noted.contains(note));
     if !ran.notes.is_empty() || !noted.is_empty() {

@@ -230,7 +230,7 @@ mod tests {
         }
     }
 
-    /// The keys on a node that was down were forgotten once another node was clean.
+    /// Regression: the keys on a node that was down were forgotten as soon as another node had been cleaned.
     #[tokio::test]
     async fn a_clean_node_does_not_hide_the_failure_of_another() {
         let nodes = ["n1", "n2", "n3"].map(|name| Node::new(name, [127, 0, 0, 1]));

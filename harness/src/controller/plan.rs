@@ -22,7 +22,7 @@ use crate::exit::BadArgument;
 use crate::spec::values::parse_concurrency;
 use crate::spec::{Faults, RECIPE, SWARM, TestSpec};
 
-/// The time limit for checking a run's history. It equals the default of `squall check`, which can be given longer.
+/// The time limit for checking a run's history. It equals the default of `squall check`, where the user can raise it.
 pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
 
 /// Time for the steps of a run that neither the spec nor the target limits: copying the agent to ssh nodes, starting
@@ -236,7 +236,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     let model = spec.model_for(entry.op_set).map_err(|error| bad(&error))?;
     let promised = |op_set: &str| model.or_else(|| target.promises(op_set)).map(str::to_owned);
     if promised(entry.op_set).as_deref().is_some_and(Judge::is_weaker) {
-        // Checkers of weaker models tell writes apart by their values, and a delete has none.
+        // Checkers of weaker models identify writes by their values, so use the workload's variant without deletes.
         entry = squall.find_workload(&wanted).map_err(|error| bad(&error))?;
     }
     let options = Options { concurrency, nodes: nodes.clone(), ops_per_key: spec.ops_per_key as usize };

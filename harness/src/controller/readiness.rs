@@ -373,7 +373,7 @@ fn since(faults: &[FaultEvent]) -> BTreeMap<String, String> {
             "kill" | "term" | "power" | "restart" | "rolling" | "crash-loop" | "flags" => STARTED.to_owned(),
             "replace" | "membership" => "it rejoined".to_owned(),
             "pause" => "it was resumed".to_owned(),
-            // Neither keeps a node from answering.
+            // Neither of these faults keeps a node from answering.
             "maintenance" | "hold" => continue,
             fault => format!("the {fault} fault was healed"),
         };

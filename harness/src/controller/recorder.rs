@@ -14,7 +14,7 @@ use squall_checkers::{History, Op};
 use super::event_queue::receive_until;
 use crate::event::{Event, Sink};
 
-/// A crash loses at most the operations of this long.
+/// The interval between flushes, which limits how much of the history a crash can lose.
 const FLUSH_EVERY: Duration = Duration::from_secs(1);
 
 /// Events that are on disk are dropped from memory once they take this much, and are read back after the run.
@@ -36,7 +36,7 @@ pub(crate) struct Recorded {
 }
 
 struct Recording {
-    /// The events after the first `dropped`.
+    /// The events that are still in memory: all but the first `dropped`.
     recent: History,
     dropped: usize,
     writer: JsonlWriter<File>,
@@ -137,7 +137,7 @@ mod tests {
         let history = recorder.finish(false).unwrap().history;
         assert_eq!((ops(&history), history.origin()), (ops(&all)[..900].to_vec(), Some(&origin)));
 
-        // The disk has failed after 900 events.
+        // Simulate a disk that failed after 900 events.
         let recent = ops(&all).into_iter().skip(800).collect();
         assert_eq!(ops(&read_back(&path, 800, &recent).unwrap()), ops(&all));
         assert!(read_back(&path, 901, &recent).is_err());

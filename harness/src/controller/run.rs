@@ -378,7 +378,7 @@ impl Stage {
             restarted: Vec::new(),
         };
         let time_limit = Duration::from_secs_f64(config.time_limit_s);
-        // A client that must stay at its node has operations that depend on its earlier ones.
+        // In workloads that pin clients to their nodes, a client's operations depend on its earlier ones.
         let stays = clients_of(&workload) == Clients::Stay;
         let operations = Operations::new(workload.generator);
         let hands = NemesisClient {

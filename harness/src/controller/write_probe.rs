@@ -115,7 +115,7 @@ mod tests {
         Operations::new(mix_weighted([(1, read), (1, txn)]).boxed())
     }
 
-    /// How many operations the probe takes, and its error, if that many transactions fail at first.
+    /// Runs the probe with the first `failures` transactions failing. Returns its number of operations and its error.
     fn probe(failures: usize) -> (usize, Option<String>) {
         let operations = operations();
         let simulation = Simulation::new(5).seed(1);

@@ -96,7 +96,7 @@ mod tests {
         }
     }
 
-    /// A model whose example breaks all weaker ones, too, would teach nothing about the difference.
+    /// An example that also violates all weaker models would not show how its model differs from them.
     #[test]
     fn an_example_leaves_weaker_models_whole() {
         for rungs in [REGISTERS, TRANSACTIONS] {
@@ -104,7 +104,7 @@ mod tests {
                 let history =
                     history::read(of(rung.name).unwrap().text().as_bytes(), "example").unwrap().history;
                 let profile = Profile::of(&history, &Budget::default()).unwrap();
-                // `causal` is a model of both, with an example of registers.
+                // `causal` is a model of both registers and transactions; its example uses registers.
                 let held = profile.levels.iter().filter(|level| level.verdict.valid == Valid::True);
                 assert!(held.count() > 0, "{}", rung.name);
             }

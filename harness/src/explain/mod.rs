@@ -85,7 +85,8 @@ mod tests {
         }
     }
 
-    /// The target cannot read the server's table, for it sees it through sockets alone.
+    /// The target `refkv` has its own copy of the guarantees in the server's catalog, because it treats the server as a
+    /// black box. The two must agree.
     #[test]
     fn the_reference_kv_is_judged_by_what_its_designs_promise() {
         for design in squall_refkv::catalog::DESIGNS {

@@ -274,7 +274,7 @@ impl Interpreter {
         }
     }
 
-    /// Advances a thread's process id by `generations` generations.
+    /// Advances a thread's process id by `generations` times the number of client threads, so that ids stay unique.
     fn advance(&mut self, thread: usize, generations: u32) -> Result<()> {
         let ahead = generations.checked_mul(self.processes.len() as u32);
         let process = &mut self.processes[thread - 1];

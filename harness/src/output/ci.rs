@@ -44,7 +44,7 @@ impl Test {
         format!("expected {}, got {}", self.record.expected(), self.record.seen())
     }
 
-    /// The mismatch, followed by the sentence.
+    /// The expected and actual verdicts, followed by the description of the anomaly.
     fn message(&self) -> String {
         self.mismatch() + &self.sentence.as_ref().map(|sentence| format!(": {sentence}")).unwrap_or_default()
     }

@@ -85,7 +85,7 @@ impl ChildRun {
         };
         if let Some(why) = cut_short {
             // A violation found before the run was cut short still counts. The exception is a deterministic run that
-            // was stopped: the signal came at a real time, so the run would not repeat.
+            // was stopped: the signal's timing is not deterministic, so the run could not be reproduced.
             let counts = !(spec.deterministic && why == RunError::Stopped);
             outcome =
                 outcome.ok().filter(|outcome| counts && outcome.verdict.valid == Valid::False).ok_or(why);

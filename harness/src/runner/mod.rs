@@ -77,7 +77,7 @@ impl<'a> Runner<'a> {
     pub(crate) fn new(squall: &'a Squall, store: &'a Store, caller: Caller) -> io::Result<Runner<'a>> {
         let stop = match caller {
             Caller::Search(_) => Stop::on_signal("the runs under way heal and end", SecondSignal::Ignore)?,
-            // The child says what happens next.
+            // Print no message: the child prints its own when it gets the signal.
             Caller::Command => Stop::on_signal("", SecondSignal::Exit)?,
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
             Caller::Library => Stop::default(),
@@ -99,7 +99,7 @@ impl<'a> Runner<'a> {
             first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some())
         {
             let second = self.start(first.spec.clone(), false).await?;
-            // A second run without a verdict shows nothing.
+            // A second run without a verdict does not show whether the run is reproducible.
             if !self.stop.is_requested() && second.outcome.is_ok() {
                 let noted = first.note_repetition(second.difference_from(run))?;
                 first.outcome.iter_mut().for_each(|outcome| outcome.determinism.clone_from(&noted));
@@ -117,7 +117,7 @@ impl<'a> Runner<'a> {
     async fn start(&self, spec: TestSpec, shares_errors: bool) -> Result<ChildRun> {
         let mut shortcuts =
             if let Caller::Search(shortcuts) = self.caller { shortcuts } else { Shortcuts::default() };
-        // A deterministic run must end where the command that repeats it would.
+        // Do not end a deterministic run early: the command that repeats it would run on, and so differ.
         shortcuts.ends_at_crash &= !spec.deterministic;
         let mut command = child_command(&spec, self.store, shortcuts)?;
         if self.caller != Caller::Library {
@@ -135,7 +135,7 @@ impl<'a> Runner<'a> {
     fn time_limit(&self, spec: &TestSpec) -> Result<Duration, BadArgument> {
         match std::env::var(TIMEOUT) {
             Ok(text) => parse_duration(&text).map_err(|why| BadArgument(format!("{TIMEOUT}={text}: {why}"))),
-            // The user can see and stop this run, and virtual time can be much slower than real time.
+            // No time limit: the user can see and stop this run, and virtual time can be much slower than real time.
             Err(_) if self.caller == Caller::Command => Ok(Duration::MAX),
             Err(_) => {
                 Ok(plan(self.squall, spec, self.store, 0, true)

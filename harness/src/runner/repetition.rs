@@ -28,7 +28,8 @@ fn steps(run: &Run) -> io::Result<impl Iterator<Item = io::Result<String>>> {
     Ok(BufReader::new(zstd::Decoder::new(File::open(run.steps_path())?)?).lines())
 }
 
-/// Each step begins with its virtual time. `zero_s` is the virtual time of the history's time 0.
+/// Describes the first step at which two runs differ. Each step begins with its virtual time; `zero_s` is the virtual
+/// time at which the history starts.
 fn first_difference(
     mut first: impl Iterator<Item = io::Result<String>>,
     mut second: impl Iterator<Item = io::Result<String>>,

@@ -23,7 +23,7 @@ fn document(verdict: &Verdict) -> String {
         .to_string()
 }
 
-/// Runs a script with this action for SIGTERM, and stops it once the action is in place.
+/// Runs a script that traps SIGTERM with `on_sigterm`, and stops the script once the trap is installed.
 async fn stopped(on_sigterm: &str, grace: Duration) -> (ChildRun, i32) {
     let (folder, stop) = (tempfile::tempdir().unwrap(), Stop::default());
     let file = folder.path().join("pid");

@@ -14,10 +14,10 @@ use crate::spec::{Faults, TestSpec};
 /// Lists of a schedule whose items can be left out.
 const LISTS: [&str; 5] = ["phase", "step", "mix", "swarm", "faults"];
 
-/// More operations than a run makes: a group of clients then stays at its first key.
+/// More operations per key than a run ever makes, so that each group of clients stays on its first key.
 const ONE_KEY: u32 = 1_000_000;
 
-/// A part of a run that can be smaller.
+/// An aspect of a run that shrinking can reduce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     /// The faults in the list or the schedule. They are removed one by one, starting with the last.
@@ -25,7 +25,7 @@ pub(crate) enum Part {
     Nodes,
     Clients,
     Keys,
-    /// The options of its target, one by one.
+    /// The target's options. They are removed one by one.
     Options,
 }
 
@@ -91,7 +91,7 @@ impl Candidate {
                 };
                 spec.environment.nodes = matches!(Environment::of(spec), Ok(Environment::Local(_)))
                     .then(|| Some(nodes.to_string()))?;
-                // The number of clients stays.
+                // Keep the number of clients, which may have been given as a multiple of the nodes.
                 spec.concurrency = self.clients().to_string();
             }
             Part::Clients => {

@@ -44,7 +44,7 @@ impl Outputs<'_> {
         for test in tests.iter().filter(|test| test.record.is_wrong() && ci::annotates()) {
             eprintln!("{}", ci::annotation(&title, test));
         }
-        // An error of one file does not keep the other from being written.
+        // An error in writing one file does not prevent writing the other.
         let junit = self.junit.map(|path| ci::write_junit(path, &title, &tests));
         let summary = self.summary.map(|path| ci::write_summary(path, &self.markdown(hunt, findings)));
         junit.into_iter().chain(summary).collect::<Result<()>>()?;
@@ -234,8 +234,8 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
     })
 }
 
-/// The hunt as tests: a new finding fails, a known one is skipped, and one that is gone passes. One more test says
-/// whether the hunt itself worked.
+/// The hunt as CI test results: a new finding is a failed test, a known finding is skipped, and a known finding that no
+/// longer appears passes. One more test says whether the hunt itself worked.
 fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<ci::Test> {
     let test = |finding: &Finding| {
         let example = finding.example(hunt);

@@ -25,12 +25,12 @@ const HITS: usize = 3;
 /// The violation must reproduce within this many runs, or there is nothing to shrink.
 const FIRST_RUNS: usize = 40;
 
-/// Invalid runs that a smaller candidate must have. With one, a candidate that shows the violation ten times as rarely
-/// would often pass.
+/// The number of invalid runs needed to accept a smaller candidate. If one were enough, a candidate that reproduces the
+/// violation ten times less often would often be accepted.
 const HITS_TO_KEEP: usize = 2;
 
-/// The least number of seeds with which a smaller deterministic test is tried. It has a different history, so the seed
-/// of the larger one is only the most likely to show the violation.
+/// The minimum number of seeds to try for a smaller deterministic test. Shrinking changes the history, so the original
+/// seed is the most likely to show the violation, but is not certain to.
 const SEEDS_MIN: usize = 8;
 
 /// The maximum number of runs for a smaller candidate.
@@ -242,7 +242,7 @@ fn likely_from(hits: &[ChildRun]) -> Option<String> {
 }
 
 impl Candidate {
-    /// Its size in a few words.
+    /// The candidate's size in a few words.
     fn described(&self) -> String {
         let faults = self.faults();
         let faults = if faults.is_empty() { "no fault".to_owned() } else { faults.join(", ") };

@@ -126,7 +126,7 @@ fn record(child: &ChildRun, after: Duration) -> HuntRun {
         Valid::True => HuntRun { outcome: Outcome::Valid, ..run },
         Valid::Unknown => HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.clone(), ..run },
         Valid::False => {
-            // Without the run's files, the anomaly alone is the cause.
+            // If the run's files cannot be loaded, the cause is derived from the anomaly alone.
             let data = child.run.as_ref().and_then(|run| run.load().ok()).unwrap_or_default();
             let causes = Cause::of_run(&RunData { verdict: Some(verdict.clone()), ..data });
             HuntRun { outcome: Outcome::Invalid, again: child.again().to_owned(), causes, ..run }
@@ -170,7 +170,7 @@ mod tests {
             let causes = if outcome == Outcome::Invalid { causes.clone() } else { Vec::new() };
             earlier.add([HuntRun { outcome, causes, ..HuntRun::default() }]).unwrap();
             drop(earlier);
-            // An error means that the hunt was chosen: a process that another test forks may still hold its lock.
+            // An error also counts as resumed: a process forked by another test may still hold the hunt's lock.
             !matches!(Tally::resume(&store, &header, false, Duration::MAX, false), Ok(None))
         };
         assert!(resumes(Outcome::Valid, State::Running, of_job("1")));

@@ -27,7 +27,7 @@ pub(crate) struct Until {
     pub(crate) hits: usize,
     /// Stop after this many runs in total.
     pub(crate) runs: usize,
-    /// No run begins later, and the runs under way are ended.
+    /// The time after which no run is started, and active runs are stopped.
     pub(crate) deadline: Option<Instant>,
     /// The number of concurrent runs.
     pub(crate) jobs: usize,
@@ -46,11 +46,11 @@ pub(crate) struct Trials {
     pub(crate) trouble: Vec<String>,
     /// The exit code of the signal that ended the series, if any.
     pub(crate) signalled: Option<Exit>,
-    /// If the only run has repeated a deterministic one exactly, the number of its steps.
+    /// The number of steps, if the series is a single run that reproduced a deterministic run exactly.
     pub(crate) exact_steps: Option<u64>,
 }
 
-/// Repeats a run with fresh seeds. A violation that this checker finds counts, or any if none is given.
+/// Repeats a run with fresh seeds. Counts the violations that the checker `judge` finds, or all if it is `None`.
 ///
 /// Runs count in the order in which they began: an invalid run ends early, and would otherwise count more often than a
 /// valid one that began with it.
@@ -102,7 +102,7 @@ pub(crate) async fn trials(
 }
 
 impl Trials {
-    /// Counts a run. A violation that this checker finds is a hit, or any if none is given.
+    /// Counts a run. It is a hit if the checker `judge` found a violation, or if any checker did and `judge` is `None`.
     pub(crate) fn add(&mut self, child: ChildRun, judge: Option<&str>) {
         if let Err(why) = &child.outcome {
             self.trouble.push(why.to_string());

@@ -1,7 +1,7 @@
 //! Records which runs of a hunt are active, so that a hunt that was killed can remove their leftovers when it resumes.
 //!
-//! Each such run has a file in the hunt's folder `under-way`. Its name is the seed, and its content the time of the
-//! draw. Errors are ignored, since a file that stays does no harm.
+//! Each active run has a file in the hunt's folder `under-way`, named after its seed and holding the time at which the
+//! run was generated. Errors are ignored, since a leftover file does no harm.
 
 use std::fs;
 use std::path::PathBuf;

@@ -22,7 +22,8 @@ impl TestSpec {
             return Err("--model and --consistency-models cannot be used with each other".to_owned());
         }
         let level = strongest(names).map_err(|why| format!("--consistency-models {names}: {why}"))?;
-        // Maelstrom uses Elle's names. Two of them mean stronger models in `--model`, so they are translated.
+        // Maelstrom uses Elle's names for models. In `--model` two of these names mean stronger models, so translate
+        // them.
         Ok(match (op_set, level) {
             ("txn" | "txn-register", Consistency::ReadCommitted) => Some("pl-2"),
             ("txn-register", Consistency::ReadAtomic) => Some("rw-register-read-atomic"),

@@ -110,7 +110,7 @@ impl Hunts {
         let is_right = if self.is_control { is_clean } else { found.is_some() };
         done.runs += 1;
         done.as_expected += usize::from(is_right);
-        // A bug must be found in two of three tries.
+        // At least two thirds of the hunts must find the bug. In a fixed version, none may.
         done.right = if self.is_control {
             done.as_expected == done.runs
         } else {

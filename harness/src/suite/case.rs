@@ -39,7 +39,7 @@ pub(super) struct Case {
 }
 
 impl Case {
-    /// Reads the test from its flags. A default seed does not apply: only the suite can fix one.
+    /// Parses the test's flags. A seed from `squall.toml` or the environment is ignored: only the suite can set one.
     pub(super) fn parsed(self, parse: Parse) -> Result<Case, BadArgument> {
         let mut spec = parse(&self.words)?;
         spec.seed.take_if(|_| !self.words.iter().any(|word| word == "--seed"));
@@ -194,7 +194,7 @@ mod tests {
         assert!(done.right && case.is_over(&done));
     }
 
-    /// `runs = 5` ended after the first valid run.
+    /// Regression: a test with `runs = 5` ended after its first valid run.
     #[test]
     fn a_test_that_must_be_valid_makes_all_its_runs() {
         let case = Case { runs: 2, until_found: true, ..Case::default() };

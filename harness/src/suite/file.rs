@@ -390,7 +390,7 @@ mod tests {
         }
     }
 
-    /// Both became command lines that do not parse.
+    /// Regression: an overridden alias and a list for a boolean flag both produced command lines that did not parse.
     #[test]
     fn aliases_replace_each_other_and_switches_make_a_matrix() {
         let suite = "workloads = [\"a\", \"b\"]\n[[test]]\nworkload = \"set\"\nsticky = [true, false]";

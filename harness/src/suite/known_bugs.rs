@@ -203,7 +203,8 @@ mod tests {
         }
     }
 
-    /// The record of a row after hunts of one run each: its anomaly, the class of its fault, and when it ended.
+    /// The record of a row after hunts of one run each. A hunt is given as its anomaly, its fault class and its end
+    /// time.
     fn record(name: &str, is_control: bool, hunts: &[(&str, &str, f64)]) -> TestRecord {
         let bug = chosen(&table(), &[name.to_owned()]).unwrap()[0].clone();
         let (folder, path, command) = Default::default();

@@ -165,7 +165,7 @@ fn case(system: &System, version: &str, row: &Row, runs: u32, results: &Path) ->
     })
 }
 
-/// The first number with a dot in what a command prints.
+/// Runs a command that prints a version, and returns the first dotted number in its output.
 pub(super) fn version(command: &[String]) -> Option<String> {
     let [program, arguments @ ..] = command else { return None };
     let output = Command::new(program).args(arguments).output().ok()?;

@@ -65,7 +65,8 @@ impl<'a> Choice<'a> {
         Ok(Chosen { judge: judge.map_err(|error| BadArgument(error.to_string()))?, why: Some(why) })
     }
 
-    /// The judge that the folder of a run of Jepsen or Maelstrom names, unless the user has named one.
+    /// The judge for the workload or models recorded in a Jepsen or Maelstrom run folder, unless the user has named
+    /// one.
     pub(super) fn of_folder(&self, named: &Named, facts: &Facts) -> Option<Chosen> {
         let of_model = |name: &String| Some((ModelName::find(name).ok()?.checker(facts).ok()?.build)(facts));
         let (checkers, what) = match (&named.models[..], named.workload) {
@@ -78,7 +79,7 @@ impl<'a> Choice<'a> {
         Some(Chosen { judge: Judge::new(checkers), why: Some(format!("for {what}, which the folder names")) })
     }
 
-    /// The judge for a history of these operations.
+    /// Chooses a judge from the kinds of operation in a history.
     pub(super) fn of_operations(&self, history: &History, facts: &Facts) -> Result<Chosen, BadArgument> {
         let (mut checkers, mut why) = (Vec::new(), None);
         if self.is_open() {
@@ -105,7 +106,7 @@ impl<'a> Choice<'a> {
     }
 }
 
-/// Options for a workload of which only the checkers are used.
+/// Placeholder options for a workload that is built only to get its checkers.
 fn options(config: Option<&RunConfig>) -> Options {
     let (concurrency, nodes) =
         config.map_or((1, vec!["n1".to_owned()]), |config| (config.concurrency, config.nodes.clone()));

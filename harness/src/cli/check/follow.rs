@@ -22,7 +22,7 @@ const FIRST_CHECK: Duration = Duration::from_secs(2);
 /// Up to this size, each check reads the whole input. Later checks read only the new lines, in batches of this size.
 const BATCH_BYTES: u64 = 1 << 20;
 
-/// The longest wait for the operations that are open at a violation.
+/// After a violation is found, the longest wait for the operations that are still in flight.
 const COMPLETION_MAX: Duration = Duration::from_secs(5);
 
 const CHUNK_BYTES: usize = 1 << 16;
@@ -91,14 +91,14 @@ impl Watch<'_> {
         }
     }
 
-    /// Judges all lines so far. A violation counts once the operations that were open at it have completed, because a
-    /// server may choose the value that one of them writes.
+    /// Judges all lines so far. A violation counts only once the operations in flight at that time have completed: the
+    /// server may choose the value that such an operation writes, so only its completion shows the value.
     fn check_all(&self, spool: &mut Spool) -> Result<Option<(History, Judge)>, End> {
         let mut suspected = None;
         loop {
             let judged = spool.lines_end;
             let parsed = self.parse(&spool.text(0, judged)?)?;
-            // The files of other clients may follow, with the writes that this one has read.
+            // Do not judge a single client's events: the input may continue with the clients whose writes it has read.
             let prepared = has_several_clients(&parsed.history).then(|| (self.prepare)(parsed)).flatten();
             let Some((history, judge)) = prepared else { return Ok(None) };
             if !judge.finds_violation(&history, &Budget::default().time(CHECK_MAX * 5)) {
@@ -143,8 +143,8 @@ impl Watch<'_> {
         }
     }
 
-    /// Parses lines that hold one event each, apart from a header, in the order of time. In any other history, a later
-    /// line may explain an earlier one.
+    /// Parses the input, which must have one event per line (apart from a header) in time order. Other formats cannot
+    /// be judged by a prefix, because a later line may explain an earlier one.
     fn parse(&self, text: &[u8]) -> Result<Parsed, End> {
         let parsed = history::read_with(text, "", self.options).map_err(|_| End::ReadTheRest)?;
         let (events, lines) = (parsed.history.len(), lines(text).count());
@@ -155,8 +155,8 @@ impl Watch<'_> {
     }
 }
 
-/// Whether later operations cannot change the checker that these suggest. A counter, for example, is judged by a weaker
-/// model if it has final reads, and a lock if it has fencing tokens.
+/// Whether the operations so far determine the checker, so that later ones cannot change the choice. They may not: a
+/// counter is judged by a weaker model if it has final reads, and so is a lock if it has fencing tokens.
 pub(super) fn settle_the_checker(facts: &Facts) -> bool {
     const UPDATES: [&str; 7] = ["write", "put", "cas", "append", "enqueue", "push", "txn"];
     facts.transactions() || UPDATES.iter().any(|f| facts.fs.contains(*f)) && !facts.fs.contains("acquire")

@@ -114,7 +114,7 @@ fn of_file(name: &str, error: &Error) -> String {
     if says { text } else { format!("{name}: {text}") }
 }
 
-/// All that is needed to judge a history by its name.
+/// The settings and state needed to judge the histories named on the command line.
 struct Checking<'a> {
     args: &'a CheckArgs,
     store: &'a Store,
@@ -173,7 +173,7 @@ impl Checking<'_> {
         if name == "-" {
             return self.standard_input();
         }
-        // A pipe is a file, too.
+        // Use `!is_dir` rather than `is_file`, so that pipes are accepted too.
         if Path::new(name).exists() && !Path::new(name).is_dir() {
             let path = name.to_owned();
             return self.read(name, &Named::default(), || File::open(path));
@@ -188,7 +188,7 @@ impl Checking<'_> {
         }
     }
 
-    /// Judges standard input at its end, or at a violation if it is still being written.
+    /// Judges standard input when it ends, or as soon as it shows a violation.
     fn standard_input(&self) -> Result<Judged> {
         let (name, named, opened) = ("standard input", Named::default(), Instant::now());
         let is_file = std::fs::metadata("/dev/stdin").is_ok_and(|input| input.is_file());
@@ -239,7 +239,8 @@ impl Checking<'_> {
         }
     }
 
-    /// Reads a history within the caps. That happens on a thread, so that Ctrl-C works while a pipe is idle.
+    /// Parses a history within the time and memory caps, on a separate thread so that Ctrl-C works while a pipe is
+    /// idle.
     fn parse<R: Read>(
         &self,
         name: &str,
@@ -306,7 +307,7 @@ impl Checking<'_> {
             run.complete_history(&config, history);
             config
         });
-        // The checkers of a workload do not follow --key.
+        // A workload's checkers ignore `--key`, so they apply only if it agrees with the recorded history.
         let is_as_recorded = self.args.key.is_none_or(|keyed| keyed == history.is_keyed());
         if let Some(keyed) = self.args.key {
             history.set_keyed(keyed);
@@ -383,7 +384,8 @@ impl Checking<'_> {
         })?;
         let begun = Instant::now();
         let mut data = run.load_without_history()?;
-        // A torn history is judged up to the tear. A damaged or missing history must not replace the stored verdict.
+        // A truncated history is judged as far as it goes. A damaged or missing one must not replace the stored
+        // verdict.
         if !run.history_path().exists() {
             bail!(NothingRan(format!("{} has no history: it ended before its clients began", run.id())));
         }
@@ -419,7 +421,7 @@ impl Checking<'_> {
         };
         let budget = self.budget(begun);
         let (mut verdict, profile) = self.judge(&chosen.judge, &mut data.history, &budget)?;
-        // The history does not show that the run broke off, or that its folder is damaged.
+        // Add the problems that the history cannot show: that the run was aborted, or that its folder is damaged.
         let stored_parts = data.verdict.iter().flat_map(|stored| &stored.parts);
         let mut doubts: Vec<Verdict> = stored_parts.filter(|part| part.checker == BROKEN).cloned().collect();
         if let Some(damage) = &damage {

@@ -1,4 +1,4 @@
-//! `squall check --profile`: all models of a history, and what refutes them.
+//! `squall check --profile`: which consistency models a history satisfies, and the anomalies that refute the others.
 
 use std::fmt::Write as _;
 

@@ -42,14 +42,14 @@ pub(super) fn jepsen_history(folder: &Path) -> Option<PathBuf> {
 /// The workload and the models that the folder of a run of Jepsen or Maelstrom names.
 #[derive(Default)]
 pub(super) struct Named {
-    /// A workload of Maelstrom. Those of Jepsen's tests share names with ours, but not their meaning.
+    /// A Maelstrom workload. Jepsen's workloads are not used: their names match squall's, but their meanings differ.
     pub(super) workload: Option<&'static str>,
     /// The consistency models that the transactions were expected to satisfy.
     pub(super) models: Vec<String>,
 }
 
 impl Named {
-    /// From the command line in `jepsen.log`, or from the name of the folder above: `store/g-counter/TIME`.
+    /// Reads the names from the command line in `jepsen.log`, or from the parent folder, as in `store/g-counter/TIME`.
     pub(super) fn of(folder: &Path) -> Named {
         let log =
             File::open(folder.join("jepsen.log")).into_iter().flat_map(|log| BufReader::new(log).lines());

@@ -1,4 +1,4 @@
-//! Where the witness of the first anomaly goes.
+//! `--witness`: writes the few operations that demonstrate the first anomaly to a file or to standard output.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufWriter, ErrorKind, Write};

@@ -64,7 +64,7 @@ impl Local {
         match self.network {
             Some(Network::Switch) => network::use_switch(&cluster).await?,
             Some(Network::Kernel) => network::use_kernel(&cluster).await?,
-            // The supervisor is the network, so the switch must not start.
+            // In a deterministic run the supervisor simulates the network, so the user-space switch must not start.
             None if supervision::is_active() => network::use_kernel(&cluster).await?,
             None => {}
         }

@@ -25,7 +25,7 @@ const STARTED: &str = "SQUALL_STARTED_MS";
 /// Checks that a test can run deterministically, given the kinds of its faults.
 ///
 /// # Errors
-/// [`BadArgument`], with the part of the test that cannot.
+/// [`BadArgument`], naming the part of the test that cannot run deterministically.
 pub(crate) fn check(spec: &TestSpec, environment: &Environment, kinds: &[String]) -> Result<()> {
     let fault = kinds.iter().find(|kind| UNSUPPORTED_FAULTS.contains(&kind.as_str()));
     let problem = match fault {
@@ -56,7 +56,8 @@ pub(crate) fn started() -> Timestamp {
     passed.and_then(|ms| ms.parse().ok()).map_or_else(Timestamp::now, Timestamp::from_unix_ms)
 }
 
-/// The name from which clients derive their keys. The id of a run contains the real time.
+/// The name from which clients derive their keys. A deterministic run uses its seed, because its id holds the real
+/// time.
 pub(crate) fn name_for_keys(run: &Run, config: &RunConfig) -> String {
     if supervision::is_active() { seed_hex(config.seed) } else { run.id().to_owned() }
 }
@@ -97,8 +98,8 @@ pub(crate) fn with_warnings(error: anyhow::Error) -> anyhow::Error {
 
 /// Stops the target after this time, and then completes. Without a time it never completes.
 ///
-/// A timer of the runtime would move the controller's other timers, and so change the history. The thread that waits
-/// instead exists in every deterministic run, because the order of threads depends on their number.
+/// This waits on a thread, because a tokio timer would shift the controller's other timers and so change the history.
+/// The thread is started in every deterministic run, because the scheduling order depends on the number of threads.
 pub(crate) fn hold_after(time: Option<Duration>) -> impl Future<Output = Result<()>> {
     let (held, is_held) = oneshot::channel();
     if supervision::is_active() {

@@ -52,7 +52,8 @@ pub(super) struct Connection(UnixStream);
 
 impl Listener {
     pub(super) fn bind(folder: &Path) -> Result<Listener> {
-        // A socket that does not listen yet looks like that of a killed controller, which `connect` removes.
+        // Bind under a temporary name: `connect` would take a socket that does not listen yet for a stale one, and
+        // remove it.
         let bind = || {
             let open = File::open(folder)?;
             let (address, early) = (address(&open), address(&open) + ".new");

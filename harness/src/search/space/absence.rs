@@ -1,5 +1,5 @@
-//! Rounds in which one node is absent while the others continue, and returns during an election. Its stale log and old
-//! term do harm if the others have lost state in the meantime, or if it wins.
+//! Rounds of faults in which one node is absent while the others continue, and returns during an election. Its stale
+//! log and old term can do harm if the others have lost state in the meantime, or if it wins the election.
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;

@@ -9,7 +9,7 @@ use squall_targets::target::HuntHints;
 /// How long the leader is cut off in each attempt to see a failover.
 const CUTS_S: [u64; 3] = [5, 16, 50];
 
-/// The interval of a system that fails over at once, or never does.
+/// The fault interval for a system that fails over at once, or never does.
 const INTERVAL_USUAL: Duration = Duration::from_secs(1);
 
 /// A shorter failover involved no election: the system has no leader, or its clients simply switch nodes.
@@ -19,7 +19,8 @@ const AT_ONCE: Duration = Duration::from_millis(200);
 const RECOVERY_FAILOVERS: u32 = 30;
 const RECOVERY_MIN: Duration = Duration::from_secs(8);
 
-/// An interval is this many failovers long: the new leader needs time to accept writes, and elections vary.
+/// The fault interval as a multiple of the failover time: the new leader needs time to accept writes, and elections
+/// vary.
 const FAILOVERS: f64 = 1.5;
 
 /// The time of a failover, as far as it is known.
@@ -37,7 +38,7 @@ enum Failover {
 /// The figures that the target states, or that the first runs have measured.
 #[derive(Clone, Debug)]
 pub(super) struct Calibration {
-    /// The time that a run takes besides that of its clients: mostly the start of the cluster.
+    /// The duration of a run apart from the time its clients run: mostly the start of the cluster.
     pub(super) start_up: Option<Duration>,
     /// The 99th percentile of the latency under full load.
     pub(super) latency: Option<Duration>,
@@ -77,7 +78,7 @@ impl Calibration {
         self.latency = self.latency.or(figures.p99_ns.map(Duration::from_nanos));
         let answered = figures.totals.ok + figures.totals.fail;
         if figures.totals.ok > 0 && !self.is_rate_stated {
-            // The machine may have been busy during an earlier measurement.
+            // Keep the highest rate, because the machine may have been busy during an earlier measurement.
             let rate = answered as f64 / time.min(ran).as_secs_f64().max(0.1);
             self.rate = Some(self.rate.map_or(rate, |before| before.max(rate)));
         }
@@ -137,7 +138,7 @@ impl Calibration {
         if failover < AT_ONCE { INTERVAL_USUAL } else { failover.mul_f64(FAILOVERS) }
     }
 
-    /// The factor for times that are meant for an interval of a second: at most 1, and less for a quicker system.
+    /// The factor that scales durations designed for a fault interval of 1 s. It is 1, or less for a faster system.
     pub(super) fn pace(&self) -> f64 {
         self.interval().as_secs_f64().min(1.0)
     }

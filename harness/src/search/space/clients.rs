@@ -18,10 +18,10 @@ const GENERAL: [&str; 3] = ["register", "set", "append"];
 /// The workload that detects both lost writes and brief stale reads.
 const SET_READS: &str = "set-reads";
 
-/// The weight of a workload that only judges the operations of another in a different way.
+/// The weight of a workload that performs the same operations as another, and only checks them differently.
 const REPEATING: f64 = 0.1;
 
-/// The chance that a run has the workload that shows the usual symptom of its faults.
+/// The probability that a run uses the workload best suited to detect the typical symptom of its faults.
 const SUITED: f64 = 0.85;
 
 /// A run with faults makes about this many operations at most. More runs find more bugs than more operations.
@@ -62,7 +62,7 @@ impl Workloads {
         self.0.iter().map(|(name, _)| name.as_str())
     }
 
-    /// One workload for each set of operations, except those that have always been undecided.
+    /// One workload for each op set, leaving out workloads whose runs have never reached a verdict.
     pub(super) fn with_own_operations(&self, coverage: &Coverage) -> Vec<String> {
         let is_usable = |name: &String| !coverage.get(Coverage::WORKLOADS, name).is_futile();
         let own = self.0.iter().filter(|(name, weight)| *weight > REPEATING && is_usable(name));
@@ -74,7 +74,8 @@ impl Workloads {
         GENERAL.into_iter().find(|general| self.names().any(|name| name == *general))
     }
 
-    /// The workload that shows the symptoms of all patterns, if it is served and has not always been undecided.
+    /// The workload that detects the symptoms of all fault patterns, unless it is unsupported or never reaches a
+    /// verdict.
     pub(super) fn for_patterns(&self, coverage: &Coverage) -> Option<String> {
         let is_usable =
             |name: &&str| *name == SET_READS && !coverage.get(Coverage::WORKLOADS, name).is_futile();
@@ -161,7 +162,7 @@ impl Clients {
         let most = sustained.min(operations / seconds).max(10.0);
         // Operations take most of the processor time. A quick system gets fewer, so that more runs fit side by side.
         let rate = (rates.choose(rng).expect("not empty") * pace).min(most).round();
-        // Thirty clients for each of 100 nodes would only measure the machine, and a slow system cannot keep many
+        // Limit the clients: 30 for each of 100 nodes would overload the machine, and a slow system cannot keep many
         // clients busy.
         let mut clients = (per_node * fit.nodes.min(FEW)).max(2 * fit.nodes);
         if load.is_some() {

@@ -8,15 +8,15 @@ use rand_chacha::ChaCha8Rng;
 
 use super::script::{Script, Step};
 
-/// Each damage hits one file, and a node has several.
+/// How often the damage is injected: each injection hits one file, and a node has several.
 const DAMAGES: usize = 8;
 
 /// The time for clients to write data before the damage, and the time for them to read it afterwards.
 const WRITING_S: f64 = 1.5;
 const READING_S: f64 = 2.0;
 
-/// One round with this damage, such as `files:bitflip`. It is not repeated, because another node may lead by then, and
-/// a majority must stay sound.
+/// One round with this damage, such as `files:bitflip`. The round is not repeated, because another node may be the
+/// leader by then, and a majority must stay undamaged.
 pub(super) fn of_the_leader(
     damage: &str,
     allowed: &dyn Fn(&str) -> bool,

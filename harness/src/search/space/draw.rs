@@ -1,4 +1,4 @@
-//! Draws the next run of a hunt.
+//! Generates the next run of a hunt.
 
 use std::time::{Duration, Instant};
 
@@ -22,10 +22,11 @@ const FULL_LOADS_MAX: usize = 2;
 /// The loads for runs whose faults need no particular load.
 const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load::Impatient];
 
-/// Operations per key under full load. Short-lived keys make inserts race, and long-lived ones updates.
+/// Operations per key under full load. Short-lived keys provoke races between inserts; long-lived keys, between
+/// updates.
 const OPS_PER_KEY: [u32; 3] = [8, 40, 200];
 
-/// The minimum length of a run whose length is a number of intervals, and of a run with absences.
+/// The minimum length of a run that lasts a number of fault intervals, or in which a node is kept absent.
 const RUN_MIN: Duration = Duration::from_secs(4);
 
 /// The length of the run that measures latency and rate.
@@ -36,7 +37,7 @@ pub(super) enum Faults {
     /// The faults that the flags name.
     Given,
     None,
-    /// The schedule that the run's seed draws.
+    /// The schedule that `-n swarm` generates from the run's seed.
     Swarm(Table),
     Written(Table),
 }
@@ -50,7 +51,7 @@ pub(super) struct Outline {
     pub(super) cards: Vec<Card>,
     pub(super) interval: Duration,
     pub(super) time_limit: Duration,
-    /// `None` is full load.
+    /// The client load; `None` means as many operations as the system can handle.
     pub(super) load: Option<Load>,
     pub(super) symptom: Option<Symptom>,
     /// Whether the run uses the target's default workload and options, so that it can measure the system.
@@ -258,7 +259,7 @@ impl Space<'_> {
         let script = absence::script(nodes, interval, &|fault| self.allows(nodes, fault), &mut dealer, rng);
         self.dealer = dealer;
         let script = Script { follows_leader: self.target.primaries().is_some(), ..script? };
-        // The second round begins with the terms and the logs that the first has left.
+        // Allow two rounds, so that the second starts from the terms and logs that the first has left behind.
         let time_limit = Duration::from_secs_f64(2.0 * script.length.unwrap_or_default() + 1.0).max(RUN_MIN);
         let (faults, symptom) = (Faults::Written(script.schedule()), Some(Symptom::LostWrite));
         Some(Outline { faults, time_limit, symptom, ..outline })
@@ -281,7 +282,7 @@ impl Space<'_> {
     }
 
     fn at_points(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        // On a single node no other copy can make up for what a crash has destroyed.
+        // Include single nodes: there no replica can restore the data that a crash has destroyed.
         let nodes = self.small_size("sizes at points", rng)?;
         if self.points.is_empty(nodes)
             && self.is_under_way(|run| run.kind == Kind::Points && run.nodes == nodes)
@@ -292,7 +293,7 @@ impl Space<'_> {
         let interval = outline.interval.as_secs_f64();
         let mut dealer = std::mem::take(&mut self.dealer);
         let allowed = |fault: &str| self.allows(nodes, fault);
-        // Some runs only look for points, with other options and workloads.
+        // One run in ten injects nothing at crash points, and only discovers new ones with other options and workloads.
         let dealt =
             (!rng.random_bool(0.1)).then(|| self.points.deal(nodes, interval, &allowed, &mut dealer, rng));
         let (options, steps) = dealt.flatten().unzip();
@@ -312,7 +313,7 @@ impl Space<'_> {
         Outline { load: None, time_limit, ..self.outline(Kind::FullLoad, nodes, rng) }
     }
 
-    /// Mixes the target's maintenance operations into some runs. Most rare paths of a server begin with one.
+    /// Adds the target's maintenance operations to some runs, because they trigger most of a server's rarely used code.
     fn add_maintenance(&self, outline: &mut Outline, rng: &mut ChaCha8Rng) {
         let chance = match outline.kind {
             _ if outline.is_plain => 0.0,

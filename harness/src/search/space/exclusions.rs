@@ -1,4 +1,5 @@
-//! The faults and workloads that a hunt leaves out: those of `--without`, and those that the target disclaims.
+//! The faults and workloads that a hunt leaves out: those in `--without`, and those the target does not claim to
+//! tolerate.
 
 use anyhow::Result;
 use squall_checkers::Unknown;
@@ -56,7 +57,7 @@ impl Parts<'_> {
         let is_open = self.settings.is_empty() && self.nodes.is_none();
         let has_nodes = match excluded.nodes {
             None => true,
-            // Any node that is named or drawn may be the leader by then.
+            // A node chosen by name or at random may be the leader when the fault is injected.
             Some(NodeChoice::Primaries) => self.nodes != Some(NodeChoice::Followers),
             Some(_) => self.reach(size) >= excluded.reach(size),
         };
@@ -65,7 +66,7 @@ impl Parts<'_> {
             && has_nodes
     }
 
-    /// Whether this fault does no more than `survived`.
+    /// Whether this fault is no more severe than `survived`, a fault that the target claims to survive.
     fn is_within(&self, survived: &Parts<'_>, size: usize) -> bool {
         (self.kind == survived.kind || (survived.kind == "kill" && KILLS.contains(&self.kind)))
             && self.has_settings_of(survived)
@@ -159,7 +160,7 @@ impl Exclusions {
 mod tests {
     use super::*;
 
-    /// The faults of a sample that are allowed on so many nodes.
+    /// The faults of a fixed sample that are allowed on a cluster of `size` nodes.
     fn allowed(size: usize, without: &[&str], survives: Option<&[&str]>) -> String {
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
         let mut hints = HuntHints::default();

@@ -8,7 +8,7 @@ use squall_checkers::{History, Phase, Type};
 use squall_nemeses::Grudge;
 use squall_results::{Leadership, RunData};
 
-/// Writes that resume this shortly before the healing may have waited for it.
+/// If writes resume within this time before a fault is healed, the healing may be the cause rather than a failover.
 const MARGIN_NS: u64 = 200_000_000;
 
 /// The outcome of the loss of a leader.
@@ -39,7 +39,7 @@ pub(super) fn lost_leaders(
     let all = faults(&run.faults, end_ns);
     let isolates = |fault: &Fault, leader: &str| {
         let intent = run.faults.iter().find(|event| event.id == fault.id && event.phase == Phase::Intent);
-        // A flapping partition does not count, because the leader is reachable again whenever it opens.
+        // A flapping partition does not count, because the leader is periodically reachable during it.
         let intent = intent.filter(|intent| !intent.what.contains("flap="));
         let grudge = intent.and_then(|intent| Grudge::deserialize(&intent.args["grudge"]).ok());
         grudge.is_some_and(|grudge| {
@@ -92,7 +92,7 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
 
-    /// A partition that isolates a node of three from one second to another.
+    /// The journal events of a partition that isolates one of three nodes from second `from` to second `to`.
     fn cut(id: u64, node: &str, from: u64, to: u64) -> [FaultEvent; 3] {
         let (alone, others) = ["n1", "n2", "n3"].map(String::from).into_iter().partition(|name| name == node);
         let args = json!({"grudge": Grudge::split(&[alone, others])});

@@ -1,4 +1,4 @@
-//! The runs of a hunt: every flag of `squall test` that was not given is drawn here.
+//! The search space of a hunt: every flag of `squall test` that the user did not give is chosen here.
 //!
 //! The first runs measure the system ([`calibration`]). After that the kinds of run take turns in fixed proportions
 //! ([`draw`], [`scenarios`]), and each finished run updates the coverage ([`learn`]).
@@ -56,25 +56,25 @@ const SIZES: [usize; 3] = [3, 3, 5];
 /// The kinds of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// Measures how long a failover takes.
+    /// A run that measures how long a failover takes.
     Failover,
-    /// Has the faults that the user has named.
+    /// A run with the faults that the user has named.
     Given,
-    /// Has a random schedule of `-n swarm`, or rounds of faults in orders that are known to be hard.
+    /// A run with a random schedule of `-n swarm`, or with sequences of faults that systems are known to mishandle.
     Scenario,
-    /// Has two kinds of fault on several nodes.
+    /// A run with two kinds of fault on several nodes.
     Pair,
-    /// Keeps one node away while the others go on.
+    /// A run that keeps one node absent while the others continue.
     Absence,
-    /// Damages the files of the leader while it runs, or those of a node that is then restarted.
+    /// A run that damages the files of the running leader, or those of a node that is then restarted.
     Damage,
-    /// Has no faults, but one maintenance operation after the other.
+    /// A run with no faults, but a continuous series of maintenance operations.
     Maintenance,
-    /// Has faults on the only node.
+    /// A run with faults on a single-node cluster.
     SingleNode,
-    /// Has faults at crash points.
+    /// A run with faults at crash points.
     Points,
-    /// Has no faults, and as many operations as the system answers.
+    /// A run with no faults, and as many operations as the system can handle.
     FullLoad,
 }
 
@@ -179,8 +179,9 @@ impl<'a> Space<'a> {
         let mut first = tried(&base)?;
         let variations = Variations::new(first.target.as_ref(), &first.target.hunt_hints(), &base.options);
         let is_given = |flag: &str| given.iter().any(|given| given == flag);
-        // Faults that were given are timed for the usual time-outs. Over a real network, or among many nodes on one
-        // machine, short time-outs would expire without any fault.
+        // Decide whether the target's time-outs may be shortened. The user's own faults are timed for the default
+        // time-outs. Over a real network, or among many nodes on one machine, short time-outs would expire without any
+        // fault.
         let has_own_times =
             is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
         let is_close = matches!(first.environment, Environment::Local(_)) && first.config.nodes.len() <= FEW;
@@ -198,7 +199,7 @@ impl<'a> Space<'a> {
         if !is_running {
             base.environment = base.environment.suited_to(target.as_ref())?;
         }
-        // Faults that were given may name nodes that a small cluster lacks.
+        // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_fixed_size = is_running
             || target.nodes().is_some()
             || is_given("nodes")
@@ -222,7 +223,8 @@ impl<'a> Space<'a> {
             UNSUPPORTED_FAULTS.iter().for_each(|fault| exclusions.add(fault, "--deterministic"));
         }
         let serves = |workload: &&crate::WorkloadEntry| {
-            // No weaker model bounds the age of reads.
+            // Skip `staleness` if the target promises only a weaker model, since those put no bound on the age of
+            // reads.
             let promise = base.model.as_deref().or(target.promises(workload.op_set));
             target.op_sets().contains(&workload.op_set)
                 && !exclusions.names(workload.name)

@@ -1,4 +1,4 @@
-//! Combinations of the options that change how a target works, but not what it promises.
+//! Combinations of the target options that change how a target works, but not its guarantees.
 
 use rand_chacha::ChaCha8Rng;
 use squall_results::Coverage;

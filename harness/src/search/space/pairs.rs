@@ -14,13 +14,13 @@ use super::script::{Script, Step};
 /// The nodes at which a fault is aimed.
 const ANY: &[&str] = &["leader", "follower", "majority", "all"];
 
-/// A majority survives the loss of one node's data, and no more.
+/// The targets of faults that destroy data: a majority quorum survives the loss of one node's data, but no more.
 const ONE: &[&str] = &["leader", "follower"];
 
 /// Each built-in kind of fault with its settings and its targets. An empty string leaves the choice to the nemesis.
 ///
-/// `files:truncate` and `files:restore` are missing because a node that silently forgets what it has saved breaks every
-/// system that counts on a majority. `regions` is a lasting `packets:delay`.
+/// `files:truncate` and `files:restore` are left out because a node that silently loses synced data breaks every system
+/// that relies on majority quorums. `regions` is left out because it is only a permanent `packets:delay`.
 const KINDS: &[(&str, &[&str], &[&str])] = &[
     (
         "partition",
@@ -61,7 +61,7 @@ const CRASHES: [&str; 5] = ["kill", "power", "restart", "term", "crash-loop"];
 const STOPPING: [&str; 9] =
     ["kill", "power", "restart", "term", "crash-loop", "pause", "rolling", "replace", "memory"];
 
-/// Faults that take a copy of the data away. Two of them in one run may take the last one.
+/// Faults that destroy one replica of the data. Two of them in one run may destroy the last replica.
 const LOSING_A_COPY: [&str; 3] = ["files", "replace", "membership"];
 
 /// A fault with its setting and its target.
@@ -73,17 +73,18 @@ pub(super) struct Card {
 }
 
 impl Card {
-    /// Its item in [`Coverage::SETTINGS`], if it has a setting.
+    /// The fault's key in [`Coverage::SETTINGS`], if it has a setting.
     pub(super) fn setting(&self) -> Option<String> {
         (!self.setting.is_empty()).then(|| format!("{}:{}", self.kind, self.setting))
     }
 
-    /// Its item in [`Coverage::TARGETS`], if it has a target.
+    /// The fault's key in [`Coverage::TARGETS`], if it has a target.
     pub(super) fn target(&self) -> Option<String> {
         (!self.target.is_empty()).then(|| format!("{}@{}", self.kind, self.target))
     }
 
-    /// The fault as a schedule names it, where `n1` is the leader. The last node suffers all damage to files.
+    /// The fault in the syntax of a schedule, where `n1` is the leader. Faults on a follower or on any one node, such
+    /// as file damage, always hit the last node.
     fn text(&self, nodes: usize) -> String {
         let target = match self.target {
             "" => String::new(),
@@ -100,7 +101,7 @@ impl Card {
     }
 }
 
-/// The item of two kinds in [`Coverage::PAIRS`].
+/// The key of a pair of fault kinds in [`Coverage::PAIRS`].
 pub(super) fn pair(one: &str, other: &str) -> String {
     format!("{} + {}", one.min(other), one.max(other))
 }
@@ -176,7 +177,7 @@ impl Cards {
 
     /// Chooses the next one or two faults.
     pub(super) fn deal(&self, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Vec<Card>> {
-        // A disk error and a clock each have several settings that do very different things.
+        // Choose disk and clock faults more often: each has several settings that do very different things.
         let weight = |kind: &&str| match *kind {
             "disk" | "clock" => 2.0,
             "kill" | "power" if self.nodes == 1 => 3.0,
@@ -211,7 +212,8 @@ impl Cards {
                 None => interval.min(1.0) * rng.random_range(0.3..0.8),
                 Some(first) if rng.random_bool(0.6) => {
                     let at = first.at + first.lasts.unwrap_or(0.0) * rng.random_range(0.05..0.6);
-                    // A fault that only slows a node down matters while the other one lasts.
+                    // A fault that only slows a node down matters only in combination, so extend it until the second
+                    // fault ends.
                     if ["packets", "clock", "disk", "slow", "cpu"].contains(&cards[0].kind) {
                         first.lasts = Some(first.end().max(at + lasts) - first.at);
                     }
@@ -233,7 +235,7 @@ impl Cards {
             steps,
             length: Some(end + 0.1),
             recovery: 3.0 * interval,
-            // Damage stays, so it must hit the same node in every round.
+            // File damage is permanent, so it must hit the same node in every round instead of following the leader.
             follows_leader: self.nodes > 1 && !cards.iter().any(Card::plants_damage),
             lists_points: false,
         }
@@ -250,8 +252,8 @@ impl Cards {
         steps[at].lasts = Some(end - cut.at);
     }
 
-    /// A delay for the whole round. On one machine an fsync and a message take microseconds, so that a crash or a
-    /// partition seldom finds one under way.
+    /// Sometimes chooses a fault that slows fsyncs or messages for the whole round. On one machine they take
+    /// microseconds, so a crash or a partition would seldom interrupt one.
     fn widen_races(
         &self,
         cards: &[Card],
@@ -302,21 +304,23 @@ impl Cards {
         };
         let mut steps = Vec::new();
         match card.kind {
-            // The node reads the damage when it starts. It does harm when that node leads, so an election follows.
+            // Restart the node so that it reads the damaged files. They do harm once it leads, so also force an
+            // election.
             "files" => {
                 let (at, lasts) = (planted.at - 0.05, planted.lasts.unwrap_or(0.0) + 0.1);
                 let at_once = if rng.random_bool(0.6) { first_allowed(&["kill"], "@all") } else { None };
                 let is_elected = at_once.is_some();
                 let restart = at_once.or_else(|| first_allowed(&["kill"], &nodes));
                 steps.extend(restart.map(|fault| Step::new(at, lasts, fault)));
-                // One file of several is chosen each time.
+                // Repeat the damage, because each injection hits only one of several files.
                 steps.extend([0.01, 0.02].map(|later| Step { at: planted.at + later, ..planted.clone() }));
                 let at = planted.end() + interval.min(2.0) * rng.random_range(0.1..1.0);
                 let other = *["@n1", "@n2"].choose(rng).expect("not empty");
                 let election = first_allowed(&["kill", "partition"], other).filter(|_| !is_elected);
                 steps.extend(election.map(|fault| Step::new(at, interval, fault)));
             }
-            // Data that was acknowledged but not saved is gone when the power fails. The node starts on a sound disk.
+            // Cut the power, which loses data that was acknowledged but not synced. The node restarts after the disk is
+            // healed.
             "disk" => {
                 let at = planted.at + planted.lasts.unwrap_or(0.0) * rng.random_range(0.7..1.0);
                 let lasts = planted.end() - at + 0.05;

@@ -27,7 +27,7 @@ const SUITED: f64 = 0.85;
 /// The chance that a run with patterns has the workload that shows the symptoms of all of them.
 const SET_READS_CHANCE: f64 = 0.7;
 
-/// The longest interval of a system whose hunt begins with one pass through all patterns.
+/// A hunt begins with one pass through all patterns only if the system's fault interval is at most this long.
 const FIRST_PASS_INTERVAL: Duration = Duration::from_millis(750);
 
 /// The maximum number of attempts to generate a schedule that has only allowed faults.
@@ -79,7 +79,8 @@ impl Space<'_> {
             let nodes = self.sizes.choose(rng).copied().unwrap_or(1);
             let mut outline = self.outline(Kind::Scenario, nodes, rng);
             if !self.is_given("interval") {
-                // A fault of a mixture may last for half an interval, and that must leave time for a failover, too.
+                // A fault in a random mixture may last only half an interval, so lengthen the interval to leave time
+                // for a failover.
                 outline.interval = Duration::from_millis((outline.interval * 4 / 3).as_millis() as u64);
             }
             for _ in 0..TRIES {
@@ -117,7 +118,7 @@ impl Space<'_> {
             faults.unwrap_or_default() + outline.interval.mul_f64(SETTLING)
         };
         let (mut time_limit, mut rounds, mut symptom) = (length(&round), vec![round], first.symptom());
-        // The other rounds must make do with the clients and the nodes of the first.
+        // All rounds share the first pattern's load and cluster size, so look for patterns with the same needs.
         let fits =
             |theme: &Theme| *theme != first && (theme.load(), theme.nodes()) == (first.load(), first.nodes());
         let mut left: Vec<Theme> = Theme::patterns().filter(fits).collect();
@@ -130,7 +131,8 @@ impl Space<'_> {
                 rounds.push(round);
             }
         }
-        // Whole seconds. A cluster that is stuck gets no further round, because that might free it.
+        // Round up to whole seconds. A cluster that does not settle gets no further round, which might hide that it was
+        // stuck.
         let time_limit = Duration::from_secs(time_limit.as_secs() + 1);
         let faults = Faults::Written(repeating(rounds, "settled", time_limit.as_secs_f64()));
         let load = first.load().filter(|_| rng.random_bool(suited)).or(outline.load);

@@ -57,7 +57,7 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// The phase of the round.
+    /// The round as a `[[phase]]` table of a schedule.
     fn round(&self) -> Table {
         let mut round = Table::from_iter([("name".to_owned(), self.name.clone().into())]);
         round.extend(self.length.map(|length| ("for".to_owned(), time(length))));

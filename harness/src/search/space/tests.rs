@@ -19,12 +19,12 @@ struct Drawn {
     schedule: String,
 }
 
-/// So many runs of shard `index` of two, all of which can be planned.
+/// Generates `count` runs for shard `index` of two, and asserts that each can be planned.
 fn runs(flags: &str, given: &[&str], without: &[&str], index: usize, count: usize) -> Vec<Drawn> {
     runs_after(|_| {}, flags, given, without, index, count)
 }
 
-/// The same, from a space that `learn` has changed as earlier runs would.
+/// Like `runs`, but first calls `learn` on the space to simulate the results of earlier runs.
 fn runs_after(
     learn: fn(&mut Space<'_>),
     flags: &str,
@@ -58,7 +58,7 @@ fn kinds(runs: &[Drawn]) -> BTreeSet<&str> {
     runs.iter().flat_map(|run| &run.faults).map(|fault| kind(fault)).collect()
 }
 
-/// `replace`, `memory` and `cpu` were never drawn, and a clock went backwards in three runs of a thousand.
+/// Regression: `replace`, `memory` and `cpu` were never chosen, and only 3 runs in 1,000 set a clock back.
 #[test]
 fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
     let runs = runs("", &[], &[], 0, 200);
@@ -123,7 +123,7 @@ fn faults_that_are_left_out_are_in_no_run() {
     assert!(["kill", "power", "restart", "partition"].iter().all(|kind| !kinds.contains(kind)), "{kinds:?}");
 }
 
-/// Rounds named the leader, which such a target cannot tell.
+/// Regression: schedules aimed faults at the leader, although this target cannot report its leader.
 #[test]
 fn a_target_that_does_not_know_its_leader_gets_runs_that_it_can_make() {
     let runs = runs("-o design=quorum", &["option"], &[], 0, 40);

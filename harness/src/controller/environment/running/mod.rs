@@ -262,7 +262,7 @@ impl Running {
         }
         let Service { pids, start, .. } = self.spec.service();
         if self.shares_network && self.addresses.len() > 1 {
-            // `pidof db` would list the processes of all nodes.
+            // The commands must name the node: a plain `pidof db` would list the processes of all nodes.
             let tells = |command: &String| ["{id}", "{node}"].iter().any(|place| command.contains(place));
             if !tells(&pids) || (act.ends && !tells(&start)) {
                 return Err(format!(

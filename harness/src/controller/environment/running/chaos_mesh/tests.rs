@@ -34,7 +34,7 @@ fn fields(of: &str) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// Looks at a value, which is of this kind; numbers are texts, too.
+/// Asserts that a value has the schema type `of`. Numbers are encoded as strings.
 fn check(of: &str, value: &Value) {
     let text = || value.as_str().unwrap_or_else(|| panic!("{of}: {value}"));
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
