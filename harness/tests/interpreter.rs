@@ -17,7 +17,7 @@ use squall_workloads::generator::{
 use squall_workloads::{Client, Completion, Context, Generator, Next, Node, Options};
 use tokio::sync::watch;
 
-/// Everything that a run told, as it came.
+/// The events that a run emitted, in order.
 #[derive(Default)]
 struct Recorded {
     ops: Vec<Op>,
@@ -70,7 +70,7 @@ async fn play(crew: Crew, seed: u64, mut generator: impl Generator) -> (Result<(
     (ended, recorded)
 }
 
-/// A client that does the same thing wrong each time.
+/// A client that misbehaves in the same way every time.
 #[derive(Clone, Copy)]
 enum Bad {
     Opens,
@@ -99,7 +99,7 @@ impl Client for Bad {
     }
 }
 
-/// Answers with what the function makes of the context.
+/// A generator that calls the closure for each operation.
 struct Answers<F>(F);
 
 impl<F: FnMut(&mut Context<'_>) -> Next + Send> Generator for Answers<F> {
@@ -153,7 +153,7 @@ async fn what_a_bad_client_does_is_info_and_retires_the_process() {
             let said = info.error.as_deref().unwrap_or("nothing");
             assert!(said.contains(error), "{said:?} does not contain {error:?}");
         }
-        // No process comes twice, and each thread's next process is its last one plus the concurrency.
+        // No process id is reused, and each thread's next id is its previous one plus the concurrency.
         let mut processes: Vec<u32> = recorded
             .of(Type::Invoke)
             .iter()
@@ -205,7 +205,7 @@ impl Client for Cluster {
     }
 }
 
-/// The nodes that the threads read from, in order, and at the end once more after they were sent back.
+/// For each thread, the nodes that it read from in order, including a last read after returning to its first node.
 async fn nodes_read(n2: Type, sticky: bool) -> Vec<Vec<String>> {
     const THREADS: u32 = 4;
     let (_stop, stopped) = watch::channel(false);
@@ -229,7 +229,7 @@ async fn nodes_read(n2: Type, sticky: bool) -> Vec<Vec<String>> {
     let mut nodes = vec![Vec::new(); THREADS as usize];
     for op in recorded.ops.iter().filter(|op| op.kind != Type::Invoke) {
         let node = config.node_of(op.process).unwrap();
-        // The configuration of the run tells what the client saw.
+        // The node that the run's configuration computes for the process is the one that the client really used.
         assert!(op.value == node || op.value.is_null(), "{op} was at {node}");
         nodes[config.thread_of(op.process).unwrap() as usize].push(node.to_owned());
     }
@@ -238,7 +238,7 @@ async fn nodes_read(n2: Type, sticky: bool) -> Vec<Vec<String>> {
 
 #[tokio::test]
 async fn clients_leave_a_node_that_does_not_answer() {
-    // Refused when the client is opened, refused later, of unknown outcome.
+    // n2 fails in three ways: when the client is opened, with a definite failure later, or with an unknown outcome.
     for n2 in [Type::Invoke, Type::Fail, Type::Info] {
         let expected = [["n1", "n1", "n1", "n1"], ["n2", "n3", "n3", "n2"], ["n3", "n3", "n3", "n3"]];
         assert_eq!(
@@ -311,7 +311,7 @@ async fn a_run_that_is_told_to_stop_completes_what_it_began_and_asks_no_more() {
     assert_eq!(recorded.of(Type::Invoke).len(), invoked, "a stopped run began something");
 }
 
-/// A run that was told to stop waited for the longest time-out.
+/// Regression: a run that was told to stop waited for the longest time-out.
 #[tokio::test]
 async fn a_stopped_run_leaves_operations_open_that_do_not_end() {
     let (stop, stopped) = watch::channel(false);
@@ -320,7 +320,7 @@ async fn a_stopped_run_leaves_operations_open_that_do_not_end() {
     let interpreter = Interpreter::new(crew(2, Bad::Hangs), Instant::now(), 1, stopped).unwrap();
     let mut interpreter = interpreter.healed(healed);
     let mut reads = forever(Op::new("read"));
-    // Healing may be what ends them.
+    // The run must wait until faults are healed, because healing may let the operations complete.
     let run = interpreter.run(&mut reads, &mut recorded);
     assert!(
         tokio::time::timeout(Duration::from_millis(1500), run).await.is_err(),
@@ -337,7 +337,7 @@ async fn a_run_that_sleeps_is_woken_by_the_stop() {
     let (stop, stopped) = watch::channel(false);
     let mut recorded = Recorded { stop: Some((0, stop)), ..Recorded::default() };
     let mut interpreter = Interpreter::new(crew(1, NoopClient), Instant::now(), 1, stopped).unwrap();
-    // The first tick tells it to stop; without that it would sleep for ever.
+    // The first tick stops the run, which would otherwise sleep for ever.
     interpreter.run(&mut sleep(Duration::from_secs(1 << 30)), &mut recorded).await.unwrap();
     assert_eq!(recorded.ops, []);
 }
@@ -353,7 +353,7 @@ async fn a_log_line_is_recorded_without_a_worker() {
     );
 }
 
-/// Acts as a nemesis, in a way, and counts.
+/// A fake nemesis that counts its operations, and fails or panics on request.
 struct Breaks(Arc<AtomicUsize>);
 
 #[async_trait]
@@ -388,7 +388,7 @@ async fn the_nemesis_is_one_process_for_ever_and_completes_with_info() {
     );
 }
 
-/// A chaotic schedule beside busy clients: what the nemesis was asked, and what the clients were.
+/// Runs a random nemesis schedule alongside busy clients, and returns the operations of both.
 async fn scheduled(seed: u64, concurrency: usize, client: impl Client + 'static) -> Recorded {
     let acts = Arc::new(AtomicUsize::new(0));
     let crew = Crew { nemesis: Some(Box::new(Breaks(acts))), ..crew(concurrency, client) };

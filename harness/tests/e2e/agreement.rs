@@ -11,16 +11,16 @@ use squall_testkit::skip;
 
 use crate::squall::{Folder, SQUALL, Said, ended};
 
-/// The answers of a verdict's parts, by checker.
+/// The result of each checker in a verdict, with the checker's name.
 fn answers(verdict: &Verdict) -> Vec<(&str, Valid)> {
     verdict.parts.iter().map(|part| (part.checker.as_str(), part.valid)).collect()
 }
 
-/// Asserts that every way to judge a finished run gives its stored verdict, and returns that.
+/// Asserts that every way of judging a finished run gives its stored verdict, and returns that verdict.
 pub(crate) fn assert_all_agree(run: &Path) -> Valid {
     let verdict_in = |document: Value| serde_json::from_value::<Verdict>(document).unwrap();
     let stored = verdict_in(serde_json::from_slice(&fs::read(run.join("verdict.json")).unwrap()).unwrap());
-    // A copy, so that the run's folder cannot help.
+    // Check a copy of the history, so that squall cannot use the other files in the run's folder.
     let folder = Folder::new();
     let file = folder.path().join("copy.jsonl.zst");
     fs::copy(run.join("history.jsonl.zst"), &file).unwrap();
@@ -81,7 +81,8 @@ fn every_run_of_the_whole_suite_gets_the_same_verdict_in_every_way() {
     assert!(verdicts.contains(&Valid::True) && verdicts.contains(&Valid::False), "{verdicts:?}");
 }
 
-/// A killed controller cannot record that its run was cut off, and format 1 has no header: only the folder says either.
+/// A history may not show its workload (format 1 has no header) or that it was cut off (the controller was killed).
+/// Both must then be taken from the run's folder.
 #[test]
 fn the_history_file_in_a_folder_is_judged_as_its_run() {
     let folder = Folder::new();

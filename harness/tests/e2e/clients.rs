@@ -13,7 +13,7 @@ use squall_testkit::{has, skip};
 use super::squall::{Folder, RunDir, Said, until};
 use super::sshd::{Machines, in_namespaces};
 
-/// A schedule of one kill for three quarters of so many seconds.
+/// A schedule with one kill that lasts for three quarters of a run of `seconds`.
 fn one_kill(seconds: u32) -> String {
     let ms = seconds * 1000;
     format!("[[step]]\nat = \"{}ms\"\nfor = \"{}ms\"\nfault = \"kill:one\"\n", ms / 8, ms * 3 / 4)
@@ -39,8 +39,8 @@ fn served_meanwhile(run: &RunDir) -> BTreeSet<u32> {
     served
 }
 
-/// A valid run with one kill, during which exactly this many client threads are served. On a busy machine that takes
-/// a longer kill.
+/// Makes a valid run with one kill, during which exactly `threads` client threads are served. Retries with a longer
+/// kill, which a busy machine needs.
 fn run_that_serves(folder: &Folder, args: &str, threads: usize) -> RunDir {
     for seconds in [4, 12, 36] {
         folder.write("kill.toml", one_kill(seconds));
@@ -60,7 +60,7 @@ fn clients_leave_a_node_that_is_down() {
     let moving = run_that_serves(&folder, "-w set", 6);
     // Two threads stay at the node that is down.
     run_that_serves(&folder, "-w set --sticky", 4);
-    // Each node answers at the end.
+    // The final reads reach every node.
     let config: RunConfig = moving.config().try_into().unwrap();
     let history = moving.history();
     let reads: Vec<_> = history.iter().filter(|op| op.f() == "read" && op.kind() == Type::Ok).collect();
@@ -69,7 +69,7 @@ fn clients_leave_a_node_that_is_down() {
     assert_eq!(nodes.len(), 3);
 }
 
-/// The reference KV as a system of one's own, whose clients know deletes.
+/// The reference KV as a user-defined target, whose client supports deletes.
 const TARGET: &str = r#"
 [[process]]
 name = "refkv"
@@ -83,7 +83,7 @@ op-sets = ["register", "register-delete"]
 argv = ["perl", "client.pl"]
 "#;
 
-/// In Perl, which every Debian has and which starts at once.
+/// A client in Perl, which is installed on every Debian system and starts quickly.
 const CLIENT: &str = r#"
 use IO::Socket::INET;
 $| = 1;
@@ -136,7 +136,7 @@ fn clients_of_a_target_file_leave_a_node_that_is_down_and_may_delete() {
     assert!(deleted > 0);
 }
 
-/// A write that its client gave up may take effect seconds later.
+/// A write that timed out may still take effect seconds later, and the history must allow for that.
 #[test]
 fn a_hundred_clients_that_give_up_soon_tell_the_truth() {
     for workload in ["append", "register", "set"] {
@@ -160,7 +160,7 @@ fn with_client(folder: &Folder, client: &str, args: &str) -> Said {
     folder.squall(&format!("test -t kv.toml --nodes 1 -c 2 --rate 50 --time-limit 2s {args}"))
 }
 
-/// Its first operation had timed out while it loaded, whereupon it was started again, and so on.
+/// Regression: the first operation timed out while the client was loading, so the client was restarted endlessly.
 #[test]
 fn a_client_may_load_for_longer_than_an_operation_may_take() {
     if !has_perl() {
@@ -176,7 +176,7 @@ fn a_client_may_load_for_longer_than_an_operation_may_take() {
     assert!(first.time_ns() < 6_000_000_000, "the clock began when it had loaded");
 }
 
-/// A missing module was told nowhere but in the history.
+/// Regression: a client's missing module was reported only in the history.
 #[test]
 fn a_client_that_cannot_work_ends_the_run_before_it_begins() {
     if !has_perl() {
@@ -190,7 +190,7 @@ fn a_client_that_cannot_work_ends_the_run_before_it_begins() {
     );
 }
 
-/// Most stores have no cas, and no run of them could be better than unknown.
+/// Regression: most stores have no cas, and their runs could never get a better verdict than unknown.
 #[test]
 fn a_store_without_cas_can_be_valid() {
     if !has_perl() {
@@ -205,7 +205,7 @@ fn a_store_without_cas_can_be_valid() {
     assert!(folder.run().history().iter().any(|op| op.f() == "cas"));
 }
 
-/// The target of a run found its port taken and ended, the clients talked to whoever had it, and all was valid.
+/// Regression: the target exited because its port was taken, the clients used the port's owner, and the run was valid.
 #[test]
 fn a_port_that_answers_before_the_start_stops_the_run() {
     if !has(&["python3"]) || !has_perl() {

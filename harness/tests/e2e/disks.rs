@@ -9,8 +9,8 @@ use squall_testkit::{has, has_fuse, skip};
 
 use super::squall::{Folder, RunDir, Said, ended};
 
-/// Asserts that faults of one kind were injected, the first with proof or to be proven at its end, and some proven to
-/// their end. (A later one may meet a node where nothing runs.)
+/// Asserts that faults of this kind were injected, that the first has a confirmed or pending receipt, and that at least
+/// one was confirmed in the end. A later fault may hit a node where nothing runs.
 fn injected(run: &RunDir, fault: &str) {
     let of_kind = |event: &FaultEvent| event.fault == fault && event.phase == Phase::Injected;
     let first = run.faults().into_iter().find(of_kind).unwrap_or_else(|| panic!("no {fault} was injected"));
@@ -65,7 +65,7 @@ fn what_is_acknowledged_before_its_fsync_is_found_lost() {
     injected(&folder.run(), "power");
 }
 
-/// `squall` as somebody who has no FUSE, unless the device is there for everyone: whether it is not.
+/// Runs `squall` as an unprivileged user. Also returns whether that user lacks access to `/dev/fuse`.
 fn without_fuse(folder: &Folder, args: &str) -> (Said, bool) {
     let squall = folder.own_squall();
     let said =
@@ -107,7 +107,7 @@ fn where_there_is_no_fuse_fsyncs_are_slow_and_fail_all_the_same() {
     }
 }
 
-/// The doctor said that a run could, and the run said that it could not.
+/// Regression: `squall doctor` reported that a disk fault was available, but a run rejected it.
 #[test]
 fn doctor_and_a_run_agree_about_every_disk_fault() {
     for (profile, takes_fuse) in
@@ -135,7 +135,7 @@ fn doctor_and_a_run_agree_about_every_disk_fault() {
     without_fuse(&folder, list).0.code(0);
     let failed = folder.run().faults().into_iter().filter(|event| event.phase == Phase::Failed).count();
     assert_eq!(failed, 0, "{:#?}", folder.run().faults());
-    // The first of a kind is not asked for all.
+    // Each disk fault of a schedule is checked for availability, not just the first.
     let folder = Folder::new();
     folder
         .write("plan.toml", "mix = [\"disk:slow-fsync\"]\nstep = [{ at = \"1s\", fault = \"disk:full\" }]\n");
@@ -160,7 +160,7 @@ fn doctor_tells_of_what_faults_are_made_by() {
     }
 }
 
-/// Disks are slow while etcd runs and while it is down, so that some fsyncs are held wherever the power goes.
+/// Slow fsyncs throughout, so that some fsyncs are in flight whenever the power fails.
 const OUTAGES: &str = r#"
 [[step]]
 at = "2s"

@@ -12,14 +12,14 @@ const PAGE: &str = concat!(
 );
 pub(crate) const SERVER: &str = include_str!("mydb/mydb.py");
 
-/// The text of the first example in this language that begins so.
+/// The text of the first example in this language that starts with `begins`.
 pub(crate) fn example(language: &str, begins: &str) -> String {
     let begin = format!("```{language}\n{begins}");
     let (_, rest) = PAGE.split_once(&begin).unwrap_or_else(|| panic!("no example begins with {begin}"));
     format!("{begins}{}", rest.split_once("```").expect("it ends").0)
 }
 
-/// A system that has no file, described from the page alone.
+/// Tests a system without a built-in target, using only what the manual shows.
 #[test]
 fn a_system_of_ones_own_takes_twenty_lines_and_is_judged() {
     if !has(&["python3"]) {
@@ -34,11 +34,11 @@ fn a_system_of_ones_own_takes_twenty_lines_and_is_judged() {
     let run = "test -t mydb.toml -n kill --interval 1s --time-limit";
     let said = folder.squall_with_faults(&format!("{run} 3s"), &["kill"]).code(0);
     assert!(said.stdout.starts_with("VALID  register: ") && said.stdout.contains(" kill"), "{said:#?}");
-    // The same server, which keeps nothing.
+    // The same server, but without flushing its log, so that it loses data.
     let forgets = SERVER.replace("log.flush()", "pass");
     assert_ne!(forgets, SERVER);
     folder.write("mydb.py", forgets);
-    // It ends when it has found that.
+    // The run ends as soon as it finds the violation.
     let said = folder.squall(&format!("{run} 1m")).code(1);
     assert!(said.stdout.starts_with("INVALID  register: "), "{said:#?}");
 }

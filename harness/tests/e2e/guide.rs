@@ -1,15 +1,15 @@
-//! The manual, followed as a reader would.
+//! Runs the commands of the manual, as a reader would.
 //!
-//! Every command in it is parsed by a test of the command line (`harness/src/cli/documented.rs`). Here they are run:
+//! A test of the command line (`harness/src/cli/documented.rs`) parses every command. This module runs them as follows:
 //!
-//! - in a transcript of `START.md` or `MODELS.md`: a block `console` that shows answers: always, in order, and the
-//!   answers are compared
+//! - the `console` blocks with output in `START.md` and `MODELS.md`: always, in order, and the actual output is
+//!   compared with the page
 //! - `list`, `explain` and the like: always
 //! - `runs`, `export`, `serve`, `suite FILE`, on a small store and suite: always
 //! - `rerun`: always, but with one run unless `SQUALL_LONG` is set
-//! - the first one that breaks a model, of each table in `MODELS.md`: always
-//! - all others that do so, and each `test` and `demo` of the reference KV: if `SQUALL_LONG` is set, as at night
-//! - what needs a reader's files or machines, or hours: never
+//! - the first command of each table of violations in `MODELS.md`: always
+//! - the other commands of those tables, and each `test` and `demo` of the reference KV: only with `SQUALL_LONG`
+//! - commands that need the reader's files or machines, or that take hours: never
 
 use std::env;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -30,7 +30,7 @@ fn page(name: &str) -> String {
     std::fs::read_to_string(path).expect("a page")
 }
 
-/// The commands of a page's transcripts, each with the lines that it answers there.
+/// The commands in a page's transcripts, each with the output lines that the page shows for it.
 fn transcripts(page: &str) -> Vec<(&str, Vec<&str>)> {
     let mut steps: Vec<(&str, Vec<&str>)> = Vec::new();
     for block in page.split("\n```console\n").skip(1) {
@@ -45,7 +45,7 @@ fn transcripts(page: &str) -> Vec<(&str, Vec<&str>)> {
     steps
 }
 
-/// Runs a line of a page in a shell that finds `squall`.
+/// Runs a command line from a page, in a shell that has `squall` on its PATH.
 fn in_shell(folder: &Folder, line: &str) -> Said {
     let own = Path::new(SQUALL).parent().expect("a folder").to_path_buf();
     let others = env::var_os("PATH").unwrap_or_default();
@@ -53,8 +53,8 @@ fn in_shell(folder: &Folder, line: &str) -> Said {
     ended(folder.command("sh").args(["-c", line]).env("PATH", path))
 }
 
-/// Follows the transcripts of a page in one folder. An answer must have the lines of the page in their order, each as
-/// far as `…`.
+/// Runs the transcripts of a page in one folder. The output must contain the page's lines in order; each line is
+/// compared up to its `…`.
 fn follow(name: &str, text: &str) {
     let folder = Folder::new();
     let steps = transcripts(text);
@@ -142,7 +142,7 @@ fn tests_and_demos_of_the_pages_come_to_a_verdict() {
         |named: &Named| ["MODELS.md", "COMMANDS.md"].iter().any(|page| named.at.starts_with(page));
     let is_wanted = |named: &Named| needs(named) == Needs::Minutes && !is_left_out(named);
     for named in commands().into_iter().filter(is_wanted) {
-        // Whether it finds something is the page's matter.
+        // Accept any verdict: this only tests that the command runs.
         let said = folder.squall_once(&named.words.join(" "));
         assert!(said.code <= 2, "{}: {said:#?}", named.at);
     }
@@ -173,7 +173,7 @@ fn a_running_system_breaks_every_other_model_as_the_page_says() {
     }
 }
 
-/// The command on stored runs or a suite file that a page names, with `7f3a` for the reader's run.
+/// The runnable form of a documented command on stored runs or a suite file, with `7f3a` in place of the reader's run.
 fn on_stored_runs(named: &Named) -> Option<String> {
     let is_run = |word: &str| word.starts_with("RUN") || word.contains("-refkv-");
     let words: Vec<&str> = named.words.iter().map(|word| if is_run(word) { "7f3a" } else { word }).collect();

@@ -12,7 +12,7 @@ use squall_checkers::Phase;
 use super::leftovers::{MARKER, Machine, end_marked, marked};
 use super::squall::{Folder, RunDir, SQUALL, Said, kills, random_moments, said, until};
 
-/// A run that goes on, the folder it is in, and the machine as it was before.
+/// A run in progress, its folder, and the state of the machine before it started.
 struct Running {
     folder: Folder,
     machine: Machine,
@@ -20,7 +20,7 @@ struct Running {
     keeper: Child,
 }
 
-/// The mark of a run's processes, which are ended with it if a test failed to end them.
+/// The marker in the environment of a run's processes. Dropping it kills any that the test has left running.
 struct Marker(String);
 
 impl Drop for Marker {
@@ -45,12 +45,13 @@ impl Running {
         Running { folder, machine, marker: Marker(marker), keeper }
     }
 
-    /// The process that was started.
+    /// The outer `squall` process, which the test started.
     fn keeper(&self) -> Pid {
         Pid::from_raw(self.keeper.id() as i32)
     }
 
-    /// The controller inside the cell, if it is there yet: the child of the init, which is the keeper's child.
+    /// The controller inside the cell, if it has started. It is the child of the cell's init, the outer process's
+    /// child.
     fn controller(&self) -> Option<Pid> {
         child(child(self.keeper())?)
     }
@@ -68,7 +69,7 @@ fn child(of: Pid) -> Option<Pid> {
     children.split_whitespace().next()?.parse().ok().map(Pid::from_raw)
 }
 
-/// Asserts that the run is readable by everything that reads runs, and that healing it is done once.
+/// Asserts that `runs list`, `check` and `report` can read the run, and that a second `heal` has nothing to do.
 fn is_readable(folder: &Folder, run: &RunDir) {
     let listed = folder.squall("runs list").code(0);
     assert!(listed.stdout.contains(&run.id()), "{listed:#?}");
@@ -90,7 +91,7 @@ fn is_readable(folder: &Folder, run: &RunDir) {
     assert!(!checked.stderr.contains("faults.jsonl, line"), "healing damaged the journal: {checked:#?}");
 }
 
-/// The nodes were cut off from each other for the rest of the run, and it ended with exit code 0.
+/// Regression: after the switch died, the nodes stayed disconnected for the rest of the run, which exited with code 0.
 #[test]
 fn a_run_whose_switch_is_killed_stops_and_blames_no_node() {
     let running = Running::start("--time-limit 10m -w set -n partition --interval 300ms --op-timeout 1s");
@@ -115,7 +116,7 @@ fn a_signal_heals_keeps_and_judges() {
         let seen = marked(&running.marker.0);
         let of = |what: &str| seen.iter().filter(|(_, command)| command.contains(what)).count();
         assert!(of(" refkv ") >= 3 && of(" agent ") >= 4, "the search finds what runs: {seen:#?}");
-        // Between two faults there is nothing to heal, and so nothing to leave alone.
+        // Between two faults `heal` finds nothing to skip, so retry until it runs while a fault is active.
         let left_alone = until("heal to meet an open fault", || {
             let said = running.folder.squall("heal").code(0);
             (said.stdout != "nothing to heal\n").then_some(said)
@@ -130,7 +131,7 @@ fn a_signal_heals_keeps_and_judges() {
     }
 }
 
-/// Asserts that an interrupted run was healed, judged and told.
+/// Asserts that an interrupted run was healed and judged, and that its verdict was printed.
 fn is_judged(folder: &Folder, said: &Said) {
     let word = said.stdout.split(' ').next().unwrap();
     assert!(["VALID", "UNKNOWN"].contains(&word), "{said:#?}");
@@ -144,8 +145,8 @@ fn is_judged(folder: &Folder, said: &Said) {
     is_readable(folder, &run);
 }
 
-/// Operations to a paused node end when it is resumed, and the healing that followed the signal waited for them to
-/// end: Ctrl-C took as long as the longest time-out.
+/// Regression: after Ctrl-C, healing waited for the operations on a paused node, which in turn waited for the healing.
+/// So Ctrl-C took as long as the longest time-out.
 #[test]
 fn a_signal_does_not_wait_for_operations_that_wait_for_the_healing() {
     let patient = "--time-limit 10m -n pause:all --interval 200ms --op-timeout 10m -o timeout-ms=600000";
@@ -156,7 +157,7 @@ fn a_signal_does_not_wait_for_operations_that_wait_for_the_healing() {
     is_judged(&folder, &said.code(130));
 }
 
-/// Faults of a schedule on the same nodes, some without an end of their own.
+/// A schedule of overlapping faults on the same nodes, some without a duration.
 const TOGETHER: &str = r#"
 [[phase]]
 for = "10m"
@@ -210,12 +211,12 @@ fn a_signal_while_the_target_starts_ends_the_run() {
     is_readable(&folder, &run);
 }
 
-/// Kills one of the processes of a run under faults that its seed chooses, this long after the start.
+/// Starts a run with random faults, and after `moment` kills its controller or its outer process.
 fn kill_after(moment: Duration, seed: u64, controller: bool) {
     let running = Running::seeded(seed, "--time-limit 10m -n swarm --interval 300ms --op-timeout 500ms");
     std::thread::sleep(moment);
     let victim = if controller { running.controller() } else { None };
-    // Before there is a controller there is only the keeper to kill.
+    // If the controller has not started yet, kill the outer process.
     kill(victim.unwrap_or(running.keeper()), Signal::SIGKILL).unwrap();
     let (folder, said) = running.end();
     assert_eq!(said.code, 137, "seed {seed}, after {moment:?}: {said:#?}");
@@ -226,8 +227,8 @@ fn kill_after(moment: Duration, seed: u64, controller: bool) {
     }
 }
 
-/// At random moments from the start until well into a run, two at a time; the outer process is killed, and the
-/// controller.
+/// Kills either the outer process or the controller, at random moments from the start until well into a run. Two runs
+/// are tested in parallel.
 #[test]
 fn nothing_is_left_whenever_the_controller_is_killed() {
     let kills = kills(24);
@@ -250,7 +251,7 @@ fn a_crash_loses_at_most_what_was_not_flushed_and_its_faults_are_closed_later() 
     ]"#;
     schedule.write("cuts.toml", steps);
     let file = schedule.path().join("cuts.toml");
-    // So few operations do not fill a frame of the history file in the time.
+    // At this low rate, the operations do not fill a compression frame of the history file during the test.
     let running = Running::start(&format!(
         "--time-limit 10m --rate 40 --op-timeout 500ms --schedule {}",
         file.display()

@@ -1,4 +1,4 @@
-//! Clusters of 25 and 100 nodes. A few runs are always made; every fault and design at both sizes with `SQUALL_LONG`.
+//! Clusters of 25 and 100 nodes. A few tests always run; `SQUALL_LONG` adds every fault and design at both sizes.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -12,13 +12,13 @@ use super::squall::{Folder, SQUALL, Said, ended};
 
 const SIZES: [usize; 2] = [25, 100];
 
-/// A fault that is drawn at random may find nothing to act on.
+/// The number of attempts to confirm a fault, since a random fault may have no effect.
 const TRIES: u64 = 3;
 
-/// The longest description or receipt that is still read at a glance.
+/// The maximum length of a fault's description or receipt, so that it stays easy to read.
 const READABLE: usize = 400;
 
-/// Runs a test under the usual soft limit of 1,024 open files. Large clusters take turns: one fills two cores.
+/// Runs a test under the usual soft limit of 1,024 open files. Only one runs at a time, because it occupies two cores.
 fn run(folder: &Folder, args: &str) -> Said {
     let turn = fs::File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/large-cluster.lock")).unwrap();
     turn.lock().unwrap();
@@ -32,7 +32,7 @@ fn write_schedule(folder: &Folder, faults: &[&str]) {
     folder.write("faults.toml", faults.iter().map(step).collect::<String>());
 }
 
-/// The faults of the newest run, which was valid, recovered, and described each of them briefly.
+/// Asserts that the newest run was valid, recovered, and described each fault briefly. Returns its faults.
 #[track_caller]
 fn faults_of_valid(folder: &Folder, said: Said) -> Vec<Fault> {
     let said = said.code(0);
@@ -120,7 +120,7 @@ fn twenty_five_maelstrom_nodes_serve_through_a_partition() {
     }
 }
 
-/// The text of each nemesis and of each shape of partition.
+/// Every nemesis and every shape of partition, in the syntax of `-n`.
 fn every_fault() -> Vec<String> {
     let partition = registry::ALL.iter().find(|entry| entry.name == "partition").unwrap();
     let shapes = partition.parameters.iter().map(|(shape, _)| format!("partition:{shape}"));

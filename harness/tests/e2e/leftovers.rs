@@ -9,7 +9,7 @@ use nix::unistd::Pid;
 
 use super::squall::{Folder, until};
 
-/// The environment variable by which processes are known as ours.
+/// The environment variable that marks the processes started by a test.
 pub(crate) const MARKER: &str = "E2E_MARKER";
 
 /// The state of the machine before a run.
@@ -20,7 +20,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// As it is now.
+    /// Records the current state of the machine.
     pub(crate) fn now() -> Machine {
         let lines = |path: &str, pick: fn(&str) -> Option<&str>| -> BTreeSet<String> {
             fs::read_to_string(path).unwrap().lines().filter_map(pick).map(str::to_owned).collect()
@@ -32,7 +32,7 @@ impl Machine {
         }
     }
 
-    /// Asserts that a run in that folder, whose processes were marked so, left nothing but its directory.
+    /// Asserts that a run in `folder`, whose processes carry `marker`, left nothing behind but its directory.
     pub(crate) fn is_clean_after(&self, folder: &Folder, marker: &str) {
         until_gone(marker);
         let now = Machine::now();
@@ -73,7 +73,7 @@ pub(crate) fn marked(marker: &str) -> Vec<(i32, String)> {
     found.collect()
 }
 
-/// Ends whatever has this mark, so that a test that fails leaves nothing running.
+/// Kills all processes with this marker, so that a failed test leaves nothing running.
 pub(crate) fn end_marked(marker: &str) {
     for (pid, _) in marked(marker) {
         let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);

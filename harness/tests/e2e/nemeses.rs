@@ -9,7 +9,8 @@ use super::squall::{Folder, SQUALL, ended};
 /// A randomly chosen fault may have no effect, and a busy machine may leave it no time.
 const TRIES: u64 = 4;
 
-/// One run: valid, healed and clean. How many of its faults are proven.
+/// Makes one run, and asserts that it is valid, healed and leaves nothing behind. Returns its number of confirmed
+/// faults.
 fn bites(nemesis: &str, seed: u64) -> usize {
     let (folder, machine, marker) =
         (Folder::new(), Machine::now(), format!("{nemesis}-{}", std::process::id()));
@@ -24,7 +25,7 @@ fn bites(nemesis: &str, seed: u64) -> usize {
     machine.is_clean_after(&folder, &marker);
     let run = folder.run();
     assert_eq!(run.open_faults(), [0; 0], "{nemesis}: {:#?}", run.faults());
-    // A file that is damaged stays so, and its node may be right to refuse it.
+    // File damage is permanent, so a node may rightly refuse to start after it.
     let recovered = said.stdout.contains("recovered in") && !said.stdout.contains("not recovered");
     assert!(recovered || nemesis == "files", "{nemesis}: {said:#?}");
     faults(&run.faults(), 0).iter().filter(|fault| fault.confirmed).count()

@@ -17,7 +17,7 @@ fn all_confirmed(run: &RunDir) -> String {
     run.text("faults.jsonl")
 }
 
-/// A shell in new namespaces hides the folders of programs, and then becomes squall.
+/// Runs squall in new namespaces in which the system's program folders are hidden.
 #[test]
 fn network_faults_need_no_program_and_no_root() {
     if !squall_testkit::has(&["unshare", "mount", "setpriv"]) {

@@ -6,7 +6,7 @@ use squall_checkers::history::FinalRecovery;
 
 use super::squall::{Folder, Said};
 
-/// A client that answers `ok` until element `$1` is added, then `fail`. The mark is a file, since clients get replaced.
+/// A client that answers `ok` until element `$1` is added, then `fail`. A file keeps that state across client restarts.
 const CLIENT: &str = r#"while read -r op; do
   id=${op#*:}; id=${id%%,*}
   case $op in *\"value\":"$1"[,}]*) : > no-quorum ;; esac
@@ -15,7 +15,7 @@ const CLIENT: &str = r#"while read -r op; do
 done
 "#;
 
-/// A system of one shell a node, which says how a node starts, and that takes so many adds.
+/// Writes a target whose nodes run the shell script `start`, and whose client fails from element `adds` on.
 fn system(folder: &Folder, start: &str, adds: usize) {
     folder.write("client.sh", CLIENT);
     let target = format!(
@@ -27,7 +27,7 @@ fn system(folder: &Folder, start: &str, adds: usize) {
 
 const ALWAYS: usize = 1_000_000;
 
-/// A node that ends when it finds its own data.
+/// A node that exits when it is restarted on its own data.
 const ONCE: &str = "if [ -e was ]; then echo cannot read my data; exit 1; fi; touch was; exec sleep 1000";
 
 fn run(folder: &Folder, more: &str) -> Said {
@@ -42,7 +42,7 @@ fn last(folder: &Folder) -> FinalRecovery {
     FinalRecovery::last(&folder.run().history()).unwrap()
 }
 
-/// A node that stayed down was worth a warning, and the run valid.
+/// Regression: a node that stayed down caused only a warning, and the run was valid.
 #[test]
 fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed() {
     let folder = Folder::new();
@@ -65,7 +65,7 @@ fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed()
     assert!(last(&folder).expected.unwrap().allowed);
 }
 
-/// All nodes answered, and the run was valid, though nothing could be written any more.
+/// Regression: the run was valid because all nodes answered, although no write succeeded any more.
 #[test]
 fn a_cluster_in_which_nothing_can_be_written_has_not_recovered() {
     let folder = Folder::new();
@@ -80,7 +80,7 @@ fn a_cluster_in_which_nothing_can_be_written_has_not_recovered() {
     );
 }
 
-/// The next round of a hunt could free a cluster that was stuck, and so hide that.
+/// Regression: the next round of faults in a hunt could unblock a stuck cluster, and so hide that it was stuck.
 #[test]
 fn a_schedule_that_waits_until_the_cluster_has_settled_stops_when_nothing_can_be_written() {
     let folder = Folder::new();
@@ -98,7 +98,8 @@ fn a_schedule_that_waits_until_the_cluster_has_settled_stops_when_nothing_can_be
     assert!(stuck.filter(|op| op.f == "pause" && op.kind == Type::Invoke).count() <= 3);
 }
 
-/// The whole cluster was blamed for not settling when a node with damaged files had ended after its first answer.
+/// Regression: when a node with damaged files exited after its first answer, the whole cluster was blamed for not
+/// settling.
 #[test]
 fn a_node_that_ends_while_the_cluster_settles_is_named_as_the_reason() {
     let folder = Folder::new();
@@ -114,7 +115,7 @@ fn a_node_that_ends_while_the_cluster_settles_is_named_as_the_reason() {
     assert_eq!(Vec::from_iter(silent), [("n2".to_owned(), "it has ended".to_owned())]);
 }
 
-/// A hunt waited for the recovery of a run whose crash was its finding already.
+/// Regression: a hunt waited for a run to recover although the run's crash was already a finding.
 #[test]
 fn a_hunt_that_ends_at_its_first_finding_ends_a_run_at_a_crash() {
     let folder = Folder::new();
@@ -138,7 +139,7 @@ fn a_node_that_ended_by_itself_is_started_after_the_last_healing() {
     assert!(said.stdout.contains(told) && said.stdout.contains("out of luck"), "{said:#?}");
 }
 
-/// A correct store was invalid after `files:restore`, with no word about why that is to be expected.
+/// Regression: a correct store was invalid after `files:restore`, without an explanation of why that is expected.
 #[test]
 fn a_run_that_takes_saved_data_from_a_node_says_what_that_means() {
     let folder = Folder::new();

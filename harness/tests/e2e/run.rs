@@ -15,7 +15,7 @@ use crate::commands::cli::refused;
 /// The arguments common to all runs here. Tests add more.
 const SHORT: &str = "test --nodes 3 --time-limit 1s";
 
-/// Asserts that a finished run left all that it should, each file readable and true to the others.
+/// Asserts that a finished run has all its files, and that they are readable and consistent with each other.
 fn stands_alone(run: &RunDir, workload: &str) {
     let config = run.config();
     assert_eq!(config["workload"].as_str(), Some(workload));
@@ -49,7 +49,7 @@ fn every_workload_passes_on_a_correct_store() {
     });
 }
 
-/// By the first design of the reference KV that serves the workload.
+/// Asserts that a workload is valid on the first design of the reference KV that supports it.
 fn passes(entry: &Entry) {
     let workload = entry.name;
     let serves =
@@ -65,7 +65,7 @@ fn passes(entry: &Entry) {
     assert_eq!(run.faults(), []);
     assert!(folder.path().join(said.line("report")).is_file());
 
-    // Moved elsewhere it is judged as before: nothing in it needs the machine that made it.
+    // A moved run gets the same verdict: its folder does not depend on the machine that made it.
     let moved = folder.path().join("moved");
     fs::rename(run.path(""), &moved).unwrap();
     fs::remove_dir_all(folder.results()).unwrap();
@@ -101,7 +101,7 @@ fn again_repeats_the_run() {
     let seed = first.stderr.strip_prefix("seed     ").expect("the seed comes first").lines().next().unwrap();
     let again = first.line("again").strip_prefix("squall ").unwrap();
     assert!(again.ends_with(&format!("--seed {seed}")), "{again}");
-    // Repeated as it is: a longer time limit would make it another run.
+    // Retry with the same arguments, because a longer time limit would make it a different test.
     folder.repeated(again, |_| !folder.latest().faults().is_empty(), |_| folder.squall_once(again)).code(0);
 
     let runs = folder.runs();

@@ -47,7 +47,7 @@ fn a_file_decides_what_strikes_when_and_recovery_is_measured() {
     let args = "test --nodes 3 --time-limit 5s --op-timeout 1s --schedule storm.toml --seed 7";
     let planned = folder.squall(&format!("{args} --dry-run --json")).code(0).json();
     assert!(folder.runs().is_empty(), "a dry run leaves nothing");
-    // On a busy machine faults come late, and the last of the plan after the time is up.
+    // On a busy machine faults start late, so the last planned ones may fall after the time limit.
     let planned = planned["schedule"]["acts"].as_array().unwrap();
     let in_time = planned.iter().filter(|planned| planned["at_s"].as_f64().unwrap() < 3.5);
     let cuts = in_time.clone().filter(|planned| planned["f"] == "start-partition").count();
@@ -70,7 +70,7 @@ fn a_file_decides_what_strikes_when_and_recovery_is_measured() {
         ["pause", "packets"].map(|kind| intents.iter().find(|it| it.fault == kind).unwrap());
     assert!(packets.what.ends_with(&format!("around {}", pause.what)), "{} {}", pause.what, packets.what);
     assert!(run.open_faults().is_empty());
-    // Both waits: the schedule's own and the one after the last healing.
+    // The history records two recoveries: the schedule's own wait, and the one after the last healing.
     let history = run.history();
     let recoveries: Vec<Value> = history
         .iter()
@@ -137,7 +137,8 @@ fn a_replay_injects_exactly_what_the_journal_says() {
     assert!(replay.open_faults().is_empty());
 }
 
-/// The replay healed the fault as early as the violation had ended the run, and left out all later faults.
+/// Regression: a replay healed the fault at the time when the violation had ended the run, and left out all later
+/// faults.
 #[test]
 fn the_replay_of_a_run_that_ended_at_its_violation_plays_the_whole_schedule() {
     let folder = Folder::new();
@@ -152,7 +153,7 @@ fn the_replay_of_a_run_that_ended_at_its_violation_plays_the_whole_schedule() {
     assert!(at_s("stop-partition") > Some(60.0) && at_s("together") >= Some(120.0), "{acts:#?}");
 }
 
-/// The leader dies, and whoever is elected in its place is paused at once.
+/// Kills the leader, and pauses its successor as soon as that is elected.
 const SUCCESSION: &str = r#"
 [[step]]
 at = "1s"
@@ -205,7 +206,7 @@ fn a_fault_strikes_right_after_another_node_was_elected() {
         "The schedule waited in vain for the event `log:no node says this`: kill:one was not injected.";
     assert!(said.stdout.contains(vain), "{said:#?}");
 
-    // A replay waits for nothing.
+    // A replay injects the same faults without waiting for their triggering events.
     folder.squall_until("test --replay latest", |_| intents(&folder.latest()).len() >= struck.len()).code(0);
     let replay = folder.runs().into_iter().find(|other| other.id() != run.id()).expect("a second run");
     let what = |run: &RunDir| -> Vec<(String, String)> {
@@ -291,7 +292,7 @@ fn a_file_of_defaults_may_name_a_schedule_which_a_list_beats() {
 #[test]
 fn the_name_that_stands_for_the_leader_strikes_the_leader() {
     let folder = Folder::new();
-    // n1 is kept from leading before the phase in which its name stands for the leader.
+    // Keep n1 from being the leader before the phase in which the name `n1` refers to whichever node leads.
     let schedule = r#"
         [[phase]]
         for = "1s"

@@ -11,10 +11,10 @@ use squall_testkit::ports;
 /// However busy the machine is, an answer begins within this time.
 const ANSWERS_MAX: Duration = Duration::from_secs(20);
 
-/// After so long without another word an answer is over.
+/// A reply counts as complete after this long without more data.
 const SILENCE: Duration = Duration::from_millis(300);
 
-/// A server on this machine, which ends with the value.
+/// A server on this machine, which is killed on drop.
 pub(crate) struct Server {
     child: Child,
     pub(crate) port: u16,
@@ -28,13 +28,13 @@ impl Drop for Server {
 }
 
 impl Server {
-    /// With `PORT` and `PEERS` in its arguments.
+    /// Starts a server. `PORT` and `PEERS` in `command` are replaced by reserved ports.
     pub(crate) fn start(folder: &Folder, command: &str) -> Server {
         let (program, arguments) = command.split_once(' ').unwrap();
         Server::start_as(folder.command(program), arguments)
     }
 
-    /// The same with a command that is prepared, such as one of another user.
+    /// Like [`start`](Server::start), with a prepared command, such as one that runs as another user.
     pub(crate) fn start_as(mut server: Command, arguments: &str) -> Server {
         let (port, peers) = (ports::reserve(), ports::reserve());
         let arguments = arguments.replace("PORT", &port.to_string()).replace("PEERS", &peers.to_string());

@@ -14,7 +14,7 @@ use serde_json::Value;
 use squall_checkers::history;
 use squall_checkers::{FaultEvent, History, Phase};
 
-/// Nothing here takes nearly as long, even on a busy machine: what does is a hang.
+/// A command that takes this long counts as hung. No test comes close, even on a busy machine.
 const HANG: Duration = Duration::from_secs(180);
 
 /// The user and the group `nobody`.
@@ -23,10 +23,10 @@ pub(crate) const NOBODY: u32 = 65_534;
 /// The binary under test.
 pub(crate) const SQUALL: &str = env!("CARGO_BIN_EXE_squall");
 
-/// A folder to work in, gone with the value.
+/// A temporary working folder, removed on drop.
 pub(crate) struct Folder(tempfile::TempDir);
 
-/// How a command ended and what it said.
+/// The exit code and the output of a command.
 #[derive(Debug)]
 pub(crate) struct Said {
     /// The exit code, or 128 plus the signal.
@@ -48,7 +48,7 @@ impl Folder {
         fs::write(self.path().join(name), text).expect("a file in a temporary folder");
     }
 
-    /// This program, in the folder, with nothing of our own environment that squall would heed.
+    /// A command that runs `program` in this folder, without the `SQUALL_` variables of the test's environment.
     pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SQUALL_"))
@@ -60,24 +60,24 @@ impl Folder {
         command
     }
 
-    /// `squall` with these arguments, to its end. A run with too few operations for a verdict is [`repeated`].
+    /// Runs `squall` with these arguments until it exits. A run with too few operations for a verdict is [`repeated`].
     ///
     /// [`repeated`]: Folder::repeated
     pub(crate) fn squall(&self, args: &str) -> Said {
         self.squall_until(args, |_| true)
     }
 
-    /// The same, and a run is repeated until it is `enough`.
+    /// Like [`squall`](Folder::squall), but also repeats the run until `enough` accepts its output.
     pub(crate) fn squall_until(&self, args: &str, enough: impl Fn(&Said) -> bool) -> Said {
         self.repeated(args, enough, |args| self.squall_once(args))
     }
 
-    /// The same, until a run has confirmed a fault of each of these kinds.
+    /// Like [`squall`](Folder::squall), but repeats the run until it has confirmed a fault of each of these kinds.
     pub(crate) fn squall_with_faults(&self, args: &str, kinds: &[&str]) -> Said {
         self.squall_until(args, |_| self.latest().confirms(kinds))
     }
 
-    /// The same, until a run finds a violation. Asserts that one does.
+    /// Like [`squall`](Folder::squall), but repeats the run until it finds a violation. Asserts that one is found.
     #[track_caller]
     pub(crate) fn squall_finds(&self, args: &str) -> Said {
         self.squall_until(args, |_| false).code(1)
@@ -109,7 +109,8 @@ impl Folder {
                     || new.iter().any(|run| run.holds("verdict.json", text))
             };
             let is_starved = says("too few to say anything") || said.code == 2 && says(" was ok");
-            // For a suite, an unknown verdict is a wrong one.
+            // A suite exits with 1 for an unknown verdict, so that code also allows a retry if a run had too few
+            // operations.
             let is_open =
                 [0, 2].contains(&said.code) || said.code == 1 && is_starved && args.starts_with("suite ");
             if new.is_empty() && !is_starved || !is_open || !is_starved && enough(&said) {
@@ -124,7 +125,7 @@ impl Folder {
         said
     }
 
-    /// `suite` and `rerun` read their time limit from a file: this makes a limit of 1 s there `factor` times as long.
+    /// Multiplies a time limit of 1 s by `factor` in the files from which `suite` and `rerun` read it.
     fn lengthen_in_files(&self, args: &str, factor: u32) {
         let files = match Vec::from_iter(args.split_whitespace())[..] {
             ["suite", file, ..] if file.ends_with(".toml") && !args.contains("--resume") => {
@@ -156,16 +157,16 @@ impl Folder {
         said(child)
     }
 
-    /// A copy of the binary in the folder, for who cannot reach where it lies. Another process makes it: what a test's
-    /// own process writes may still be open in a child of another thread that has not come to its exec, and what is
-    /// open for writing cannot be started.
+    /// Copies the binary into the folder, for users who cannot access the original. A separate process makes the copy:
+    /// if this process did, a child forked by another thread could still hold the file open for writing, and executing
+    /// the copy would fail (`ETXTBSY`).
     pub(crate) fn own_squall(&self) -> PathBuf {
         let copy = self.path().join("squall");
         assert!(Command::new("cp").arg(SQUALL).arg(&copy).status().unwrap().success());
         copy
     }
 
-    /// A program run by an ordinary user: by this one, or if this is root by `nobody`, who then owns the folder.
+    /// A command that runs as an ordinary user: the current one, or under root `nobody`, who is then given the folder.
     pub(crate) fn unprivileged(&self, program: impl AsRef<Path>) -> Command {
         let mut command = self.command(program.as_ref().to_str().unwrap());
         if nix::unistd::geteuid().is_root() {
@@ -183,7 +184,7 @@ impl Folder {
     /// The runs, oldest first.
     pub(crate) fn runs(&self) -> Vec<RunDir> {
         let Ok(entries) = fs::read_dir(self.results()) else { return Vec::new() };
-        // The results of suites and hunts lie beside the runs.
+        // The results of suites and hunts are stored next to the runs.
         let is_run = |path: &PathBuf| path.is_dir() && !path.ends_with("suites") && !path.ends_with("hunts");
         let mut dirs: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).filter(is_run).collect();
         // The names of runs that began in the same second are in random order.
@@ -206,13 +207,13 @@ impl Folder {
         runs.remove(0)
     }
 
-    /// The only run, once its file of this name holds that text.
+    /// Waits until the only run's `file` contains `text`, and returns the run.
     pub(crate) fn run_with(&self, file: &str, text: &str) -> RunDir {
         until(&format!("{text:?} in {file}"), || self.runs().into_iter().find(|run| run.holds(file, text)))
     }
 }
 
-/// The arguments with their `--time-limit` multiplied, as far as a run then ends before it counts as a hang.
+/// The arguments with their `--time-limit` multiplied by `factor`, capped so that the run does not count as hung.
 fn longer(args: &str, factor: u32) -> String {
     let mut words: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
     if let Some(at) = words.iter().position(|word| word == "--time-limit") {
@@ -228,7 +229,7 @@ pub(crate) fn ended(command: &mut Command) -> Said {
     said(command.spawn().expect("the program starts"))
 }
 
-/// Waits for the end of a child. Its output is short enough for a pipe's buffer, or is read by then.
+/// Waits for a child to exit, and collects its output. Fails the test if the child hangs.
 pub(crate) fn said(child: Child) -> Said {
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
     let reader = std::thread::spawn(move || child.wait_with_output());
@@ -236,7 +237,7 @@ pub(crate) fn said(child: Child) -> Said {
     while !reader.is_finished() {
         if Instant::now() > deadline {
             let _ = nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL);
-            // Another process may hold its output for ever.
+            // Wait only briefly for the output, because another process may keep the pipes open for ever.
             std::thread::sleep(Duration::from_secs(2));
             let output = reader.is_finished().then(|| reader.join().unwrap().unwrap());
             panic!("it hangs: {output:?}");
@@ -249,7 +250,7 @@ pub(crate) fn said(child: Child) -> Said {
     Said { code, stdout: text(stdout), stderr: text(stderr) }
 }
 
-/// Asks again and again until there is an answer.
+/// Polls `ask` until it returns a value. Fails the test after [`HANG`].
 pub(crate) fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + HANG;
     loop {
@@ -261,12 +262,12 @@ pub(crate) fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// How often to kill something: as often as `SQUALL_KILLS` says, as the nightly run does, or this often.
+/// The number of kills that a test makes: `SQUALL_KILLS`, which the nightly job sets, or else `otherwise`.
 pub(crate) fn kills(otherwise: u64) -> u64 {
     std::env::var("SQUALL_KILLS").map_or(otherwise, |n| n.parse().expect("SQUALL_KILLS is a number"))
 }
 
-/// So many moments, one at random in each equal part of this time; the same each time.
+/// `n` random moments, one in each of `n` equal parts of `within`. The seed is fixed.
 pub(crate) fn random_moments(n: u64, within: Duration) -> impl Iterator<Item = Duration> {
     let mut rng = ChaCha8Rng::seed_from_u64(n);
     let part_us = within.as_micros() as u64 / n;
@@ -277,7 +278,7 @@ impl Said {
     /// Asserts the exit code.
     #[track_caller]
     pub(crate) fn code(self, code: i32) -> Said {
-        // The answer comes first, because logs of CI may be cut after a few lines.
+        // Print squall's output first, because CI logs may be truncated after a few lines.
         assert_eq!(
             self.code,
             code,
@@ -302,7 +303,7 @@ impl Said {
         assert!(lines.all(|line| line.chars().count() <= 80), "{}", self.stdout);
     }
 
-    /// The answer as one JSON document.
+    /// Standard output, parsed as one JSON document.
     #[track_caller]
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self:#?}"))
@@ -314,7 +315,7 @@ impl Said {
 pub(crate) struct RunDir(PathBuf);
 
 impl RunDir {
-    /// Whether its file of this name holds this text by now.
+    /// Whether the run's `file` currently contains `text`.
     pub(crate) fn holds(&self, file: &str, text: &str) -> bool {
         fs::read_to_string(self.0.join(file)).is_ok_and(|all| all.contains(text))
     }
@@ -343,7 +344,8 @@ impl RunDir {
         history::read_file(self.path("history.jsonl.zst")).unwrap().history
     }
 
-    /// The lines of the fault journal. The last one may be torn, and `heal` sets blank lines after torn ones.
+    /// The events of the fault journal. The last line may be truncated, and `heal` adds blank lines after truncated
+    /// ones.
     pub(crate) fn faults(&self) -> Vec<FaultEvent> {
         let text = fs::read_to_string(self.path("faults.jsonl")).unwrap_or_default();
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()

@@ -12,7 +12,7 @@ use squall_testkit::{again, find_program, has, has_root};
 /// An ordinary user of the machines, by name and number.
 pub(crate) const USER: (&str, &str) = ("ordinary", "4711");
 
-/// Runs a test again, by its full name, in namespaces of its own, if this is root and the machines can be built.
+/// Re-executes the test with this full name in its own namespaces. Skips it without root or the required programs.
 pub(crate) fn in_namespaces(test: &str, body: impl FnOnce()) {
     if has_root() && has(&["sshd", "ssh", "ssh-keygen", "ip", "tc", "nft", "iptables"]) {
         as_root_in_namespaces(test, body);
@@ -26,7 +26,7 @@ pub(crate) fn in_namespaces(test: &str, body: impl FnOnce()) {
 pub(crate) fn as_root_in_namespaces(test: &str, body: impl FnOnce()) {
     again::in_namespaces(test, &[&[]], || {
         let folder = tempfile::tempdir().unwrap();
-        // A link leads to a program that is many tools in one.
+        // Leave a symbolic link alone: it points to a multi-call binary, which other tools need too.
         let is_own_file = find_program("sha256sum").is_some_and(|program| !program.is_symlink());
         let is_wanted = is_own_file && std::env::var_os("SQUALL_LONG").is_none();
         if let Some(openssl) = find_program("openssl").filter(|_| is_wanted) {
@@ -54,7 +54,7 @@ impl Machines {
         Machines::with(n, "")
     }
 
-    /// With these lines in the configuration of each sshd.
+    /// Starts `n` machines, with these extra lines in the configuration of each sshd.
     pub(crate) fn with(n: usize, lines: &str) -> Machines {
         let keys = tempfile::tempdir().unwrap();
         let mut machines = Machines { folder: Folder::new(), keys, daemons: Vec::new(), n };
@@ -94,7 +94,7 @@ impl Machines {
         fs::write(self.config(), config).unwrap();
     }
 
-    /// Lets sudo be used on all machines by this rule and no other. The file of rules is their own.
+    /// Makes `rule` the only sudo rule on all machines. They have a private sudoers file.
     pub(crate) fn let_sudo(&self, rule: &str) {
         fs::write(self.keys.path().join("sudoers"), format!("{rule}\n")).unwrap();
     }
@@ -118,7 +118,7 @@ impl Machines {
         fs::write(&config, text).unwrap();
         let daemon = Command::new("ip")
             .args(["netns", "exec", &format!("m{i}")])
-            // The daemon must be called by its whole path.
+            // sshd must be started by its absolute path.
             .arg(find_program("sshd").unwrap())
             .args(["-D", "-e", "-f"])
             .arg(&config)
@@ -136,7 +136,7 @@ impl Machines {
         self.keys.path().join("config")
     }
 
-    /// Their addresses, as `--nodes` takes them.
+    /// The machines' addresses, in the format of `--nodes`.
     pub(crate) fn nodes(&self) -> String {
         (1..=self.n).map(|i| format!("10.93.0.{i}")).collect::<Vec<_>>().join(",")
     }
@@ -148,7 +148,7 @@ impl Machines {
         command
     }
 
-    /// The same, run on one of the machines.
+    /// Like [`command`](Machines::command), but squall itself runs on machine `i`.
     pub(crate) fn command_on(&self, i: usize, args: &str) -> Command {
         let mut command = self.folder.command("ip");
         command.args(["netns", "exec", &format!("m{i}"), SQUALL]);
@@ -161,12 +161,13 @@ impl Machines {
         command.arg("--ssh-config").arg(self.config());
     }
 
-    /// The same, to its end.
+    /// Runs `squall` with these machines as its nodes, until it exits.
     pub(crate) fn squall(&self, args: &str) -> Said {
         self.squall_with_faults(args, &[])
     }
 
-    /// The same, [repeated](Folder::repeated) until a run has confirmed a fault of each of these kinds.
+    /// Like [`squall`](Machines::squall), but [repeated](Folder::repeated) until a fault of each of these kinds is
+    /// confirmed.
     pub(crate) fn squall_with_faults(&self, args: &str, kinds: &[&str]) -> Said {
         self.folder.repeated(
             args,

@@ -36,7 +36,8 @@ fn etcd_stays_linearizable_with_its_clocks_an_hour_ahead_and_its_leader_cut_off(
     }
 }
 
-/// A lock without tokens is tried by hand, since in a short run a client may hold it all the time.
+/// The lock without fencing tokens is tested with `squall client`, because one client may hold it for all of a short
+/// run.
 #[test]
 fn etcd_serves_transactions_and_locks() {
     if !has(&["etcd"]) {
@@ -84,7 +85,7 @@ fn a_client_in_another_language_serves_a_target_file() {
     assert!(file.contains("driver = \"etcd\""));
     folder.write("etcd.toml", file.replace("driver = \"etcd\"", client));
     folder.write("etcd_client.py", fs::read(format!("{SYSTEMS}/etcd_client.py")).unwrap());
-    // A file of the user's wins over the built-in one of that name, so there is no workload append.
+    // A user's file takes precedence over the built-in target of that name, and does not support the workload `append`.
     let said = folder.squall("test -t etcd -w append").code(254);
     assert!(said.stderr.contains("it knows register, set"), "{said:#?}");
     let said = folder
@@ -96,7 +97,7 @@ fn a_client_in_another_language_serves_a_target_file() {
     assert!(said.stdout.starts_with("VALID  set: "), "{said:#?}");
 }
 
-/// Redis writes its log to disk once a second unless it is told otherwise: a power failure costs what came after.
+/// By default Redis syncs its log once a second, so a power failure loses the writes since the last sync.
 #[test]
 fn redis_loses_a_second_in_a_power_failure_unless_each_write_is_synced() {
     if !has(&["redis-server"]) || !has_fuse() {
@@ -123,8 +124,8 @@ fn redis_keeps_registers_and_lists_while_it_is_killed() {
     }
 }
 
-/// Final reads went to the old primary, through connections that were still open: 3,619 lost writes, and the run was
-/// valid.
+/// Regression: final reads went to the old primary through connections that were still open, so a run that had lost
+/// 3,619 writes was valid.
 #[test]
 fn redis_with_sentinel_loses_what_its_old_primary_acknowledged() {
     if !has(&["redis-server", "redis-cli"]) {
@@ -137,8 +138,8 @@ fn redis_with_sentinel_loses_what_its_old_primary_acknowledged() {
     assert!(said.stdout.starts_with("INVALID  set: ") && said.stdout.contains("is lost"), "{said:#?}");
 }
 
-/// A server that runs already, behind a process that only stands for it: the second run read what the first had
-/// written, and kills of that process were confirmed.
+/// The server is already running, and the target starts only a placeholder process. Regression: the second run read the
+/// first run's data, and kills of the placeholder were confirmed.
 #[test]
 fn a_server_that_squall_did_not_start_serves_run_after_run_and_is_not_killed_by_name() {
     const NAME: &str =
@@ -164,7 +165,7 @@ fn a_server_that_squall_did_not_start_serves_run_after_run_and_is_not_killed_by_
             said.stderr.contains("no process that squall started on n1 (sleep) waits for connections"),
             "{said:#?}"
         );
-        // Said to run already it can be killed, and loses what it had. The keys of each run go.
+        // With `--running` the server can be killed, and then loses its data. Each run removes its keys.
         machines.folder.write("prod.toml", PROD);
         let run = "test --running prod.toml -w set -n kill --interval 1s --time-limit 5s --ssh-config";
         let said = machines.folder.squall_finds(&format!("{run} {}", machines.config().display()));
@@ -175,7 +176,7 @@ fn a_server_that_squall_did_not_start_serves_run_after_run_and_is_not_killed_by_
     });
 }
 
-/// A Redis that keeps nothing, reached by ssh.
+/// A Redis without persistence, reached by ssh.
 const PROD: &str = r#"
 [running]
 clients = ["10.93.0.1:6379"]
@@ -187,7 +188,7 @@ allow = ["kill"]
 driver = "redis"
 "#;
 
-/// Transactions are judged by what their isolation promises, and by more only if that is asked for.
+/// Transactions are judged by the guarantees of their isolation level, and by a stronger model only on request.
 #[test]
 fn postgres_keeps_what_each_isolation_level_promises_and_no_more() {
     let mut versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
@@ -230,7 +231,7 @@ fn the_track_record_of_a_system_is_run_again() {
     }
 }
 
-/// With Java and without ZooKeeper's jar, the error was only a `ClassNotFoundException`.
+/// Regression: with Java installed but ZooKeeper's jar missing, the only error was a `ClassNotFoundException`.
 #[test]
 fn a_system_that_lacks_a_file_says_how_to_get_it() {
     if !has(&["java"]) {

@@ -31,7 +31,7 @@ fn only_the_command_line_imports_the_command_line() {
     assert_none("Move the imported item out of cli/", into_cli.map(|(_, example)| example));
 }
 
-/// The paths of a tree such as `a::{b, c::d}`, and what follows it.
+/// Parses a `use` tree such as `a::{b, c::d}`. Returns its paths and the remaining text.
 fn tree(mut text: &str) -> (Vec<Module>, &str) {
     let mut path = Module::new();
     loop {
@@ -82,7 +82,7 @@ impl<'a> Uses<'a> {
         uses
     }
 
-    /// A path from the root of the crate, if it is one of the crate.
+    /// Resolves a path used in `module` to one from the crate root. `None` if it refers to another crate.
     fn absolute(&self, module: &Module, path: &[String]) -> Option<Module> {
         let (first, rest) = path.split_first()?;
         let parent = &module[..module.len().saturating_sub(1)];
@@ -99,7 +99,7 @@ impl<'a> Uses<'a> {
         }
     }
 
-    /// The module that defines what a path leads to.
+    /// The module that defines the item at this path.
     fn home(&self, path: &[String], imports_max: usize) -> &'a Module {
         let is_module = |&length: &usize| self.modules.contains_key(&path[..length]);
         let length = (0..=path.len()).rev().find(is_module).expect("the root");
@@ -111,9 +111,9 @@ impl<'a> Uses<'a> {
         }
     }
 
-    /// The modules that one uses, but for its parents.
+    /// The modules that `module` uses, apart from its own ancestors.
     fn of(&self, module: &Module) -> BTreeSet<&'a Module> {
-        // An old name must stay at its released path, wherever its successor lives.
+        // Ignore re-exports of deprecated names: they must stay at their released paths, wherever the items have moved.
         let code = &self.modules[module].replace("pub use crate::compat::", "");
         let children = self
             .modules

@@ -61,7 +61,7 @@ fn a_module_with_a_folder_is_its_mod_rs() {
     assert_no_file("Move foo.rs to foo/mod.rs", |path, _| has_folder(path));
 }
 
-/// The patch with the held-out bugs had stopped applying, so that the hunt could not be measured.
+/// The benchmark of hunts needs the patch with the held-out bugs, which changes to the reference KV can break.
 #[test]
 fn the_patch_of_the_benchmark_applies() {
     if squall_testkit::has(&["git"]) {

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// Each package and the packages of ours that it may depend on. `squall-refkv` is a black box: nobody but the binary
-/// mounts it, and it uses nothing of ours.
+/// Each package, and the workspace packages that it may depend on. `squall-refkv` is a black box: only the binary
+/// includes it, and it depends on no other workspace package.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("squall-history", &[]),
     ("squall-checkers", &["squall-history"]),
@@ -69,7 +69,7 @@ fn packages_depend_on_each_other_in_one_direction() {
         let allowed = packages_allowed
             .get(name)
             .unwrap_or_else(|| panic!("{name} is a new package: say here what it may use"));
-        // Tests may look further than what they test, and cargo sees to it that even they make no circle.
+        // Dev-dependencies are exempt: tests may use more packages than the code that they test.
         let built_with = |dependency: &&Value| dependency["kind"] != "dev";
         for dependency in package["dependencies"].as_array().expect("dependencies").iter().filter(built_with)
         {
@@ -98,7 +98,7 @@ fn every_dependency_has_a_licence_that_we_accept() {
     }
 }
 
-/// `dist` inherited the low optimization levels that keep a release build short.
+/// Regression: `dist` inherited the low optimization levels that keep a release build short.
 #[test]
 fn the_profile_dist_optimizes_every_package_fully() {
     let manifest: toml::Table = include_str!("../../../Cargo.toml").parse().expect("TOML");

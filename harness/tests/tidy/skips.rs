@@ -2,7 +2,7 @@
 
 use crate::sources::{assert_none, rust_files};
 
-/// Calls that report a skip when they make a test return, or that tell a test from its child process.
+/// Calls after which a test may return early: they report a skip, or distinguish a test from its child process.
 const REPORTS: [&str; 5] = ["skip(", "has(&[", "has_", "runs_long_tests(", "is_child("];
 
 /// The numbers of the lines that skip a test in another way.

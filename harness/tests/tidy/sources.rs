@@ -34,7 +34,7 @@ pub(crate) fn rust_files() -> BTreeMap<PathBuf, String> {
     files
 }
 
-/// The modules of each library without tests and comments, by the folder of its package. The testkit is no product.
+/// The modules of each library, without tests and comments, by package folder. The testkit is left out.
 pub(crate) fn crates() -> BTreeMap<String, Modules> {
     let roots = rust_files().into_keys().filter(|file| file.ends_with("src/lib.rs"));
     let read_crate = |root: PathBuf| {
@@ -89,7 +89,7 @@ fn declared(line: &str) -> Option<&str> {
     (visibility.is_empty() || visibility.starts_with("pub")).then_some(name)
 }
 
-/// The line without its comment. Slashes that follow no space, as in a URL, begin none.
+/// The line without its comment. Slashes that do not follow a space, as in a URL, do not start a comment.
 fn without_comment(line: &str) -> &str {
     let end = if line.starts_with("//") { Some(0) } else { line.find(" //") };
     &line[..end.unwrap_or(line.len())]

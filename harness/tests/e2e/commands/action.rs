@@ -30,7 +30,7 @@ impl Job {
     }
 }
 
-/// Only the first line of `run` was used, and quotes were passed on as part of the words.
+/// Regression: only the first line of `run` was used, and quotes were passed on as part of the arguments.
 #[test]
 fn the_command_line_is_split_as_in_a_shell_and_nothing_is_expanded() {
     // `printf` in the place of squall shows each argument.
@@ -73,7 +73,7 @@ fn each_use_has_the_exit_code_of_squall_a_summary_and_its_own_artifact() {
     assert!(first != second && first.starts_with("artifact=squall-runs-faults-"), "{output}");
 }
 
-/// The examples named the tag `v1`, which no release makes.
+/// Regression: the examples named the tag `v1`, which no release creates.
 #[test]
 fn the_examples_name_the_tag_of_this_version() {
     let action = fs::read_to_string(format!("{ACTION}/action.yml")).unwrap();

@@ -22,8 +22,8 @@ fn read(folder: &Folder, name: &str) -> String {
     std::fs::read_to_string(folder.path().join(name)).unwrap()
 }
 
-/// `squall check bad.jsonl --witness small.jsonl` left four lines of a history of a thousand if the two were one file:
-/// it was emptied and became its own witness.
+/// Regression: if the file of `--witness` was the history itself, a history of a thousand lines was overwritten with
+/// its four-line witness.
 #[test]
 fn a_witness_never_overwrites_the_history() {
     let folder = folder();
@@ -42,7 +42,8 @@ fn a_witness_never_overwrites_the_history() {
     assert_eq!(read(&folder, "bad.jsonl"), before);
 }
 
-/// A verdict was lost if its witness could not be written: there was nothing but the error, after all the work.
+/// Regression: if the witness could not be written, the whole check ran and then printed only the error, not the
+/// verdict.
 #[test]
 fn where_a_witness_cannot_go_is_said_before_anything_is_judged() {
     let folder = folder();
@@ -56,13 +57,13 @@ fn where_a_witness_cannot_go_is_said_before_anything_is_judged() {
     folder.squall("check good.jsonl --witness new.jsonl").code(0);
     assert_eq!(read(&folder, "old.jsonl"), "old");
     assert!(!folder.path().join("new.jsonl").exists());
-    // A device that is full shows only when it is written to: the verdict stands.
+    // A full device is only noticed on writing. The verdict is still printed.
     let said = folder.squall("check bad.jsonl --witness /dev/full").code(1);
     assert!(said.stdout.starts_with("INVALID"), "{said:#?}");
     assert!(said.stderr.contains("error: there is no witness: cannot write /dev/full"), "{said:#?}");
 }
 
-/// `--witness -` made a file of the name `-`.
+/// Regression: `--witness -` created a file named `-`.
 #[test]
 fn a_witness_can_go_to_standard_output() {
     let folder = folder();
@@ -73,7 +74,7 @@ fn a_witness_can_go_to_standard_output() {
     assert_eq!(folder.squall("check bad.jsonl --witness /dev/stdout").code(1).stdout, said.stdout);
 }
 
-/// Of several histories nobody knew whose witness it was.
+/// Regression: with several histories, the output did not say which one the witness came from.
 #[test]
 fn a_witness_names_its_history() {
     let folder = folder();
@@ -83,7 +84,7 @@ fn a_witness_names_its_history() {
     folder.squall("check small.jsonl -c linearizable-register").code(1);
 }
 
-/// With `--json` there was nothing on standard output where a history could not be read.
+/// Regression: with `--json`, nothing was printed to standard output for a history that could not be read.
 #[test]
 fn what_cannot_be_judged_has_a_document_too() {
     let folder = folder();
@@ -102,12 +103,12 @@ fn what_cannot_be_judged_has_a_document_too() {
     error(&two);
     let gone = folder.squall("check bad.jsonl gone.jsonl --json").code(254);
     assert!(error(&gone).contains("there is no file gone.jsonl"));
-    // In the table an error is cut; on standard error it is whole.
+    // The table truncates an error; standard error has the full message.
     let table = folder.squall("check good.jsonl letter.txt").code(254);
     assert!(table.stderr.contains("error: letter.txt:1:1: expected a history in one of"), "{table:#?}");
 }
 
-/// A file that broke off in its first line held "no operation".
+/// Regression: a file that was truncated in its first line was reported as holding "no operation".
 #[test]
 fn a_torn_first_line_is_said_with_its_place() {
     let folder = Folder::new();
@@ -117,7 +118,7 @@ fn a_torn_first_line_is_said_with_its_place() {
     assert!(said.stderr.contains("line 1, column 25"), "{said:#?}");
 }
 
-/// A folder was "no file", and that of a run was one only with a slash in its name.
+/// Regression: a folder was rejected as "no file", and a run's folder was recognized only if its name had a slash.
 #[test]
 fn a_folder_is_that_of_a_run_or_its_files_are_to_be_named() {
     let folder = folder();
@@ -137,8 +138,8 @@ fn a_folder_is_that_of_a_run_or_its_files_are_to_be_named() {
     refused(&folder, &witness, &["overwritten"]);
 }
 
-/// `--initial foo` was the string `foo`, and so was `--initial [1,`; and a counter that was only read was judged as a
-/// register.
+/// Regression: invalid JSON such as `--initial foo` or `--initial [1,` was taken as a string, and a counter with only
+/// reads was judged as a register.
 #[test]
 fn an_initial_value_is_json_and_a_counters_is_a_number() {
     let folder = Folder::new();
@@ -148,7 +149,7 @@ fn an_initial_value_is_json_and_a_counters_is_a_number() {
     }
     folder.squall("check reads.jsonl -c counter --initial 3").code(0);
     folder.squall("check reads.jsonl -m counter --initial 3").code(0);
-    // A negative one was taken for an option.
+    // A negative value must not be parsed as an option.
     folder.squall("check reads.jsonl -m counter --initial -3").code(1);
     folder.squall("check reads.jsonl -m counter --initial 4 --witness small.jsonl").code(1);
     folder.squall("check small.jsonl -m counter --initial 4").code(1);
@@ -156,14 +157,14 @@ fn an_initial_value_is_json_and_a_counters_is_a_number() {
     refused(&folder, "check reads.jsonl -c counter --initial \"foo\"", &["counter is an integer", "foo"]);
 }
 
-/// The second `-` was an empty history.
+/// Regression: a second `-` was read as an empty history.
 #[test]
 fn standard_input_is_read_once() {
     let folder = folder();
     refused(&folder, "check - good.jsonl -", &["only once"]);
 }
 
-/// A redirected standard output was emptied by a witness that went to one of its other names, and the verdict was lost.
+/// Regression: a witness written to another path of the redirected standard output truncated it, and lost the verdict.
 #[test]
 fn standard_output_has_many_names() {
     let folder = folder();
@@ -182,7 +183,7 @@ fn standard_output_has_many_names() {
     }
 }
 
-/// The anomalies of session guarantees stand in parts of their verdicts, and no witness was written.
+/// Regression: no witness was written for session guarantees, whose anomalies are in nested parts of the verdict.
 #[test]
 fn a_checker_of_several_writes_a_witness() {
     let folder = folder();
@@ -192,7 +193,7 @@ fn a_checker_of_several_writes_a_witness() {
     folder.squall("check small.jsonl -m read-your-writes").code(1);
 }
 
-/// A history after a byte order mark, as some editors leave it, was in no known format.
+/// Regression: the format of a history was not recognized after a byte order mark, which some editors write.
 #[test]
 fn a_byte_order_mark_is_passed_over() {
     let folder = folder();
@@ -200,14 +201,14 @@ fn a_byte_order_mark_is_passed_over() {
     folder.squall("check marked.jsonl").code(0);
 }
 
-/// While standard input was waited for, Ctrl-C ended nothing, and what was judged already was lost.
+/// Regression: Ctrl-C did not end the wait for standard input, and the verdicts already reached were lost.
 #[test]
 fn a_signal_ends_the_wait_for_input_and_keeps_what_is_judged() {
     let folder = folder();
     let mut command = folder.command(SQUALL);
     let mut child = command.args(["check", "bad.jsonl", "-"]).stdin(Stdio::piped()).spawn().unwrap();
     let input = child.stdin.take();
-    // Until the other history is judged: nothing tells when.
+    // Sleep until the other history has been judged; there is no event to wait for.
     std::thread::sleep(Duration::from_secs(2));
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
     let said = said(child).code(130);
@@ -216,13 +217,13 @@ fn a_signal_ends_the_wait_for_input_and_keeps_what_is_judged() {
     assert!(said.stderr.contains("standard input was not read to its end"), "{said:#?}");
 }
 
-/// Reading did not count: a limit of a second let a pipe be awaited for ever.
+/// Regression: reading did not count towards the time cap, so even with a cap of 1 s squall waited on a pipe for ever.
 #[test]
 fn the_time_cap_covers_reading() {
     let folder = Folder::new();
     let mut check = folder.command(SQUALL);
     let mut child = check.args(["check", "-", "--time-cap", "300ms"]).stdin(Stdio::piped()).spawn().unwrap();
-    // Somebody who writes nothing.
+    // Keep standard input open without writing to it.
     let input = child.stdin.take();
     let said = said(child).code(2);
     assert!(said.stdout.contains("still being read when the time cap"), "{said:#?}");
@@ -242,7 +243,7 @@ fn a_history_from_elsewhere_has_a_report() {
     refused(&folder, "check bad.jsonl --report no/such.html", &["--report no/such.html"]);
 }
 
-/// A run could not be taken to another tool from the command line.
+/// A history that is exported from the command line for another tool must keep its contents.
 #[test]
 fn an_exported_history_is_the_same_history() {
     let folder = folder();
@@ -262,7 +263,7 @@ fn an_exported_history_is_the_same_history() {
     assert!(table.contains(",ok,\"read\",\"4\","), "{table}");
 }
 
-/// The second client reads what was overwritten before it asked.
+/// The second client reads a value that was overwritten before its read began.
 #[test]
 fn a_profile_says_which_models_hold_and_what_refutes_the_others() {
     let folder = Folder::new();
@@ -286,8 +287,8 @@ fn a_profile_says_which_models_hold_and_what_refutes_the_others() {
     refused(&folder, "check --profile stale.jsonl --model causal", &["--profile", "--model"]);
 }
 
-/// A check that reached its cap replaced a stored INVALID with UNKNOWN, and `--initial` and `--key` were ignored for
-/// runs.
+/// Regression: a check that reached its cap replaced a stored INVALID with UNKNOWN, and `--initial` and `--key` were
+/// ignored for stored runs.
 #[test]
 fn flags_apply_to_a_run_and_leave_its_verdict() {
     let folder = Folder::new();
@@ -309,7 +310,7 @@ fn flags_apply_to_a_run_and_leave_its_verdict() {
     assert_eq!(verdict(), before);
 }
 
-/// Verdicts rested on a guess, or differed from Jepsen's, without a word.
+/// Regression: there was no warning when a verdict depended on a guess about the format, or differed from Jepsen's.
 #[test]
 fn another_reading_of_the_history_is_named() {
     let folder = Folder::new();
@@ -327,8 +328,8 @@ fn another_reading_of_the_history_is_named() {
     }
 }
 
-/// The sample of format 2 is of workload `queue`, whose elements may come twice. Taken for a linearizable queue, it is
-/// invalid.
+/// The sample run of format 2 has the workload `queue`, which allows duplicates. Without its header it would be judged
+/// as a linearizable queue, and be invalid.
 #[test]
 fn runs_of_every_format_open_and_a_header_chooses_the_checkers() {
     let folder = Folder::new();
@@ -374,7 +375,7 @@ fn skipped_fields_are_named_and_flags_read_them() {
     refused(&folder, "check own.jsonl --field payload=value", &["squall's name comes first"]);
 }
 
-/// A stale read breaks linearizability, which the operations suggest, but not what the workload promises.
+/// The operations alone suggest linearizability, which a stale read violates. The named workload allows stale reads.
 #[test]
 fn a_folder_of_maelstrom_is_judged_by_the_workload_that_it_names() {
     let folder = Folder::new();

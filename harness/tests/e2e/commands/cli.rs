@@ -4,7 +4,7 @@ use crate::squall::{Folder, SQUALL, Said, ended};
 
 const BAD: i32 = 254;
 
-/// Asserts that the command is refused as a bad argument and that the error names all of this.
+/// Asserts that the command is rejected as a bad argument, and that the error contains every string in `says`.
 #[track_caller]
 pub(crate) fn refused(folder: &Folder, args: &str, says: &[&str]) {
     let said = folder.squall(args).code(BAD);
@@ -89,7 +89,7 @@ fn a_run_that_is_not_there_is_answered_with_those_that_are() {
     assert_eq!(folder.squall("heal").code(0).stdout, "nothing to heal\n");
     // A user who forgets --env ssh must not be led to believe that the machines were healed.
     refused(&folder, "heal --nodes db1,db2", &["machines need --env ssh"]);
-    // A typo was answered like a folder in which nothing is open.
+    // A mistyped folder is an error, not a folder with nothing to heal.
     refused(&folder, "heal --results reslts/runs", &["--results reslts/runs", "no such directory"]);
     std::fs::create_dir(folder.path().join("runs")).unwrap();
     assert_eq!(folder.squall("heal --results runs").code(0).stdout, "nothing to heal\n");
@@ -249,7 +249,7 @@ fn a_reader_that_goes_away_is_no_failure() {
         ["list checkers", "list checkers --json", "explain linearizable", "completions bash", "test --help"]
     {
         let mut command = folder.command("sh");
-        // `exec` closes what the shell holds of the pipe, so squall writes to nobody.
+        // The pipe's reader, `:`, has exited by the time squall starts, so squall writes to a closed pipe.
         let script = "{ sleep 0.1; \"$0\" \"$@\"; echo \"code $?\" >&2; } | :";
         let said = ended(command.args(["-c", script, crate::squall::SQUALL]).args(args.split(' ')));
         assert_eq!(said.stderr.lines().next(), Some("code 0"), "{args}: {said:#?}");
@@ -269,7 +269,7 @@ fn whatever_is_listed_is_explained() {
             let (name, about) = (row["name"].as_str().unwrap(), row["about"].as_str().unwrap());
             assert!(!about.is_empty(), "{name}");
             let explained = folder.squall(&format!("explain {name}")).code(0).stdout;
-            // Systems that a file describes are told by their file, which so can begin one of the user's.
+            // For a target defined by a file, `explain` prints that file, which users can copy as a starting point.
             let is_file = kind == "targets" && !["refkv", "maelstrom"].contains(&name);
             let begins = if is_file { "# ".to_owned() } else { format!("{name} (") };
             assert!(explained.starts_with(&begins), "{explained}");
@@ -309,7 +309,7 @@ fn every_shell_has_completions() {
     }
 }
 
-/// The number of nodes of a run, found out by one that is refused for its concurrency.
+/// Runs a test with `--concurrency 500n`, whose rejection reveals the number of nodes that squall chose.
 fn nodes(folder: &Folder, env: &[(&str, &str)], args: &str) -> Said {
     let mut command = folder.command(crate::squall::SQUALL);
     command.args(["test", "--concurrency", "500n"]).args(args.split_whitespace()).envs(env.iter().copied());
@@ -319,7 +319,7 @@ fn nodes(folder: &Folder, env: &[(&str, &str)], args: &str) -> Said {
 #[test]
 fn a_flag_beats_the_environment_which_beats_the_file() {
     let folder = Folder::new();
-    // 500n is too much for three nodes and not for two: the refusal tells which number was heard.
+    // 500n is too many clients for three nodes but not for two, so the error shows which node count was used.
     let three = |env: &[(&str, &str)], args: &str| {
         let said = nodes(&folder, env, args).code(BAD);
         assert!(said.stderr.contains("--concurrency 500n"), "{said:#?}");

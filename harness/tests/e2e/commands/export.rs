@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::cli::refused;
 use crate::squall::Folder;
 
-/// Key 1 is read as it never was; key 2 is fine.
+/// A read of key 1 returns null after a write has completed; key 2 is valid.
 const HISTORY: &str = r#"{"process":0,"type":"invoke","f":"write","value":[1,5]}
 {"process":0,"type":"ok","f":"write","value":[1,5]}
 {"process":1,"type":"invoke","f":"read","value":[1,null]}
@@ -41,7 +41,7 @@ fn what_is_exported_is_judged_as_before() {
     refused(&folder, "export h.jsonl --endpoint https://127.0.0.1:1", &["http only"]);
 }
 
-/// A collector on a port of its own that answers one request with this, and returns what it was sent.
+/// Starts a mock collector on a free port. It answers one request with this status and body, and returns the request.
 fn collector(status: &'static str, body: &'static str) -> (SocketAddr, JoinHandle<(String, Value)>) {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let addr = listener.local_addr().unwrap();
@@ -96,7 +96,7 @@ fn a_collector_gets_a_span_for_each_operation_and_what_it_refuses_is_told() {
     }
 }
 
-/// An export replaced its own input, and mixed its logs with those of an earlier one.
+/// Regression: an export overwrote its own input, and mixed its logs with those of an earlier export.
 #[test]
 fn an_export_destroys_nothing() {
     let folder = Folder::new();
@@ -111,7 +111,7 @@ fn an_export_destroys_nothing() {
     assert!(folder.path().join("key_007.log").exists() && !folder.path().join("key_000.log").exists());
 }
 
-/// A valid history without real time was invalid after an export, without a warning.
+/// Regression: a valid history without real-time order became invalid when exported, and there was no warning.
 #[test]
 fn an_export_that_invents_real_time_names_the_model() {
     let folder = Folder::new();

@@ -5,7 +5,7 @@ use squall_results::schemas;
 
 use crate::squall::{Folder, RunDir};
 
-/// Files that are for people, for other tools, or copies of what a user wrote.
+/// The files without a schema: they are for people or for other tools, or are copies of the user's files.
 const OTHERS: [&str; 4] = ["report.html", "squall.log", "nodes", "schedule.toml"];
 
 fn schema(file: &str) -> Value {
@@ -66,7 +66,7 @@ fn problem(root: &Value, schema: &Value, value: &Value) -> Option<String> {
             "enum" | "const" => wrong(&format!("none of {rule}")),
             "minimum" if value.as_f64() >= rule.as_f64() => None,
             "minimum" => wrong("too small"),
-            // Texts and lengths are for editors.
+            // These constraints on strings and lengths are only hints for editors, and are not checked here.
             "pattern" | "maxLength" | "minItems" | "maxItems" | "uniqueItems" => None,
             other => panic!("the schemas have the keyword {other}"),
         };
@@ -77,7 +77,7 @@ fn problem(root: &Value, schema: &Value, value: &Value) -> Option<String> {
     None
 }
 
-/// The documents of a file: a line each in JSON lines.
+/// The JSON documents in a file; a JSON Lines file has one per line.
 fn documents(run: &RunDir, file: &str) -> Vec<Value> {
     let lines = |text: &str| text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     match file {
@@ -121,7 +121,7 @@ fn every_file_of_a_run_has_a_schema_that_it_fits() {
         }
     }
     seen.sort();
-    // Only an invalid run has it.
+    // Only an invalid run has this file.
     seen.retain(|name| name != "evidence.json");
     let expected = [
         "clocks.jsonl",

@@ -1,4 +1,4 @@
-//! The recipes of CI.md for other test frameworks, run as the page prints them.
+//! Runs the examples for other test frameworks in CI.md, exactly as the page shows them.
 
 use std::env;
 use std::path::Path;
@@ -49,7 +49,7 @@ fn passes_only_on_a_correct_store(folder: &Folder, argv: &[&str]) {
             .env("PATH", &path)
             .env("SQUALL_TIME_LIMIT", args.rsplit(' ').next().unwrap());
         let said = ended(command.env("GOCACHE", folder.path().join("go-cache")));
-        // With squall's own code for it, a run with too few operations is repeated.
+        // Map an unknown verdict to squall's exit code 2, so that a run with too few operations is repeated.
         if said.stdout.contains("UNKNOWN: ") { Said { code: 2, ..said } } else { said }
     };
     let run = || folder.repeated("--time-limit 1s", |_| true, run);
@@ -98,7 +98,7 @@ fn the_recipe_for_junit_works() {
         return;
     }
     let jars = JARS.map(|name| format!("/usr/share/java/{name}.jar"));
-    // Older versions of JUnit do without the jars for reporting.
+    // Older versions of JUnit do not need the `opentest4j` reporting jars.
     if let Some(jar) = jars.iter().find(|jar| !jar.contains("opentest4j-") && !Path::new(jar).exists()) {
         return skip(format_args!("not installed: {jar}"));
     }

@@ -31,7 +31,7 @@ fn runs(folder: &Folder, store: &str) -> Vec<Value> {
     text.unwrap_or_default().lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 
-/// Runs a hunt in `store` until its recorded runs are enough, and then ends it with a signal.
+/// Runs a hunt in `store` until its recorded runs satisfy a condition, and then ends it with a signal.
 fn hunt_until(
     folder: &Folder,
     args: &str,
@@ -70,7 +70,7 @@ fn a_finding_is_new_then_known_then_gone() {
     folder.squall_once(&format!("known add {id} --reason reported")).code(0);
     let known = text(&folder, "squall-known.toml");
     fits("squall-known.toml", &[serde_json::to_value(known.parse::<toml::Table>().unwrap()).unwrap()]);
-    // On a busy machine a follower lags enough for a stale read before the first fault.
+    // Match the finding under any fault: on a busy machine a follower can serve a stale read before the first one.
     let known = known.replace("faults = [\"network\"]", "");
     folder.write("squall-known.toml", &known);
 
@@ -165,7 +165,7 @@ fn a_killed_shard_is_resumed_and_merged_with_the_other() {
     let seeds = folder.runs().into_iter().map(|run| run.config()["seed"].to_string());
     assert_eq!(std::collections::BTreeSet::from_iter(seeds).len(), count, "a run was made twice");
 
-    // `half` holds a hunt that is no shard.
+    // `half` holds a hunt that is not a shard.
     let refused = folder.squall_once("merge one two half --results all").code(254);
     assert!(refused.stderr.contains("the results in half do not belong"), "{refused:#?}");
 }

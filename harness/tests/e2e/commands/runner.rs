@@ -79,7 +79,7 @@ fn an_interrupted_comparison_keeps_its_run_and_nohup_protects_it() {
     assert_eq!(run.config()["cut_off"].as_bool(), Some(true));
 }
 
-/// A value that equalled the built-in default was replaced by that of `squall.toml`.
+/// Regression: a flag that equalled the built-in default was replaced in a rerun by the value from `squall.toml`.
 #[test]
 fn a_rerun_repeats_the_run_whatever_the_defaults_are_now() {
     let folder = Folder::new();
@@ -88,7 +88,8 @@ fn a_rerun_repeats_the_run_whatever_the_defaults_are_now() {
     assert_eq!(folder.squall("rerun --runs 1 --json").code(0).json()["runs"], 1);
 }
 
-/// On a busy machine, a run of 1 s within a suite or a rerun had too few operations, and failed its test.
+/// On a busy machine, a 1 s run in a suite or a rerun may have too few operations. The test helpers must then repeat
+/// it.
 #[test]
 fn the_tests_repeat_a_suite_or_a_rerun_that_is_too_short_for_a_verdict() {
     let folder = Folder::new();

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::squall::{Folder, RunDir, SQUALL, Said, until};
 
-/// A store that answers reads from local state: a partition shows it at once.
+/// A store that answers reads from local state, so a partition causes stale reads at once.
 const STALE: &str = "--bug stale-read -w register -n partition --nodes 3 --rate 2000 --interval 500ms";
 
 #[test]
@@ -43,7 +43,7 @@ fn a_hunt_finds_a_bug_which_is_repeated_and_made_smaller() {
     assert!(again["clean_runs_needed"].as_u64() > Some(1));
 
     let shrink = |seconds| folder.squall_once(&format!("shrink {run} -j 2 --for {seconds}s --json"));
-    // The time may be up before a run was invalid again.
+    // The time limit may expire before any run has reproduced the violation.
     let has_hits = |said: &Said| {
         said.code != 4 && said.json()["trials"]["hits"].as_array().is_some_and(|hits| !hits.is_empty())
     };
@@ -100,7 +100,7 @@ fn mistakes_end_a_search_before_its_first_run() {
     assert_eq!(folder.runs().len(), 1);
 }
 
-/// The first runs had no deadline, and runs under way were waited for.
+/// Regression: the first runs of `shrink` had no deadline, and at its time limit it waited for the active runs.
 #[test]
 fn shrink_ends_its_runs_when_its_time_is_up() {
     let folder = Folder::new();
@@ -113,7 +113,7 @@ fn shrink_ends_its_runs_when_its_time_is_up() {
     assert!(said.stderr.contains("the time was up after 0 runs"), "{said:#?}");
 }
 
-/// The runs went on: a cell had forgotten that it ends with whoever started it.
+/// Regression: the runs continued, because creating their namespaces had cleared the parent-death signal.
 #[test]
 fn the_runs_of_a_hunt_that_is_killed_end() {
     let folder = Folder::new();
@@ -131,7 +131,7 @@ fn the_runs_of_a_hunt_that_is_killed_end() {
     });
 }
 
-/// Only models with real time were judged during a run.
+/// Regression: only models with real-time order were checked while a run was in progress.
 #[test]
 fn a_run_that_is_judged_by_a_weak_model_ends_at_its_first_violation() {
     // The delay is longer than an operation takes on a busy machine.
@@ -141,7 +141,7 @@ fn a_run_that_is_judged_by_a_weak_model_ends_at_its_first_violation() {
         .code(1);
 }
 
-/// A system that had stopped answering passed for fixed.
+/// Regression: a system that had stopped answering was reported as fixed.
 #[test]
 fn runs_that_are_unknown_are_not_clean() {
     let folder = Folder::new();
@@ -150,7 +150,7 @@ fn runs_that_are_unknown_are_not_clean() {
     assert!(said.stdout.starts_with("UNKNOWN"), "{said:#?}");
 }
 
-/// Faults were over before a real server had elected another leader.
+/// Regression: faults were healed before a real server had elected a new leader.
 #[test]
 fn a_hunt_measures_the_failover_of_a_real_server() {
     if !squall_testkit::has(&["etcd"]) {

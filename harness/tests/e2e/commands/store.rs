@@ -1,4 +1,4 @@
-//! Stored runs: compared, labelled, pruned, and looked at while they are running.
+//! Comparing, labelling and pruning stored runs, and inspecting runs that are in progress.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::cli::refused;
 use crate::squall::{Folder, SQUALL, said, until};
 
-/// A run of a moment.
+/// A very short run; the caller appends the seed.
 const SHORT: &str = "test -w set --time-limit 1s --rate 200 --nodes 3 --seed";
 
 #[test]
@@ -57,7 +57,7 @@ fn a_run_says_whether_it_is_running_or_was_refused() {
     assert!(!last["summary"].as_str().unwrap().is_empty());
 }
 
-/// An interrupted run was listed like one that had passed in full.
+/// Regression: an interrupted run was listed like a complete, valid one.
 #[test]
 fn an_interrupted_run_is_listed_as_cut_off() {
     let folder = Folder::new();
@@ -70,7 +70,7 @@ fn an_interrupted_run_is_listed_as_cut_off() {
     assert!(listed.stdout.contains(", cut off"), "{listed:#?}");
 }
 
-/// A busy port was reported as an error of squall itself.
+/// Regression: a port that was in use was reported as an internal error of squall.
 #[test]
 fn a_busy_port_is_a_matter_of_the_machine() {
     let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

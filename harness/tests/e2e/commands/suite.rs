@@ -41,7 +41,7 @@ fn a_suite_tells_ci_what_it_needs_and_the_next_one_what_has_changed() {
         text("out.md")
     );
 
-    // A verdict that is too good is as wrong as one that is too bad.
+    // An unexpectedly valid verdict is a failure, just like an unexpectedly invalid one.
     folder.write(
         "own.toml",
         SUITE.replace("\"register\", \"set\"]", "\"register\", \"set\"]\nexpect = \"stale-read\"\nruns = 1"),
@@ -66,7 +66,7 @@ fn a_suite_tells_ci_what_it_needs_and_the_next_one_what_has_changed() {
 fn a_junit_failure_has_the_sentence_and_the_path_of_the_report() {
     let folder = Folder::new();
     let test = "bug = \"stale-read\"\nworkload = \"register\"\nfaults = \"recipe\"\nnodes = 3\nrate = 200\n";
-    // The bug shows as another anomaly than the expected one.
+    // The bug causes a different anomaly from the expected one.
     folder.write("own.toml", format!("{test}time-limit = \"60s\"\nexpect = \"G1a\"\nruns = 1\n"));
     let said = folder.squall("suite own.toml --junit out.xml").code(1);
     said.fits_80_columns();
@@ -97,7 +97,7 @@ fn a_suite_that_was_interrupted_goes_on_where_it_was() {
     let lines = std::fs::read_to_string(&log).unwrap();
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     super::files::fits("suite.jsonl", &lines);
-    // Both files were green, with the first test alone.
+    // Both output files must list the tests that did not run, not just the first test as a success.
     let text = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     assert!(text("out.xml").contains(r#"tests="3" failures="0" errors="2""#), "{}", text("out.xml"));
     assert!(text("out.md").starts_with("## own: interrupted, 2 of 3 tests not run, 0 wrong"));
@@ -131,7 +131,7 @@ fn mistakes_in_a_suite_are_told_before_anything_runs() {
     assert_eq!(dry.stdout.lines().count(), 3);
 }
 
-/// `runs` was ignored where the test was to be valid, and all runs had one short id.
+/// Regression: `runs` was ignored for a test that was expected to be valid, and all runs shared one short id.
 #[test]
 fn each_run_of_a_test_has_a_short_id_of_its_own() {
     let folder = Folder::new();
@@ -142,7 +142,7 @@ fn each_run_of_a_test_has_a_short_id_of_its_own() {
     assert_ne!(ids[0].rsplit('-').next(), ids[1].rsplit('-').next());
 }
 
-/// Two tests injected their faults into the same cluster at once.
+/// Regression: two tests injected their faults into the same cluster at once.
 #[test]
 fn tests_of_a_running_cluster_take_turns() {
     let folder = Folder::new();

@@ -6,7 +6,7 @@ use std::fs;
 use crate::servers::Server;
 use crate::squall::{Folder, ended};
 
-/// Writes a client, tries it by hand, and runs what it was told to run next.
+/// Generates a client, and runs the commands that `squall new client` prints as the next steps.
 fn works_at_once(language: &str, program: &str) {
     if !has(&[program]) {
         return;
@@ -78,7 +78,7 @@ fn what_is_wrong_with_a_client_is_told_in_words() {
     }
 }
 
-/// `within` was ignored there, and the time-out counted as a failure of squall itself.
+/// Regression: `within` was ignored in an `after` step, and the time-out counted as an internal error of squall.
 #[test]
 fn after_times_out_by_its_own_limit() {
     if !has(&["python3"]) {
@@ -87,7 +87,7 @@ fn after_times_out_by_its_own_limit() {
     let folder = Folder::new();
     folder.squall("new client --lang python").code(0);
     let text = fs::read_to_string(folder.path().join("system.toml")).unwrap();
-    // It would succeed at the third try.
+    // This step would succeed on its third attempt.
     let after =
         r#"after = { run = ["sh", "-c", "echo >> tries; wc -l < tries"], contains = "3", within = "1ms" }"#;
     folder.write("system.toml", text.replace("[ready]", &format!("{after}\n[ready]")));
@@ -117,8 +117,8 @@ fn runs_on_one_store_have_their_own_keys_in_go() {
     runs_have_their_own_keys_and_remove_them("go", "go", "./client");
 }
 
-/// Only registers had the run in their keys, so a second run was invalid; and `[ready]` probed port 7000 instead of the
-/// given one.
+/// Regression: only register keys included the run's name, so a second run was invalid. Also, `[ready]` probed port
+/// 7000 instead of the given one.
 fn runs_have_their_own_keys_and_remove_them(language: &str, program: &str, toy: &str) {
     if !has(&[program]) {
         return;
@@ -141,7 +141,7 @@ fn runs_have_their_own_keys_and_remove_them(language: &str, program: &str, toy: 
         );
         for _ in 0..2 {
             let said = folder.squall_once(&run);
-            // A busy machine may perform next to nothing in a second.
+            // A busy machine may perform too few operations in a second for a verdict.
             assert!(said.code == 0 || said.stdout.contains("too few"), "{language}: {said:#?}");
             assert!(!format!("{said:?}").contains("still on the cluster"), "{language}: {said:#?}");
         }

@@ -1,11 +1,11 @@
-//! A run as a terminal of 80 columns and 24 rows shows it.
+//! The display of a run on a terminal of 80 columns and 24 rows.
 
 use std::fs;
 
 use crate::squall::{Folder, SQUALL, ended};
 
-/// The live line began a new line ten times a second while a fault was in force, because the width of its signs was
-/// miscounted.
+/// Regression: while a fault was active, the progress line wrapped ten times a second, because the width of its symbols
+/// was miscounted.
 #[test]
 fn a_run_has_one_live_line() {
     if !squall_testkit::has(&["script"]) {

@@ -12,10 +12,10 @@ use super::LOSES;
 use crate::leftovers::{MARKER, Machine, end_marked};
 use crate::squall::{Folder, Said, ended, said, until};
 
-/// A user who holds a cluster. Whatever the user has started ends with the value.
+/// A simulated user who holds a cluster. Dropping this ends all processes that the user has started.
 struct User {
     folder: Folder,
-    /// Holds the binary, because the folder must be empty but for the results in the end.
+    /// The binary has its own folder, because `folder` must contain only the results at the end.
     binary: (Folder, std::path::PathBuf),
     marker: String,
 }
@@ -100,7 +100,7 @@ fn a_cluster_without_a_workload_takes_commands_and_faults_until_ctrl_c() {
         until("a connection after healing", || reaches().then_some(()));
     }
 
-    // A shell is no process of the target, so a kill leaves it alone.
+    // A shell is not one of the target's processes, so a kill leaves it alone.
     let mut shell = user.command("shell n3").stdin(Stdio::piped()).spawn().unwrap();
     let (mut input, mut line) = (shell.stdin.take().unwrap(), String::new());
     writeln!(input, "echo $SQUALL_NODE").unwrap();
@@ -124,7 +124,7 @@ fn a_cluster_without_a_workload_takes_commands_and_faults_until_ctrl_c() {
     machine.is_clean_after(&user.folder, &user.marker);
 }
 
-/// The shell that started `squall exec` was left without echo when the cluster ended.
+/// Regression: when the cluster ended, the terminal that had started `squall exec` was left with echo turned off.
 #[test]
 fn the_terminal_is_restored_after_a_command_that_was_killed() {
     if !has(&["script", "stty"]) {

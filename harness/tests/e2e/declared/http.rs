@@ -42,7 +42,7 @@ fn a_real_http_store_takes_thirty_lines_and_no_program() {
     folder.write("etcd-v2.toml", etcd_v2());
     let tried = folder.squall("client etcd-v2.toml").code(0);
     assert!(tried.stdout.ends_with("6 of 6 answers are right\n"), "{tried:#?}");
-    // `squall client` left its logs among the runs of that folder.
+    // Use a new folder, because `squall client` has left its logs among the runs of the first.
     let folder = Folder::new();
     folder.write("etcd-v2.toml", etcd_v2());
     let run = "test -t etcd-v2.toml --nodes 3 -n kill --interval 1s --time-limit 4s";
@@ -151,7 +151,7 @@ fn requests_keep_their_query_and_login_over_tls() {
     assert!(denied.code != 0 && denied.stderr.contains("access denied: HTTP 401"), "{denied:#?}");
 }
 
-/// Each cas counted as a right answer, and the reads after the first one were no longer compared.
+/// Regression: an unsupported cas counted as a right answer, and the reads after it were no longer checked.
 #[test]
 fn an_operation_that_the_client_lacks_is_not_counted() {
     if !has(&["python3"]) {
@@ -165,7 +165,7 @@ fn an_operation_that_the_client_lacks_is_not_counted() {
         said.stdout.ends_with("2 of 2 answers are right; the client did not try 1 operation\n"),
         "{said:#?}"
     );
-    // This file writes another value than it was asked to.
+    // This target file writes a different value from the requested one.
     folder.write("kv.toml", etcd_v2().replace("\ncas = ", "\n# cas = ").replace("={value}", "=9{value}"));
     let said = folder.squall_reading(&client, "write [7,1]\ncas [7,[1,2]]\nread [7,null]\n").code(1);
     assert!(said.stdout.contains("wrong: the earlier operations imply [7,1]"), "{said:#?}");

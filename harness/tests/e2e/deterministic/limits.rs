@@ -13,7 +13,7 @@ fn node_or_skip() -> Option<Folder> {
     has(&["python3"]).then(|| with_program("calls.py", include_str!("calls.py")))
 }
 
-/// The node exits if a check fails.
+/// The node's program performs the checks, and exits if one fails.
 #[test]
 fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
     let Some(folder) = node_or_skip() else { return };
@@ -21,7 +21,7 @@ fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
     assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
 }
 
-/// Python restarts calls itself, and cannot read the time stamp counter.
+/// These checks are in C, because Python restarts interrupted calls itself and cannot read the time stamp counter.
 #[test]
 fn signals_interrupt_calls_and_the_time_stamp_counter_runs_as_on_a_real_machine() {
     let Some(folder) = node_or_skip() else { return };

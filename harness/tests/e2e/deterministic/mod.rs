@@ -12,7 +12,7 @@ use squall_testkit::has_fuse;
 
 use crate::squall::{Folder, RunDir, SQUALL, Said, ended};
 
-/// A small cluster under a light load. Virtual time is cheap, and operations are not.
+/// A small cluster under a light load: waiting costs no real time in a deterministic run, but operations do.
 const SMALL: &str = "--nodes 3 --rate 20 --time-limit 4s --interval 700ms";
 
 /// Everything that two equal runs have in common: the hash of the steps, the history and the fault journal.

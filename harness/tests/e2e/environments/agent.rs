@@ -11,10 +11,10 @@ use squall_targets::agent::{Message, Numbered, Reply, Request};
 use crate::squall::{Folder, SQUALL};
 
 const PAGE: &str = include_str!("../../../docs/internals/AGENT.md");
-/// Where the page's node lies.
+/// The node's directory in the documentation's examples.
 const THERE: &str = "/var/tmp/node";
 
-/// The lines of the page's examples that begin so.
+/// The JSON lines of the documentation's examples that start with `mark`, without that prefix.
 fn lines(mark: &str) -> Vec<&'static str> {
     PAGE.lines().filter_map(|line| line.strip_prefix(mark)).filter(|line| line.starts_with('{')).collect()
 }
@@ -24,7 +24,7 @@ fn kind(line: &str, tag: &str) -> String {
     value[tag].as_str().unwrap_or_else(|| panic!("no {tag}: {line}")).to_owned()
 }
 
-/// All requests by name. A new one does not compile here until it has a name, and then needs an example.
+/// The name of each request. The match is exhaustive, so a new request must be named here, and then needs an example.
 fn name(message: &Message) -> &'static str {
     let request = match message {
         Message::Request(request) => request,
@@ -121,7 +121,7 @@ fn the_conversation_of_the_page_takes_place() {
         let words = |value: &Value| -> String {
             value["evidence"].as_str().unwrap_or_default().chars().filter(|c| !c.is_ascii_digit()).collect()
         };
-        // A process that just goes on may be in any state.
+        // A process that is not paused may be running (R) or sleeping (S).
         let state = |text: String| text.replace(" R)", " S)");
         assert_eq!(state(words(&reply)), state(words(&expected)), "{request}: {reply}");
     }
@@ -154,7 +154,7 @@ fn an_agent_that_hears_nothing_any_more_ends_and_ends_all() {
         let pids: Vec<i32> = serde_json::from_value(ask(pids)["pids"].clone()).unwrap();
         (pids.len() == 2).then_some(pids)
     });
-    // A word now and then keeps it.
+    // Regular pings keep the agent alive.
     for id in 4..34 {
         std::thread::sleep(std::time::Duration::from_millis(200));
         assert_eq!(ask(&format!(r#"{{"id":{id},"do":"ping"}}"#))["is"], "done");

@@ -8,8 +8,8 @@ use squall_testkit::has;
 
 use crate::squall::{Folder, SQUALL, Said, ended, said};
 
-/// `squall` as an ordinary user where no user namespace may be made: in one of its own, whose limit is none. The limit
-/// of a user namespace is its own, so the machine's stays as it is.
+/// Runs `squall` as an ordinary user who may not create user namespaces. The limit is set to 0 inside a new user
+/// namespace, so the machine's own limit is unchanged.
 fn forbidden(folder: &Folder, args: &str) -> Said {
     let script = "echo 0 > /proc/sys/user/max_user_namespaces || exit 99
                   exec setpriv --inh-caps=-all --ambient-caps=-all -- \"$@\"";

@@ -21,7 +21,7 @@ fn in_guest_or_skip(folder: &Folder, show: &str, args: &str) -> Option<(Option<i
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/guest");
     let mut guest: Command = folder.command(script);
     guest.args(["-t", "300", "-s", show, SQUALL]).args(args.split_whitespace());
-    // A machine that is emulated takes longer than what else is run here.
+    // Wait without the usual time-out, because an emulated machine is much slower.
     let output = guest.output().expect("the script runs");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     if output.status.code() == Some(77) {
@@ -51,14 +51,15 @@ fn packet_faults_are_made_by_netem_where_the_kernel_has_it() {
     }
 }
 
-/// The time of day less the time since boot, which nobody can set, in seconds.
+/// The wall-clock time minus the time since boot, in seconds. It changes only when the wall clock is set.
 fn day_s() -> f64 {
     let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
     let uptime = fs::read_to_string("/proc/uptime").unwrap();
     day - uptime.split(' ').next().unwrap().parse::<f64>().unwrap()
 }
 
-/// The clock of a machine is set right whoever dies: by the guard, or, if nothing is alive there, by `squall heal`.
+/// A machine's clock is restored whichever processes are killed: by the agent's guard process or, if that is dead too,
+/// by `squall heal`.
 #[test]
 fn the_clock_of_a_machine_is_right_again_after_everything_is_killed() {
     const TEST: &str =
@@ -88,8 +89,8 @@ fn the_clock_of_a_machine_is_right_again_after_everything_is_killed() {
     ];
     again::in_guest(TEST, &programs, || {
         let machines = Machines::start(1);
-        // The machines of the rig share a kernel with their controller, whose clock a fault would leave alone: it is
-        // given the boot id of another.
+        // The test machines share a kernel with the controller, and clock faults never change the controller's clock.
+        // So give the controller a different boot id, to make it look like another machine.
         let other = "/run/boot_id";
         fs::write(other, "00000000-0000-4000-8000-000000000000\n").unwrap();
         let elsewhere = |args: &str| {
@@ -118,7 +119,7 @@ fn the_clock_of_a_machine_is_right_again_after_everything_is_killed() {
             let all = who == "everything";
             let victims = processes(if all { Seen::is_ours } else { Seen::is_agent });
             assert!(!victims.is_empty());
-            // One that is stopped cannot clean up after the others.
+            // Stop all victims before killing them, so that none can clean up after the others.
             for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
                 victims.iter().for_each(|&pid| kill(pid, signal).unwrap());
             }

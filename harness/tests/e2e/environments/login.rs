@@ -6,7 +6,7 @@ use std::fs;
 use crate::servers::Server;
 use crate::squall::{Folder, SQUALL, ended};
 
-/// An authority, and a certificate of its for this machine.
+/// Creates a certificate authority, and a certificate for this machine that it has signed.
 const CERTIFICATES: &str = "set -e
     new='-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes'
     openssl req -x509 $new -subj /CN=authority -keyout ca.key -out ca.pem
@@ -53,7 +53,7 @@ fn a_server_with_a_password_and_a_certificate_is_tested_and_its_password_is_kept
     keys.args(["--tls", "--cacert", "ca.pem", "-h", "localhost", "-p", &server.port.to_string(), "dbsize"]);
     assert_eq!(ended(keys.env("REDISCLI_AUTH", PASSWORD)).code(0).stdout.trim(), "0");
 
-    // Each mistake is told before the run, and at once.
+    // Each mistake is reported at once, before the run starts.
     let client = |options: &str, why: &str| {
         let args = format!("client redis --running 127.0.0.1:{} {options}", server.port);
         let said = ended(folder.command(SQUALL).args(args.split(' ')).env("WRONG", "wrong"));
@@ -67,7 +67,7 @@ fn a_server_with_a_password_and_a_certificate_is_tested_and_its_password_is_kept
     assert!(said.code != 0 && said.stderr.contains("WRONGPASS"), "{said:#?}");
 }
 
-/// A certificate for clients of X.509 version 1, and a server certificate that is its own authority.
+/// Creates an X.509 version 1 client certificate, and a self-signed server certificate.
 const PLAIN_CERTIFICATES: &str = "
     openssl req $new -subj /CN=client -keyout me.key | openssl x509 -req -CA ca.pem -CAkey ca.key -out me.pem
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout own.key -out own.pem";
@@ -95,7 +95,7 @@ fn tls_with_client_certificates_needs_no_openssl_program() {
         let said =
             without_programs("test -t", "--time-limit 1s -o ca=own.pem -o cert=me.pem -o key=me.key").code(0);
         assert!(said.stdout.starts_with("VALID  register: "), "{said:#?}");
-        // Without `ca` the machine's authorities count, which SSL_CERT_FILE names here.
+        // Without `ca`, the system's certificate authorities are used; here `SSL_CERT_FILE` supplies them.
         without_programs("client", "-o cert=me.pem -o key=me.key").code(0);
         let said = without_programs("client", "-o ca=own.pem");
         assert_ne!(said.code, 0, "the server requires a client certificate: {said:#?}");

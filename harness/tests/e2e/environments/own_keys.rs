@@ -8,7 +8,8 @@ use squall_testkit::has;
 use crate::servers::Server;
 use crate::squall::{Folder, SQUALL, until};
 
-/// A target, the command of its server, a request that writes a key of somebody else, and one that lists all keys.
+/// For each system: the target, its server's command, a request that writes an unrelated key, and one that lists all
+/// keys.
 const SYSTEMS: [[&str; 4]; 3] = [
     [
         "redis",
@@ -30,7 +31,7 @@ const SYSTEMS: [[&str; 4]; 3] = [
     ],
 ];
 
-/// Each run left its keys on memcached and the reference KV, and a killed one on every system.
+/// Regression: every run left its keys on memcached and the reference KV, and a killed run left them on every system.
 #[test]
 fn keys_of_a_run_go_with_it_and_those_of_a_killed_one_by_heal() {
     for [target, command, write, list] in SYSTEMS {

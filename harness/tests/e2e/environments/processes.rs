@@ -22,7 +22,7 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// An agent, its guard, or what cleans up after both: they are one program, split in three.
+    /// Whether this is an agent, its guard, or the process that cleans up after both. All three run the same program.
     pub(crate) fn is_ours(&self) -> bool {
         is_agent(&self.command)
     }
@@ -40,7 +40,7 @@ fn is_agent(command: &str) -> bool {
     command.starts_with("/var/tmp/squall-") && command.trim_end().ends_with(" agent")
 }
 
-/// The processes of which this is true.
+/// The processes for which `wanted` returns true.
 pub(crate) fn processes(wanted: fn(&Seen) -> bool) -> Vec<Pid> {
     let command = |pid: &str| {
         std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default().replace('\0', " ")

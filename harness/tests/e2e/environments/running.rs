@@ -12,7 +12,7 @@ use crate::servers::Server;
 use crate::squall::{Folder, RunDir, SQUALL, Said, ended, said, until};
 use squall_testkit::{has, has_root};
 
-/// The manager of the nodes' services: it starts what has ended again at once, as systemd may.
+/// A fake `systemctl` for the nodes. It restarts a service as soon as it exits, as systemd can.
 const SYSTEMCTL: &str = r#"#!/bin/sh
 for unit; do :; done
 cd /run/services
@@ -39,7 +39,7 @@ service = "{node}.service"
 allow = ["partition", "kill", "pause"]
 "#;
 
-/// Does to the nodes what Chaos Mesh does to pods, for partitions.
+/// A fake `kubectl` that partitions the nodes as Chaos Mesh would partition pods.
 const KUBECTL: &str = r#"#!/usr/bin/env python3
 import json, os, subprocess, sys
 verb, *words = sys.argv[1:]
@@ -68,7 +68,7 @@ if verb in ("apply", "delete"):
                 nft(node, f"add rule ip mesh in ip saddr 10.94.0.{sender[2:]} drop")
 "#;
 
-/// One fault after the other.
+/// A schedule that injects one fault at a time.
 const SCHEDULE: &str = r#"
 step = [
     { at = "300ms", for = "1300ms", fault = "partition:halves" },
@@ -115,7 +115,7 @@ impl Nodes {
         self.squall_by("running.toml", args)
     }
 
-    /// A test of them as this file tells.
+    /// The `squall test` command for these nodes, with `file` as the description of the cluster.
     fn squall_by(&self, file: &str, args: &str) -> Command {
         let mut command = self.0.command(SQUALL);
         let path = format!("/run/bin:{}", std::env::var("PATH").unwrap());
@@ -158,7 +158,7 @@ impl Nodes {
     }
 }
 
-/// Runs a test in namespaces of its own, if this is root.
+/// Runs a test in its own namespaces. Skips it without root or without the required programs.
 fn in_namespaces(test: &str, body: impl FnOnce()) {
     if has_root() && has(&["ip", "nsenter", "nft"]) {
         crate::sshd::as_root_in_namespaces(test, body);
@@ -180,7 +180,7 @@ fn a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was() 
             "it was refused before anything was touched"
         );
 
-        // By agents in the network of each node, and from outside, as for containers.
+        // Inject faults both by agents inside each node's network namespace, and from outside, as for containers.
         for file in ["running.toml", "outside.toml"] {
             let args = format!("{run} --schedule schedule.toml");
             let is_whole = |_: &Said| nodes.0.latest().confirms(&["partition", "kill", "pause"]);
@@ -226,7 +226,7 @@ fn a_cluster_that_runs_already_is_broken_as_far_as_allowed_and_left_as_it_was() 
             nodes.until_as_before();
         }
 
-        // With everything in force, the controller is killed, and then the agents.
+        // While all faults are active, kill the controller; then repeat, killing the agents.
         let args = "-w register --time-limit 10m --interval 2s -n partition:halves,kill:one,pause:one";
         for victim in ["controller", "agents"] {
             let runs = nodes.0.runs().len();
@@ -259,7 +259,7 @@ fn a_bug_of_a_cluster_that_runs_already_is_found() {
         let said = ended(&mut nodes.squall(args)).code(1);
         assert!(said.stdout.starts_with("INVALID  set: "), "{said:#?}");
         nodes.until_as_before();
-        // Its keys are another run's: nothing is read that it has not written.
+        // A new run uses its own keys, so it reads nothing that the previous run wrote.
         let said = nodes
             .0
             .repeated("-w set --time-limit 1s", |_| true, |args| ended(&mut nodes.squall(args)))
@@ -276,14 +276,14 @@ start = "/run/start {id}"
 allow = ["kill", "pause"]
 "#;
 
-/// Starts one of them.
+/// A script that starts one node of [`HERE`].
 const START: &str = r#"#!/bin/sh
 setsid SQUALL refkv --id db$1 --data /run/data$1 --client-port 808$1 \
     --cluster db1=127.0.0.1:7081,db2=127.0.0.1:7082,db3=127.0.0.1:7083 > /run/db$1.log 2>&1 < /dev/null &
 echo $! > /run/db$1.pid
 "#;
 
-/// They could not be reached one by one, and each message sent to the next.
+/// Regression: faults could not be aimed at individual servers that share one machine.
 #[test]
 fn servers_on_one_machine_are_killed_and_paused_one_by_one() {
     in_namespaces("environments::running::servers_on_one_machine_are_killed_and_paused_one_by_one", || {
@@ -293,7 +293,7 @@ fn servers_on_one_machine_are_killed_and_paused_one_by_one() {
         let pids = || [1, 2, 3].map(|id| fs::read_to_string(format!("/run/db{id}.pid")).unwrap_or_default());
         let before = pids();
         let run = "test --running here.toml -t refkv --time-limit 5s";
-        // A plan that cannot be carried out is none.
+        // A partition is impossible here, so it is rejected, even with `--dry-run`.
         for dry in ["", " --dry-run"] {
             let said = folder.squall(&format!("{run} -n partition{dry}")).code(254);
             assert!(said.stderr.contains("they can have clock, pause"), "{said:#?}");
@@ -358,7 +358,7 @@ fn servers_here() -> Folder {
 
 const KILL: &str = "test -t refkv --time-limit 3s --schedule kill.toml --running";
 
-/// Kills of a server that the clients did not talk to were confirmed, and the run was valid.
+/// Regression: kills of a server that the clients did not use were confirmed, and the run was valid.
 #[test]
 fn kills_of_another_server_are_refused_or_warned_of() {
     in_namespaces("environments::running::kills_of_another_server_are_refused_or_warned_of", || {
@@ -373,7 +373,7 @@ fn kills_of_another_server_are_refused_or_warned_of() {
     });
 }
 
-/// `./up` was run in `/`, after the kill: the server stayed down.
+/// Regression: the start command `./up` was run in `/`, and only after the kill, so the server stayed down.
 #[test]
 fn start_runs_beside_the_file_and_is_checked_before_a_kill() {
     in_namespaces("environments::running::start_runs_beside_the_file_and_is_checked_before_a_kill", || {
@@ -389,7 +389,7 @@ fn start_runs_beside_the_file_and_is_checked_before_a_kill() {
     });
 }
 
-/// Port 6379 was probed, and Sentinel was asked for a primary called `squall`.
+/// Regression: squall probed the default port 6379, and asked Sentinel for a primary called `squall`.
 #[test]
 fn a_running_sentinel_says_where_its_servers_are() {
     if !has(&["redis-server"]) {
@@ -405,7 +405,7 @@ fn a_running_sentinel_says_where_its_servers_are() {
     assert!(!said.stderr.contains("ing the cluster"), "it is neither started nor stopped: {said:#?}");
 }
 
-/// Each `squall heal` asked again to check nodes of this machine that their agents had healed.
+/// Regression: `squall heal` kept asking the user to check local nodes that their agents had already healed.
 #[test]
 fn heal_closes_the_journal_of_a_killed_run_on_this_machine() {
     in_namespaces("environments::running::heal_closes_the_journal_of_a_killed_run_on_this_machine", || {

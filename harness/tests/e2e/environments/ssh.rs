@@ -23,7 +23,7 @@ fn with_fault(machines: &Machines, args: &str, nemesis: &str) -> Said {
     said
 }
 
-/// For tests that take long and seldom fail.
+/// Runs a test only if long tests are enabled, as in the nightly job. For slow tests that seldom fail.
 fn at_night(test: &str, body: impl FnOnce()) {
     if squall_testkit::runs_long_tests() {
         in_namespaces(test, body);
@@ -36,7 +36,7 @@ fn every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left() {
         "environments::ssh::every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left",
         || {
             let machines = Machines::start(3);
-            // One after the other, so that none is in the way of another's receipt.
+            // Use one run per nemesis, so that no fault prevents another from being confirmed.
             for nemesis in
                 ["none", "partition:halves", "kill:one", "pause:one", "clock:hour", "packets:delay"]
             {
@@ -65,12 +65,12 @@ fn every_fault_bites_on_machines_reached_by_ssh_and_nothing_is_left() {
     );
 }
 
-/// A run under everything at once, once at least these many faults are in force.
+/// Starts a run with several nemeses at once, and returns when at least `least` faults are active.
 fn in_the_thick_of_it(machines: &Machines, least: usize) -> Child {
     in_the_thick_of_it_with(machines, least, "")
 }
 
-/// The same, with these arguments besides.
+/// Like [`in_the_thick_of_it`], with extra arguments.
 fn in_the_thick_of_it_with(machines: &Machines, least: usize, args: &str) -> Child {
     let nemeses = "partition:halves,pause:minority,clock:hour,packets:delay";
     let args = format!("test --time-limit 10m --interval 2s -w set --rate 50 -n {nemeses} {args}");
@@ -78,7 +78,7 @@ fn in_the_thick_of_it_with(machines: &Machines, least: usize, args: &str) -> Chi
     let (mut child, mut refused) = (machines.command(&args).spawn().unwrap(), 0);
     until("faults in force", || {
         if let Some(status) = child.try_wait().unwrap() {
-            // Machines that were just swept may not be free yet.
+            // Machines that were just cleaned up may not be free yet, so try again.
             refused += 1;
             assert!(status.code() == Some(3) && refused < 5, "it ended: {status}");
             child = machines.command(&args).spawn().unwrap();
@@ -128,8 +128,8 @@ fn everything_is_gone_whoever_is_killed() {
     });
 }
 
-/// A run under faults that its seed chooses, killed at one moment after another, from when it is started or from when
-/// its faults may begin.
+/// Kills runs with random faults at various moments, counted alternately from the start of the process and from the
+/// start of the main phase.
 #[test]
 fn nothing_is_left_whenever_the_controller_is_killed() {
     in_namespaces("environments::ssh::nothing_is_left_whenever_the_controller_is_killed", || {
@@ -141,7 +141,7 @@ fn nothing_is_left_whenever_the_controller_is_killed() {
             let runs = machines.folder.runs().len();
             let mut child = machines.command(&args).spawn().unwrap();
             if seed % 2 == 1 {
-                // However long a start takes on a busy machine.
+                // Wait for the main phase, however long the start takes on a busy machine.
                 until("a run under way", || {
                     let run = machines.folder.runs().into_iter().nth(runs)?;
                     run.holds("squall.log", "running").then_some(())
@@ -272,7 +272,7 @@ fn a_connection_that_the_user_shares_is_left_to_them() {
     });
 }
 
-/// nft before 1.0 has no `flags owner`, by which the kernel removes a table.
+/// nft before 1.0 lacks `flags owner`, which makes the kernel remove a table when its owner exits.
 #[test]
 fn an_old_nft_cuts_nodes_off_and_leaves_nothing() {
     at_night("environments::ssh::an_old_nft_cuts_nodes_off_and_leaves_nothing", || {
@@ -305,7 +305,7 @@ fn two_runs_do_not_share_a_node() {
     });
 }
 
-/// A run with one node and no faults, once its target answers.
+/// Starts a run with one node and no faults, and returns when its target answers.
 fn in_the_thick_of_it_alone(machines: &Machines) -> Child {
     let child = machines.command("test --time-limit 10m --rate 50").spawn().unwrap();
     machines.folder.run_with("squall.log", "running");
@@ -318,7 +318,8 @@ fn a_controller_on_a_node_keeps_its_nodes_through_a_cut() {
         let machines = Machines::start(3);
         let args = "test --time-limit 10m --interval 8s --rate 50 --op-timeout 1s -n partition:halves";
         let child = machines.command_on(1, args).spawn().unwrap();
-        // The first machine is always cut off from another one: longer than an agent would bear to hear nothing.
+        // Each partition cuts the controller's machine off from another. Wait for one that outlasts the agents' idle
+        // time-out.
         let mut since: Option<(u64, Instant)> = None;
         until("a long cut", || {
             let run = machines.folder.runs().pop()?;
@@ -372,7 +373,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
             let end = format!("\nsquall test -n partition,kill,pause {way} cannot run yet\n");
             assert!(said.stdout.ends_with(&end), "{said:#?}");
 
-            // Programs that do not work: what is asked for decides.
+            // With broken firewall programs, `doctor` fails only if a requested nemesis needs them.
             for program in ["nft", "iptables", "iptables-restore", "ip6tables", "ip6tables-restore"] {
                 let path = Path::new("/run/fake").join(program);
                 std::fs::write(&path, "#!/bin/sh\necho it is broken >&2\nexit 1\n").unwrap();
@@ -396,7 +397,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
             }
             machines.until_clean();
 
-            // As if a run had been killed with its guards and all.
+            // Create the leftovers of a run that was killed together with its agents' guard processes.
             machines
                 .on(1, "iptables -N squall-cut; iptables -I INPUT -j squall-cut; nft add table inet squall");
             std::fs::create_dir_all("/var/tmp/squall-0/runs/old/n1/data").unwrap();
@@ -406,7 +407,7 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
                 machines.config().display()
             );
             assert!(said.stdout.contains(&heal), "{said:#?}");
-            // The doctor's own agents swept when they ended.
+            // The agents of `doctor` removed these rules when they exited, so create them again.
             machines.on(
                 1,
                 "iptables -N squall-cut 2>/dev/null; iptables -I INPUT -j squall-cut; nft add table inet squall",
@@ -456,7 +457,7 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
         }
         machines.until_clean();
 
-        // No pid namespace ends what an agent leaves: its guard does.
+        // There is no pid namespace here to end the processes that an agent leaves behind, so its guard must end them.
         let nemeses = "pause:all,clock:hour";
         for who in ["the controller", "the agents"] {
             let args = format!("test {login} --time-limit 10m --interval 1s --rate 50 -n {nemeses}");
@@ -481,8 +482,8 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
     });
 }
 
-/// With the real sudo, and a rule for it that is there inside the namespaces only. `SQUALL_SUDO=FILE` takes another
-/// one, such as that of sudo-rs (owned by root, mode 4755).
+/// Uses the real sudo, with a rule that exists only inside the test's namespaces. `SQUALL_SUDO=FILE` selects another
+/// binary, such as sudo-rs (owned by root, mode 4755).
 #[test]
 fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
     at_night("environments::ssh::an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little", || {
@@ -537,7 +538,7 @@ fn an_ordinary_user_with_sudo_can_do_all_and_leaves_as_little() {
         assert!(said.stdout.contains("removed rules: chain squall-cut of iptables"), "{said:#?}");
         assert_eq!(machines.leftovers(), [""; 0]);
 
-        // A rule for another command, one that wants a password, and none.
+        // Three useless sudo rules: one for another command, one that requires a password, and no rule at all.
         for rule in ["ALL=(root) NOPASSWD: /bin/true", "ALL=(root) ALL", ""] {
             machines.let_sudo(&if rule.is_empty() { String::new() } else { format!("{} {rule}", USER.0) });
             let said = machines.squall(&format!("test {login} --time-limit 1s")).code(3);

@@ -11,7 +11,7 @@ use crate::squall::{Folder, Said, ended};
 
 pub(super) struct Images {
     pub(super) folder: Folder,
-    /// Not below `/tmp`, which nodes do not see.
+    /// The image cache. It is not below `/tmp`, which nodes cannot see.
     cache: TempDir,
 }
 

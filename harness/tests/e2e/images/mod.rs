@@ -42,7 +42,7 @@ fn crash_points_name_the_files_in_a_volume() {
     assert!(points.contains("fsync:wal/N-N.wal") && points.contains("fileutil.Fdatasync"), "{points}");
 }
 
-/// Like that of the official image: it changes the user, and sets up the data at the first start.
+/// An entry point like that of the official image: it switches user, and initializes the data on the first start.
 const POSTGRES_ENTRY_POINT: &str = r#"#!/bin/sh
 set -e
 if [ "$(id -u)" = 0 ]; then chown postgres /var/lib/postgresql/data /tmp; exec gosu postgres "$0" "$@"; fi
@@ -140,7 +140,7 @@ fn both_stacks_survive_partitions_kills_clock_faults_and_power_failures_without_
     }
 }
 
-/// Reports what it finds, and at its first start writes a saved and an unsaved file to its volume.
+/// A target that prints its variables, user and files. On its first start it writes a synced and an unsynced file.
 const REPORTER: &str = r#"
 [[process]]
 name = "db"
@@ -190,7 +190,7 @@ fn a_power_failure_takes_what_was_not_saved_from_a_volume() {
     assert!(!images.folder.path().join("conf/new").exists());
 }
 
-/// The services are called like the other's node.
+/// A compose file whose service names clash with squall's node names: service `n2` runs on node n1, and vice versa.
 const CROSSED: &str = r#"
 services:
   n2:

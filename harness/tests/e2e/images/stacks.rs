@@ -13,10 +13,10 @@ use super::builder::{Images, has_docker};
 use super::{etcd_or_skip, postgres_or_skip};
 use crate::squall::{RunDir, Said, ended, said, until};
 
-/// A project that is taken down with the test.
+/// A compose project that is taken down when the test ends.
 struct Stack {
     images: Images,
-    /// Also the name of its image.
+    /// The name of the project, and also of its image.
     project: String,
     compose: &'static str,
 }
@@ -43,7 +43,7 @@ impl Stack {
         images.shell(&format!("docker tag \"$(docker load -q -i {image}.tar | sed 's/.*: //')\" {project}"));
         let file = fs::read_to_string(images.folder.path().join("compose.yaml")).unwrap();
         let file = file.replace("&etcd", "&etcd\n  restart: always\n  ports: ['127.0.0.1::2379']");
-        // The engine would ask outside servers for the name of a service that is down.
+        // Set `dns`, because the engine would otherwise ask external servers for the name of a service that is down.
         let with_dns = |line: &str| match line.strip_suffix("restart: always") {
             Some(indent) => format!("{line}\n{indent}dns: 127.0.0.1\n"),
             None => format!("{line}\n"),
@@ -77,12 +77,12 @@ impl Stack {
         squall.args(args.split(' ')).spawn().unwrap()
     }
 
-    /// Sends the signal once the journal has so many entries of this phase, and after healing an operation was ok.
+    /// Sends the signal once the journal has `count` entries of this phase. For healings, also waits for a later `ok`.
     fn end_after(&self, mut squall: Child, count: usize, phase: Phase, signal: Signal) -> (Said, RunDir) {
         let is_due = |run: &RunDir| {
             let events = run.faults();
             let last = events.iter().filter(|event| event.phase == phase).nth(count - 1);
-            // On a busy machine the faults leave no time for operations, and a run that ends that way is unknown.
+            // On a busy machine the faults may leave no time for operations, which would make the verdict unknown.
             let has_ok_after = |time_ns| {
                 run.history()
                     .iter()
@@ -99,7 +99,8 @@ impl Stack {
         (said(squall), run)
     }
 
-    /// Waits until every container runs and has no rule of squall. Each must have its policy, which never applied.
+    /// Waits until every container runs and has no firewall rule of squall. Asserts that each has its original restart
+    /// policy, and was never restarted by it.
     fn assert_restored(&self) {
         let is_restored = |pid: &String| {
             let rules = format!(

@@ -81,7 +81,7 @@ fn a_node_that_refuses_requests_is_not_available_in_the_run_its_repetition_and_i
     folder.squall(&again.replace("total", "0.3")).code(0);
 }
 
-/// The last three lines were shown, which in most languages are frames of a stack trace.
+/// Regression: only the last three lines were shown, which in most languages are frames of a stack trace.
 #[test]
 fn a_program_that_ends_is_reported_with_the_cause_above_its_stack_trace() {
     if !has(&["node"]) {

@@ -12,7 +12,7 @@ use squall_workloads::workload;
 use super::squall::{Folder, Said};
 use super::sshd::{Machines, in_namespaces};
 
-/// A cut that is long enough for messages to be lost.
+/// A partition that lasts long enough for messages to be lost.
 const CUT: &str = "[[step]]\nat = \"500ms\"\nfor = \"3s\"\nfault = \"partition:halves\"\n";
 
 fn node(name: &str, text: &str) -> Folder {
@@ -92,7 +92,7 @@ fn the_mistakes_of_a_program_are_told() {
     assert!(said.stderr.contains("-o bin=./node"), "{said:#?}");
 }
 
-/// The services keep what they promise, and no more.
+/// The Maelstrom services `seq-kv` and `lin-kv` provide their stated consistency, and nothing stronger.
 #[test]
 fn a_store_on_a_sequential_service_is_not_linearizable() {
     if !has(&["node"]) {
@@ -134,7 +134,7 @@ fn run_changed_or_skip(old: &str, new: &str, args: &str) -> Option<(Folder, Said
     Some((folder, said))
 }
 
-/// Nodes were numbered from 1, and one that took `n0` for its leader was ended.
+/// Regression: nodes were numbered from 1, so a node that sent to `n0` as its leader was terminated.
 #[test]
 fn nodes_are_numbered_from_zero() {
     let forward = r#"    if me not in (None, "n0"):
@@ -148,7 +148,7 @@ fn nodes_are_numbered_from_zero() {
     assert!(folder.run().history().iter().all(|event| !event.is_client() || event.kind() != Type::Info));
 }
 
-/// The error 2001 was taken for 20, "no such key", and the read returned null.
+/// Regression: error code 2001 was read as 20, "no such key", so the read returned null.
 #[test]
 fn an_error_of_the_nodes_own_is_no_missing_key() {
     let error = r#"{"type": "error", "code": 2001}"#;
@@ -160,7 +160,7 @@ fn an_error_of_the_nodes_own_is_no_missing_key() {
     assert!(folder.run().history().iter().any(|event| event.f() == "read" && event.kind() == Type::Info));
 }
 
-/// Any answer to `list_committed_offsets` was valid.
+/// Regression: any answer to `list_committed_offsets` was accepted as valid.
 #[test]
 fn an_offset_that_no_client_committed_is_found() {
     let right = r#"committed[key] for key in body["keys"] if key in committed"#;

@@ -9,7 +9,8 @@ use crate::sshd::{Machines, in_namespaces};
 
 const STORE_TEST: &str = "test -t store.toml -w set -c 1 --rate 100 --time-limit 1s";
 
-/// A folder with the server of `store.c`. With frame pointers, its stacks need a register that the agent cannot read.
+/// A folder with the server `store.c`, compiled with `flags`. If it is built with frame pointers, unwinding its stacks
+/// needs a register that the agent cannot read.
 fn store(flags: &[&str]) -> Folder {
     let folder = Folder::new();
     folder.write("store.c", include_str!("store.c"));
@@ -29,7 +30,7 @@ fn points(run: &RunDir) -> Vec<CrashPoint> {
     Run::at(run.path("")).points().unwrap()
 }
 
-/// The kind and the point of each fault that was injected at one.
+/// The kind and the crash point of each fault that was injected at a crash point.
 fn hits(run: &RunDir) -> Vec<(String, PointHit)> {
     run.faults().iter().filter_map(|event| Some((event.fault.clone(), PointHit::of(event)?))).collect()
 }
@@ -249,7 +250,7 @@ fn a_secret_in_a_file_name_is_hidden_and_its_point_can_still_be_awaited() {
     let target = std::fs::read_to_string(folder.path().join("store.toml")).unwrap();
     let target = target.replace(r#""{folder}/"#, r#""env", "PASSWORD={password}", "{folder}/"#);
     folder.write("store.toml", target + "options = { password = '' }");
-    // The server's file is called `numbers-1.txt`.
+    // The server writes `numbers-1.txt`, so this password appears in a file name and must be redacted there.
     let test = format!("{STORE_TEST} -o password=numbers");
     folder.squall(&format!("{test} --points")).code(0);
     let point = point_in(&points(&folder.run()), "write", "save_");

@@ -6,12 +6,12 @@ use squall_testkit::{has, has_fuse};
 use super::{RUN, misbehaving};
 use crate::squall::{Folder, Said};
 
-/// Runs until the server has come to its 20th write.
+/// Runs a test, and repeats it until the history has a crash. The server misbehaves at its 20th write.
 fn run(folder: &Folder, args: &str) -> Said {
     folder.squall_until(&format!("{RUN} {args}"), |_| !Crash::all(&folder.latest().history()).is_empty())
 }
 
-/// The node was started again at the next kill, and the run was valid.
+/// Regression: the crashed node was restarted by the next kill fault, and the run was valid.
 #[test]
 fn a_node_that_dies_of_a_signal_is_a_finding_with_its_cause() {
     if !has(&["python3"]) {
@@ -88,7 +88,7 @@ fn a_node_that_stops_at_a_disk_error_is_right() {
     assert_eq!(crashes()[0].1.excused.as_deref(), Some("under the fault disk"));
 }
 
-/// Healing set the monotonic clock back by an hour, so etcd's timers stood still and no leader was elected.
+/// Regression: healing set the monotonic clock back by an hour, so etcd's timers stalled and no leader was elected.
 #[test]
 fn etcd_elects_a_leader_after_its_monotonic_clock_was_ahead() {
     if has(&["etcd"]) {

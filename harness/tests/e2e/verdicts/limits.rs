@@ -1,4 +1,4 @@
-//! Nothing is lost, nothing leaks, and a limit is answered with a refusal instead of an abort.
+//! No data is lost, no secret leaks, and exceeding a limit gives an error instead of an abort.
 
 use std::fs;
 
@@ -53,7 +53,7 @@ fn the_logs_of_a_killed_run_keep_no_secret() {
     let run = folder.run_with("nodes/n1/db.log", "password *******\n");
     squall.kill().unwrap();
     squall.wait().unwrap();
-    // A line that a node wrote in the last moment.
+    // Simulate a line with a secret that a node logged just before squall was killed.
     fs::write(run.path("nodes/n1/db.log"), "bye, hunter2\n").unwrap();
     until("heal to hide it", || {
         ended(folder.command(SQUALL).arg("heal").env("SQUALL_SECRET_PASSWORD", "hunter2")).code(0);

@@ -17,9 +17,9 @@ fn count(folder: &Folder, functions: &[&str], kind: Type) -> usize {
     folder.latest().history().iter().filter(|op| op.kind() == kind && functions.contains(&op.f())).count()
 }
 
-/// Runs a test through a proxy that lets every write through, and spoils the answer to every fifth one: in turns it
-/// cuts the connection, or sends what `error` makes of the answer. Every write takes effect, so none may be `fail` and
-/// the run must be valid.
+/// Runs a test through a proxy that forwards every write, but spoils the answer to every fifth: it alternately cuts the
+/// connection, or replaces the answer by the result of `error`. Every write takes effect, so none may be recorded as
+/// `fail`, and the run must be valid.
 fn survives_spoiling(
     folder: &Folder,
     server: &Server,
@@ -39,12 +39,12 @@ fn survives_spoiling(
     assert!(writes(Type::Info) >= 4 && writes(Type::Fail) == 0, "{said:#?}");
 }
 
-/// The same, where a write is recognized by some bytes, and the error is a fixed one that no manual lists.
+/// Like [`survives_spoiling`], for writes that contain the bytes `write`, and a fixed, undocumented error reply.
 fn is_never_wrong(folder: &Folder, server: &Server, args: &str, write: &'static [u8], error: &'static [u8]) {
     survives_spoiling(folder, server, args, |request| contains(request, write), |_| Some(error.to_vec()));
 }
 
-/// The clients for Sentinel and Cluster share this one's list of errors.
+/// Also covers the clients for Sentinel and Cluster, which classify errors with the same list.
 #[test]
 fn redis() {
     if has(&["redis-server"]) {
@@ -112,7 +112,7 @@ fn postgres() {
 
 /// Starts MariaDB with the database `squall`.
 fn start_mariadb(folder: &Folder, options: &str) -> Server {
-    // A starting server deletes all temporary tables in its tmpdir, those of another test too.
+    // Use a private tmpdir: a starting server deletes all temporary tables there, including those of other tests.
     let data = format!("--no-defaults --datadir={0}/db --tmpdir={0}", folder.path().display());
     ended(folder.unprivileged("mariadb-install-db").args(data.split(' '))).code(0);
     let usual = "--socket=socket --bind-address=127.0.0.1 --port=PORT --skip-grant-tables";
@@ -134,7 +134,7 @@ fn has_file(path: &str, package: &str) -> bool {
     exists
 }
 
-/// With `autocommit=0` every write was lost.
+/// Regression: with `autocommit=0` every write was lost.
 #[test]
 fn mariadb() {
     if !has(&["mariadbd", "mariadb-install-db", "mariadb"]) {
@@ -146,8 +146,8 @@ fn mariadb() {
     is_never_wrong(&folder, &server, "-t mariadb -w set", b"INSERT", b"\x0c\0\0\x01\xff\xdd\x07#HY000odd");
 }
 
-/// A node outside the primary component refuses COMMIT and ROLLBACK. The client recorded `fail` and kept the
-/// connection, whose next BEGIN committed the transaction.
+/// Regression: a node outside the primary component refuses COMMIT and ROLLBACK. The client recorded `fail` and kept
+/// the connection, whose next BEGIN committed the transaction.
 #[test]
 fn galera_never_commits_a_transaction_whose_rollback_it_refused() {
     const PROVIDER: &str = "/usr/lib/galera/libgalera_smm.so";
@@ -213,7 +213,7 @@ fn zookeeper() {
     survives_spoiling(&folder, &server, "-t plain.toml -w set", is_add, error);
 }
 
-/// A znode that was deleted and made again counts its versions anew, so a slow cas matched a version of its next life.
+/// Regression: a recreated znode restarts its version numbers, so a slow cas matched a version of the new znode.
 #[test]
 fn zookeeper_keeps_the_versions_of_a_register_across_deletes() {
     const DELETE: &[u8] = &2_i32.to_be_bytes();
@@ -270,7 +270,7 @@ fn rabbitmq() {
         ("NODE_IP_ADDRESS", "127.0.0.1"),
         ("NODE_PORT", &port.to_string()),
         ("DIST_PORT", &ports::reserve().to_string()),
-        // The script then becomes the server, which so ends with the test.
+        // With this, the start script execs the server, so the server is killed when the test ends.
         ("ALLOW_INPUT", "1"),
         ("SERVER_ADDITIONAL_ERL_ARGS", "-noinput -kernel inet_dist_use_interface {127,0,0,1}"),
     ] {
@@ -299,7 +299,7 @@ fn mosquitto() {
     }
 }
 
-/// A broker that acknowledged and dropped what the user may not publish was accused of losing it.
+/// Regression: a broker that acknowledges and drops unauthorized messages was reported as losing them.
 #[test]
 fn mosquitto_is_judged_only_where_the_user_may_publish() {
     if !has(&["mosquitto"]) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-/// Starts a proxy before the server on this port, and returns its own port. Its threads end with the test's process.
+/// Starts a proxy in front of the server on this port, and returns the proxy's port. It runs until the process exits.
 ///
 /// `before` sees each request before the server does, and says whether its answer is to be spoiled. `spoil` returns
 /// the replacement for that answer; with `None` the connection is cut.

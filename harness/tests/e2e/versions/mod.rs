@@ -71,7 +71,7 @@ fn the_version_of_the_server_in_the_option_programs_is_recorded_and_shown() {
     folder.squall(&format!("{run} -o programs=ow*/bin")).code(0);
 }
 
-/// With PostgreSQL 18 first on PATH, the targets silently ran Debian's 15.
+/// Regression: with PostgreSQL 18 first on PATH, the targets silently ran Debian's version 15.
 #[test]
 fn postgres_and_patroni_prefer_the_postgres_on_path() {
     if !has(&["etcd"]) {
@@ -84,7 +84,7 @@ fn postgres_and_patroni_prefer_the_postgres_on_path() {
     let mut path = folder.path().join("pg:").into_os_string();
     path.push(squall_testkit::search_path());
     for (target, options) in [("postgres", ""), ("patroni", "-o programs=venv")] {
-        // The node of Patroni lives on in its etcd, so the start ends only at the time limit.
+        // A Patroni node's etcd keeps running, so the start fails only at the time limit. Shorten that limit.
         let file =
             folder.squall(&format!("explain {target}")).stdout.replace("within = \"2m\"", "within = \"5s\"");
         folder.write("own.toml", file);

@@ -4,8 +4,8 @@ use super::newest_or_skip;
 use crate::servers::Server;
 use crate::squall::{Folder, ended};
 
-/// MySQL 9 has only `caching_sha2_password`, whose first login after a start needs TLS or the server's RSA key. The
-/// run waited a minute and then said only "it did not reply".
+/// MySQL 9 has only `caching_sha2_password`, whose first login after a start needs TLS or the server's RSA key.
+/// Regression: the run waited a minute and then said only "it did not reply".
 #[test]
 fn the_first_login_succeeds_and_a_refused_one_gives_its_reason() {
     let Some(programs) = newest_or_skip(&["mysql/bin"]) else { return };

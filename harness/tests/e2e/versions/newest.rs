@@ -83,7 +83,7 @@ fn redis_with_replicas() {
     runs("redis/bin", "-t redis-cluster -w set", Kill::MayLose);
 }
 
-/// Patroni 3.2 and later raise a `ttl` of 10 s to 20 s, and elected no successor during a cut of 15 s.
+/// Regression: Patroni 3.2 and later raise a `ttl` of 10 s to 20 s, so no successor was elected in a 15 s partition.
 #[test]
 fn patroni_fails_over_during_a_cut_and_loses_the_writes_of_the_old_primary() {
     let Some(programs) = newest_or_skip(&["patroni/bin", "postgresql/bin", "etcd/bin"]) else { return };
