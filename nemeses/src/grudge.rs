@@ -19,7 +19,7 @@ use crate::words;
 
 /// For each node, the nodes whose packets it drops, as in Jepsen: `{"n1": ["n2"]}` drops the packets from n2 to n1.
 ///
-/// A grudge is displayed as `{n1} | {n2,n3}` if it splits the nodes into groups, and otherwise as a list of "deaf to"
+/// A grudge is displayed as `{n1} | {n2,n3}` if it splits the nodes into groups, and otherwise as a list of "cannot hear"
 /// phrases. It is parsed from `{n1|n2,n3}`, or from individual directions: `{n1>n2,n3;n2<>n3}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -150,7 +150,7 @@ impl fmt::Display for Grudge {
         }
         let mut phrases: Vec<String> = phrases
             .into_iter()
-            .map(|(froms, tos)| format!("{} deaf to {}", words::set(tos), words::set(froms)))
+            .map(|(froms, tos)| format!("{} cannot hear {}", words::set(tos), words::set(froms)))
             .collect();
         phrases.sort();
         f.write_str(&first_of(phrases, "such cuts").join("; "))
@@ -202,7 +202,7 @@ pub(crate) const SHAPES: [(&str, &str); 8] = [
     ("one", "a random node alone"),
     ("majorities-ring", "every node sees a majority, no two the same"),
     ("bridge", "two halves, joined by one node"),
-    ("one-way", "a random part does not hear the rest, which hears it"),
+    ("one-way", "a random group can send to the rest but not receive from it"),
     ("primaries", "each self-reported leader isolated; a random node if none is known"),
     ("minority", "a random minority of any size against the rest"),
     ("isolate", "every node isolated from all others"),
@@ -557,8 +557,8 @@ mod tests {
         assert!(say("primaries", 3, &[]).ends_with(" (no primary known, a random node)"));
         assert_eq!(say("isolate", 3, &[]), "{n1} | {n2} | {n3}");
         assert_eq!(say("{n2,n1|n3}", 3, &[]), "{n3} | {n1,n2}");
-        assert_eq!(say("{n1>n2;n2<>n3}", 3, &[]), "{n2} deaf to {n1,n3}; {n3} deaf to {n2}");
+        assert_eq!(say("{n1>n2;n2<>n3}", 3, &[]), "{n2} cannot hear {n1,n3}; {n3} cannot hear {n2}");
         let odd: Grudge = serde_json::from_str(r#"{"n1": ["n2", "n3"], "n2": ["n3"]}"#).unwrap();
-        assert_eq!(odd.to_string(), "{n1} deaf to {n2,n3}; {n2} deaf to {n3}");
+        assert_eq!(odd.to_string(), "{n1} cannot hear {n2,n3}; {n2} cannot hear {n3}");
     }
 }

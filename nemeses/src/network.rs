@@ -54,7 +54,7 @@ pub async fn switch_failure(cluster: Cluster) -> anyhow::Error {
 pub async fn warning(cluster: &Cluster) -> Option<String> {
     let lost = counters(cluster).await?["overflowed"].as_u64().filter(|&lost| lost > 0)?;
     Some(format!(
-        "The switch lost {} for lack of room, which no fault asked for. A quieter machine, a larger \
+        "The switch lost {} to full buffers, not to a fault. A quieter machine, a larger \
          net.core.rmem_max or --network kernel avoids that.",
         count(lost, "packet")
     ))

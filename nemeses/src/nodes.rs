@@ -43,7 +43,7 @@ pub(crate) static SPECS: [(&str, &str); 8] = [
     ("one", "a random node"),
     ("minority", "as many random nodes as leave a majority"),
     ("majority", "the smallest majority, at random"),
-    ("minority-third", "as many random nodes as are fewer than a third"),
+    ("minority-third", "as many random nodes as possible, but fewer than a third"),
     ("primaries", "the nodes that report themselves as leader; a random one if none is known"),
     ("followers", "all nodes except one leader, or except a random node if no leader is known"),
     ("all", "all nodes"),
@@ -172,7 +172,7 @@ pub(crate) fn live_or_any<'a>(
     live: &'a [String],
     names: &'a [String],
 ) -> (&'a [String], Option<&'static str>) {
-    if live.is_empty() { (names, Some("no node is live, so any")) } else { (live, None) }
+    if live.is_empty() { (names, Some("no node is live, so chosen from all")) } else { (live, None) }
 }
 
 /// The nodes in the cluster's order, if all exist.

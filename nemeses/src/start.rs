@@ -30,7 +30,7 @@ pub(crate) async fn start_again(
     on: &Scene<'_>,
 ) -> Result<Receipt> {
     if touched.is_empty() {
-        return Ok(Receipt::unconfirmed("nothing had ended"));
+        return Ok(Receipt::unconfirmed("no process had exited"));
     }
     let (mut started, mut receipts, mut failed) = (0, Vec::new(), None);
     let nodes = handles(touched.iter(), on)?;
@@ -41,7 +41,7 @@ pub(crate) async fn start_again(
             Ok(done) => {
                 started += u64::from(done == BroughtUp::Started);
                 match node.pids().await?.as_slice() {
-                    [] => "started, and gone already".to_owned(),
+                    [] => "started, but already exited".to_owned(),
                     [pid] => format!("pid {pid} runs"),
                     pids => format!("{} processes run", pids.len()),
                 }

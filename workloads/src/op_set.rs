@@ -167,7 +167,7 @@ pub const OP_SETS: &[OpSet] = &[
     op_set("echo", r#"`echo v`, which returns `v`"#, &["echo"], Some(("echo", "0"))),
     op_set(
         "jobs",
-        "`submit id`, which hands in work and may be repeated with the same id; `read null`, which returns the ids of \
+        "`submit id`, which submits work and may be repeated with the same id; `read null`, which returns the ids of \
          all work that was done, as often as it was done",
         &["read"],
         READ,

@@ -125,7 +125,7 @@ fn doctor_and_a_run_agree_about_every_disk_fault() {
             let (what, remedy) = (check["detail"].as_str().unwrap(), check["remedy"].as_str().unwrap());
             assert!(what.contains("only fsyncs can fail or be slow"), "{checks:#}");
             let why =
-                format!("the nemesis disk:{profile} cannot act here: n1 cannot do it: {what}; {remedy}");
+                format!("the nemesis disk:{profile} cannot run here: n1 cannot do it: {what}; {remedy}");
             assert!(said.stderr.contains(&why), "{why}: {said:#?}");
         }
     }
@@ -141,7 +141,7 @@ fn doctor_and_a_run_agree_about_every_disk_fault() {
         .write("plan.toml", "mix = [\"disk:slow-fsync\"]\nstep = [{ at = \"1s\", fault = \"disk:full\" }]\n");
     let (said, lacks) = without_fuse(&folder, "test --nodes 1 --time-limit 2s --schedule plan.toml");
     let said = said.code(if lacks { 3 } else { 0 });
-    assert!(!lacks || said.stderr.contains("the nemesis disk:full cannot act here"), "{said:#?}");
+    assert!(!lacks || said.stderr.contains("the nemesis disk:full cannot run here"), "{said:#?}");
 }
 
 #[test]

@@ -234,7 +234,7 @@ fn a_nemesis_that_cannot_act_here_is_exit_code_3_and_says_what_is_missing() {
         squall.args(SHORT.split(' ')).args(["-n", "partition", "--network", "kernel"]).env("PATH", path),
     )
     .code(3);
-    for part in ["the nemesis partition cannot act here", "nft: ", "it is broken", "install nftables"] {
+    for part in ["the nemesis partition cannot run here", "nft: ", "it is broken", "install nftables"] {
         assert!(said.stderr.contains(part), "{part}: {said:#?}");
     }
 }

@@ -202,8 +202,7 @@ fn a_fault_is_injected_right_after_another_node_was_elected() {
     println!("{elected} was paused {waited_s:.3} s after the leader was killed");
     assert!((0.1..4.0).contains(&waited_s), "{waited_s}");
     assert!(run.text("report.html").contains("became leader"));
-    let vain =
-        "The schedule waited in vain for the event `log:no node says this`: kill:one was not injected.";
+    let vain = "The event `log:no node says this` never occurred: kill:one was not injected.";
     assert!(said.stdout.contains(vain), "{said:#?}");
 
     // A replay injects the same faults without waiting for their triggering events.

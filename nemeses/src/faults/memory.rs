@@ -140,7 +140,7 @@ impl NodeFault for Memory {
             let asked = has + headroom.bytes;
             let Some(reads) = self.limit(pid, asked)? else { continue };
             confirmed &= reads == asked;
-            phrases.push(format!("pid {pid} has {} and may have {}", mib(has), mib(reads)));
+            phrases.push(format!("pid {pid} uses {} and is limited to {}", mib(has), mib(reads)));
         }
         if phrases.is_empty() {
             return Ok(Receipt::unconfirmed("no process was running"));

@@ -116,7 +116,7 @@ fn describe(pids: &BTreeSet<i32>, done: &str, wished: impl Fn(char) -> bool) -> 
     let as_wished = states.iter().filter(|(_, state)| wished(*state)).count();
     let list: Vec<String> = states.iter().map(|(pid, state)| format!("{pid} {state}")).collect();
     let evidence = match states.len() {
-        0 => "no process lives".to_owned(),
+        0 => "no process is alive".to_owned(),
         n if n == as_wished => format!("{} {done} (pid and state: {})", count(n, "process"), list.join(", ")),
         n => format!("{as_wished} of {n} processes {done} (pid and state: {})", list.join(", ")),
     };
@@ -232,7 +232,7 @@ mod tests {
         settle(&[child].into(), |_| false);
         let receipt = fault.heal(&[]).unwrap();
         assert!(receipt.confirmed, "{receipt:?}");
-        assert_eq!(receipt.evidence, "no process lives, 2 processes killed while paused");
+        assert_eq!(receipt.evidence, "no process is alive, 2 processes killed while paused");
     }
 
     /// Regression: pausing an already paused process was confirmed, although it changed nothing.
@@ -254,6 +254,6 @@ mod tests {
     #[test]
     fn a_pause_of_nothing_is_not_confirmed() {
         let receipt = Signal::default().inject(&Value::Null, &[]).unwrap();
-        assert_eq!((receipt.confirmed, receipt.evidence.as_str()), (false, "no process lives"));
+        assert_eq!((receipt.confirmed, receipt.evidence.as_str()), (false, "no process is alive"));
     }
 }

@@ -49,7 +49,7 @@ impl FromStr for Share {
         let number =
             text.strip_suffix('%').with_context(|| format!("{text} is not a percentage, such as 10%"))?;
         let percent: f64 = number.parse().with_context(|| format!("{number:?} is not a number"))?;
-        ensure!((0.01..=99.0).contains(&percent), "{text} is beyond 0.01% to 99%");
+        ensure!((0.01..=99.0).contains(&percent), "{text} is outside the range 0.01% to 99%");
         Ok(Share { percent })
     }
 }
@@ -118,7 +118,7 @@ impl Throttle {
         let Some((shared, keeper)) = self.acting.take() else { return Ok(None) };
         shared.stop.store(true, Ordering::Release);
         if keeper.join().is_err() {
-            bail!("the keeper of {} panicked", self.kind);
+            bail!("the {} throttling thread panicked", self.kind);
         }
         Ok(Some(shared))
     }
@@ -275,7 +275,7 @@ impl NodeFault for Throttle {
     fn heal(&mut self, pids: &[i32]) -> Result<Receipt> {
         Ok(match self.end()? {
             Some(shared) => shared.receipt(pids),
-            None => Receipt::unconfirmed(format!("{} was not on", self.kind)),
+            None => Receipt::unconfirmed(format!("{} was not active", self.kind)),
         })
     }
 }

@@ -39,7 +39,7 @@ impl<S, N: FromStr<Err = Error>> Injection<S, N> {
         match value {
             Value::Null => Ok(Injection { settings: None, nodes: None }),
             Value::String(text) => Injection::parse(text, settings),
-            other => bail!("an injection is text, such as one or n1+n3, not {other}"),
+            other => bail!("an injection must be a string, such as one or n1+n3, not {other}"),
         }
     }
 }

@@ -123,7 +123,7 @@ async fn has_flags(node: &NodeHandle, flags: &[String], wanted: bool, says: &str
     let found = commands.iter().find(|(_, command)| flags.iter().all(|flag| command.contains(flag)));
     let evidence = match (found, wanted) {
         (Some(_), true) => {
-            format!("runs with {} by its command line, {says} after its start", flags.join(" "))
+            format!("runs with {} on its command line, {says} after its start", flags.join(" "))
         }
         (Some(_), false) => format!("restarted as it was, {says} after its start"),
         (None, _) => format!("no process with {}", flags.join(" ")),

@@ -106,7 +106,7 @@ impl Nemesis for Leader {
         };
         let to = on.cluster.node(name("to")).context("a node to hand over to")?;
         if from.name() == to.name() {
-            return Ok(Receipt::unconfirmed(format!("{} leads already", to.name())));
+            return Ok(Receipt::unconfirmed(format!("{} is already the leader", to.name())));
         }
         let began = Instant::now();
         if let Err(error) = capability.transfer(from, to).await {
@@ -135,7 +135,7 @@ impl Nemesis for Leader {
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
         let leaders = on.primaries().await;
         Ok(Receipt::confirmed(match leaders.as_slice() {
-            [] => "nobody is known to lead".to_owned(),
+            [] => "no leader is known".to_owned(),
             leaders => format!("{} leads", leaders.join(", ")),
         }))
     }

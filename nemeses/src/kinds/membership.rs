@@ -115,9 +115,9 @@ impl Nemesis for Membership {
         let told = |(node, outcome): (&NodeHandle, Result<()>)| {
             let receipt = match (&seen, outcome) {
                 (Ok(seen), _) if !seen.iter().any(|name| name == node.name()) => Receipt::confirmed("left"),
-                (_, Err(error)) => Receipt::unconfirmed(format!("stays: {error:#}")),
+                (_, Err(error)) => Receipt::unconfirmed(format!("not removed: {error:#}")),
                 (Ok(_), Ok(())) => Receipt::unconfirmed("is still a member"),
-                (Err(error), Ok(())) => Receipt::unconfirmed(format!("nobody lists the members: {error:#}")),
+                (Err(error), Ok(())) => Receipt::unconfirmed(format!("cannot list the members: {error:#}")),
             };
             (node.name().to_owned(), receipt)
         };
@@ -128,7 +128,7 @@ impl Nemesis for Membership {
         let members = capability(on)?;
         let asked: Vec<&NodeHandle> = self.asked.iter().filter_map(|name| on.cluster.node(name)).collect();
         if asked.is_empty() {
-            return Ok(Receipt::unconfirmed("no node left"));
+            return Ok(Receipt::unconfirmed("no node was removed"));
         }
         let mut via = others(on, &asked);
         let limit = on.scaled(SETTLE);
@@ -235,7 +235,7 @@ async fn most_see(members: &dyn targets::Membership, on: &Scene<'_>) -> Result<V
         *views.entry(view).or_default() += 1;
     }
     let most = views.into_iter().max_by_key(|(_, nodes)| *nodes);
-    most.map(|(view, _)| view).context("no node lists the members")
+    most.map(|(view, _)| view).context("no node returned the member list")
 }
 
 /// The members as the first node that answers sees them.

@@ -123,7 +123,7 @@ impl Between {
         };
         if let (NodeChoice::Nodes(from), Some(NodeChoice::Nodes(to))) = (from, to) {
             let between = from.iter().any(|from| to.iter().any(|to| from != to));
-            ensure!(between, "from {} to {} there are no packets", from.join("+"), to.join("+"));
+            ensure!(between, "no packets travel from {} to {}", from.join("+"), to.join("+"));
         }
         Ok(())
     }

@@ -48,7 +48,7 @@ fn build(map: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 pub(crate) static MAPS: [Named; 3] = [
     ("us+eu+asia", "three continents: 90 to 220 ms"),
     ("us+uswest", "two coasts: 65 ms"),
-    ("eu+asia+australia+brazil+africa", "as far as it gets: 95 to 400 ms"),
+    ("eu+asia+australia+brazil+africa", "the longest distances: 95 to 400 ms"),
 ];
 
 /// The regions with known round-trip times, and their locations.
@@ -248,7 +248,7 @@ impl Nemesis for Regions {
         let map: Map = match value {
             Value::Null => DEFAULT.parse()?,
             Value::String(text) => text.parse()?,
-            other => bail!("regions are text, such as {DEFAULT}, not {other}"),
+            other => bail!("regions must be a string, such as {DEFAULT}, not {other}"),
         };
         let (flows, what) = map.flows(&on.cluster.names())?;
         packets::planned(flows, Vec::new(), what, on, rng)

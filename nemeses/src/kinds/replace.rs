@@ -92,7 +92,7 @@ impl Nemesis for Replace {
                 down.push(format!("{name} is {}", held_down_by(&by)));
                 continue;
             }
-            let who = if is_new { "a new one" } else { "still the old one" };
+            let who = if is_new { "the new node" } else { "the old node" };
             phrases.push(format!("{name}: {who} {}", join(node, on).await?));
             self.out.remove(&name);
         }
@@ -116,7 +116,7 @@ impl Replace {
         }
         if let Some(error) = refused {
             // The removal may have taken effect anyway. `rejoin` checks that.
-            return Ok(Receipt::unconfirmed(format!("stays a member: {error:#}")));
+            return Ok(Receipt::unconfirmed(format!("not removed: {error:#}")));
         }
         let listed = |seen: &[String]| seen.iter().any(|name| name == node.name());
         if settled(members, &via, |seen| !listed(seen)).await.map_or(true, |seen| listed(&seen)) {
@@ -136,7 +136,7 @@ impl Replace {
             }
             Err(error) => (format!("is not back yet: {error:#}"), false),
         };
-        let evidence = format!("no member, {}, wiped; a new one {joined}", killed.evidence);
+        let evidence = format!("removed, {}, wiped; the new node {joined}", killed.evidence);
         Ok(Receipt { confirmed, ..Receipt::confirmed(evidence) }.with("new_pids", pids))
     }
 }

@@ -115,7 +115,7 @@ impl Reader<'_> {
             let length = Length::Recovered { within, settled: value == "settled" };
             return Ok(Phase { name, length, ..Phase::default() });
         }
-        table.without(&["within"], "goes with until = \"recovered\" or \"settled\"")?;
+        table.without(&["within"], "requires until = \"recovered\" or \"settled\"")?;
         let length = match table.time("for", false)? {
             Some(At { value, span }) if value < SHORTEST => {
                 let what = format_args!("for: a phase lasts {} ms or more", SHORTEST.as_millis());
@@ -230,7 +230,7 @@ impl Reader<'_> {
         }
         if faults.is_empty() {
             return Err(table
-                .error("this step breaks nothing: fault = \"kill:one\", or faults = [\"kill\", \"clock\"]"));
+                .error("this step has no fault: fault = \"kill:one\", or faults = [\"kill\", \"clock\"]"));
         }
         let at = table.time("at", true)?;
         if let (Some(At { value, span }), Length::For(length)) = (&at, within)
@@ -253,7 +253,7 @@ impl Reader<'_> {
                     table.error_at(lasts.span.clone(), "the step must be shorter than its repeat interval")
                 );
             }
-            (None, _) => table.without(&["times"], "goes with every")?,
+            (None, _) => table.without(&["times"], "requires every")?,
             _ => {}
         }
         let pick = match table.count("pick")? {

@@ -141,7 +141,7 @@ impl Foreseen {
             return self.value.as_str().unwrap_or_default().to_owned();
         }
         if self.f == FIND_LEADER {
-            return format!("wait for a leader: {} stands for it", self.value.as_str().unwrap_or_default());
+            return format!("wait for a leader, and call it {}", self.value.as_str().unwrap_or_default());
         }
         if self.f == RECOVER {
             let within = self.value["within_s"].as_f64().unwrap_or_default();

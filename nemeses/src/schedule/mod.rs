@@ -241,7 +241,7 @@ impl Schedule {
                 can.insert(text);
                 continue;
             };
-            let error = error.context(format!("the nemesis {text} cannot act here"));
+            let error = error.context(format!("the nemesis {text} cannot run here"));
             // `get_mut` fails while a `Player` shares the plot, and then no fault can be left out.
             let plot = Arc::get_mut(&mut self.plot).filter(|plot| !plot.is_named(fault));
             match plot {

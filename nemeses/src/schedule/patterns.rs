@@ -70,7 +70,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
     ),
     // The leader's last writes are in all logs, and clients retry them at the next leader.
     pattern(
-        "the leader is heard and hears nothing, then all restart",
+        "the leader can send but not receive, then all restart",
         Crowd,
         Some(LostWrite),
         &[
@@ -103,7 +103,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         &[lasting(NOW, LATE_ANSWERS), beat(SOON, (0.3, 0.6), &["leader"])],
     ),
     pattern(
-        "the leader hears late, then nothing",
+        "messages to the leader are delayed, then dropped",
         Busy,
         Some(StaleRead),
         &[lasting(NOW, LATE_ANSWERS), beat(Begin((0.4, 0.8)), FAILOVER, &["partition:n1"])],
@@ -119,7 +119,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         ],
     ),
     pattern(
-        "a follower misses much",
+        "a follower misses many writes",
         Crowd,
         Some(StaleRead),
         &[beat(SOON, FAILOVER, &["partition:n3", "partition:reset@n3"])],

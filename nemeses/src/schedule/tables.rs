@@ -90,14 +90,14 @@ impl<'a> Table<'a> {
     }
 
     fn wrong(&self, key: &str, value: &Spanned<DeValue<'_>>, wanted: &str) -> anyhow::Error {
-        self.source.error(value.span(), format_args!("{key} is {wanted}"))
+        self.source.error(value.span(), format_args!("{key} must be {wanted}"))
     }
 
     pub(super) fn text(&self, key: &str) -> Result<Option<At<&'a str>>> {
         let Some(value) = self.get(key) else { return Ok(None) };
         match value.get_ref() {
             DeValue::String(text) => Ok(Some(At { value: text.as_ref(), span: value.span() })),
-            _ => Err(self.wrong(key, value, "a text")),
+            _ => Err(self.wrong(key, value, "a string")),
         }
     }
 
@@ -106,7 +106,7 @@ impl<'a> Table<'a> {
         let Some(value) = self.get(key) else { return Ok(Vec::new()) };
         let text = |value: &'a Spanned<DeValue<'a>>| match value.get_ref() {
             DeValue::String(text) => Ok(At { value: text.as_ref(), span: value.span() }),
-            _ => Err(self.wrong(key, value, "a text or a list of texts")),
+            _ => Err(self.wrong(key, value, "a string or a list of strings")),
         };
         match value.get_ref() {
             DeValue::Array(items) => items.iter().map(text).collect(),
@@ -148,7 +148,7 @@ impl<'a> Table<'a> {
         };
         match number.filter(|&number| number > 0) {
             Some(number) => Ok(Some(At { value: number, span: value.span() })),
-            None => Err(self.wrong(key, value, "a whole number from 1")),
+            None => Err(self.wrong(key, value, "a positive integer")),
         }
     }
 
@@ -156,7 +156,7 @@ impl<'a> Table<'a> {
     pub(super) fn tables(&self, key: &str) -> Result<Vec<Table<'a>>> {
         let Some(value) = self.get(key) else { return Ok(Vec::new()) };
         let DeValue::Array(items) = value.get_ref() else {
-            return Err(self.wrong(key, value, &format!("a list of tables, each begun by [[{key}]]")));
+            return Err(self.wrong(key, value, &format!("a list of tables, each starting with [[{key}]]")));
         };
         let table = |item: &'a Spanned<DeValue<'a>>| match item.get_ref() {
             DeValue::Table(entries) => Ok(Table { source: self.source, span: item.span(), entries }),

@@ -82,7 +82,7 @@ fn merged_header(parts: &[Hunt], known: Option<Vec<Known>>) -> Result<Header> {
     let mut recorded: Vec<Known> = Vec::new();
     for part in parts {
         let (id, own) = (part.id(), &part.header);
-        ensure!(own.target == first.target, "{id} is a hunt in {}, not in {}", own.target, first.target);
+        ensure!(own.target == first.target, "{id} tested the target {}, not {}", own.target, first.target);
         header.elapsed_s = header.elapsed_s.max(own.elapsed_s);
         header.coverage.merge(&own.coverage);
         header.warnings.extend(own.warnings.iter().cloned());

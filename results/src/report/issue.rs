@@ -190,7 +190,7 @@ fn write_reproduction(
         Some(Reruns { runs, invalid }) => {
             writeln!(text, "With new seeds, {invalid} of {} showed a violation again.", count(runs, "run"))?;
         }
-        None => writeln!(text, "How often this run reproduces was not measured: `squall rerun` does that.")?,
+        None => writeln!(text, "How often this run reproduces was not measured: use `squall rerun`.")?,
     }
     let id = markdown(run.id());
     writeln!(text, "`squall export RUN --to zip` packs the run {id} with its history, logs and data.")

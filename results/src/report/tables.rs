@@ -11,7 +11,7 @@ pub(crate) fn scorecard(card: &Scorecard) -> Markup {
     html! {
         @if !card.scores.is_empty() {
             section.card #scorecard {
-                h2 { "What the system gave up" }
+                h2 { "Impact of the faults" }
                 p.quiet {
                     "An operation counts under every kind of fault in force while it ran. Available is the share \
                      of the clients' time in which they were served: the operation ended as ok or as a cas mismatch, \
@@ -97,7 +97,7 @@ fn recovered(recoveries: &[Recovery]) -> (String, String) {
     }
     let mut took: Vec<u64> = recoveries.iter().map(|r| r.took_ns.unwrap_or(u64::MAX)).collect();
     took.sort_unstable();
-    let text = |ns: u64| if ns == u64::MAX { "not in this run".to_owned() } else { units::span(ns) };
+    let text = |ns: u64| if ns == u64::MAX { "not recovered".to_owned() } else { units::span(ns) };
     (text(took[(took.len() - 1) / 2]), text(took[took.len() - 1]))
 }
 

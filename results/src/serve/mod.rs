@@ -174,7 +174,7 @@ async fn only_from_own_pages(request: Request, next: Next) -> Response {
     if origin.is_none_or(|origin| own.as_deref() == Some(origin)) {
         return next.run(request).await;
     }
-    (StatusCode::FORBIDDEN, "only the pages of this server change its runs\n").into_response()
+    (StatusCode::FORBIDDEN, "only this server's own pages may change its runs\n").into_response()
 }
 
 fn names_loopback(headers: &HeaderMap) -> bool {

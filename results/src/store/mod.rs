@@ -147,7 +147,7 @@ impl Store {
             own.with_context(|| format!("{} is not a run in {}", run.dir().display(), self.dir.display()))?;
         check_origin(&own)?;
         // Hold the lock, so that no run starts in the folder while it is being removed.
-        let _held = own.hold().with_context(|| format!("{} still runs", run.id()))?;
+        let _held = own.hold().with_context(|| format!("{} is still running", run.id()))?;
         fs::remove_dir_all(own.dir()).with_context(|| format!("cannot remove {}", own.dir().display()))
     }
 
@@ -261,7 +261,7 @@ fn check_origin(run: &Run) -> Result<()> {
     let only_own = entries.all(|entry| entry.is_ok_and(|entry| own.contains(&entry.path())));
     anyhow::ensure!(
         has_the_shape_of_an_id(run.id()) && has_begun && only_own,
-        "{shown} has no run.toml of squall, and may not be a run"
+        "{shown} has no run.toml written by squall, and may not be a run"
     );
     Ok(())
 }

@@ -173,7 +173,7 @@ fn old_runs_are_removed_unless_they_are_labelled_or_under_way() {
     };
     assert_eq!(older(0), [""; 0]);
     assert_eq!(older(180), [runs[0].id()]);
-    assert!(format!("{:#}", store.remove(&runs[2]).unwrap_err()).contains("still runs"));
+    assert!(format!("{:#}", store.remove(&runs[2]).unwrap_err()).contains("is still running"));
     drop(held);
     assert_eq!(older(180), [runs[0].id(), runs[2].id()]);
     store.remove(&runs[2]).unwrap();

@@ -115,7 +115,7 @@ pub const ALL: &[Entry] = &[
         set_reads,
     ),
     entry("staleness", "reads that must not be older than five seconds", "register", staleness),
-    entry("unique-ids", "requests for ids, none of which may come twice", "unique-ids", unique_ids),
+    entry("unique-ids", "requests for ids, which must all be unique", "unique-ids", unique_ids),
     entry("watch", "a value that changes, and clients who must see every change", "watch", watch),
     entry("write-skew", "transactions that read two keys and write one of them", "txn-register", write_skew),
 ];

@@ -438,7 +438,7 @@ fn an_ordinary_user_can_do_less_and_leaves_as_little() {
         }
 
         let said = machines.squall(&format!("test {login} --time-limit 3s -n partition")).code(3);
-        assert!(said.stderr.contains("the nemesis partition cannot act here: n1"), "{said:#?}");
+        assert!(said.stderr.contains("the nemesis partition cannot run here: n1"), "{said:#?}");
         let sudo = |answer: &str| {
             std::fs::write("/run/fake/sudo", format!("#!/bin/sh\necho \"sudo: {answer}\" >&2\nexit 1\n"))
                 .unwrap();

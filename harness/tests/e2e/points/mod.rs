@@ -99,7 +99,7 @@ fn held_calls_wait_for_their_time_and_do_not_block_a_pause_or_the_end_of_the_run
     folder.write("holds.toml", steps.concat());
     let args = "test -t store.toml -w set -c 1 --rate 100 --time-limit 2s --schedule holds.toml";
     let said = folder.squall_until(args, |_| hits(&folder.latest()).len() == 4).code(0);
-    assert!(said.stdout.contains("waited in vain for the event `point:mkdir:never`"), "{said:#?}");
+    assert!(said.stdout.contains("The event `point:mkdir:never` never occurred"), "{said:#?}");
     let run = folder.run();
     let mut injected: Vec<String> =
         hits(&run).iter().map(|(kind, hit)| format!("{kind} {}", hit.call)).collect();
@@ -217,7 +217,7 @@ fn mistakes_are_explained_before_anything_runs() {
         (step("sync:wal", r#"hold = "1s""#), "bad.toml:2:8: there is no call `sync`"),
         ("[[step]]\nhold = \"1s\"".to_owned(), "hold delays the call of a crash point"),
         (step("fsync", r#"hold = "1s"; for = "2s""#), "for applies to faults"),
-        ("points = \"yes\"".to_owned(), "points is true or false"),
+        ("points = \"yes\"".to_owned(), "points must be true or false"),
     ] {
         folder.write("bad.toml", schedule);
         let said = folder.squall("test --schedule bad.toml").code(254);

@@ -146,5 +146,5 @@ fn a_run_warns_of_packets_that_the_switch_had_no_room_for() {
     let is_warned = |said: &Said| said.stdout.contains("\nwarning  The switch lost ");
     let said = folder
         .squall_until("test -q -t db.toml -c 1 --sticky --time-limit 2s --schedule slow.toml", is_warned);
-    assert!(is_warned(&said) && folder.run().holds("report.html", "for lack of room"), "{said:#?}");
+    assert!(is_warned(&said) && folder.run().holds("report.html", "to full buffers"), "{said:#?}");
 }

@@ -171,8 +171,7 @@ impl NodeFault for MachineClock {
             return Err(Unavailable::new(what, "log in as root, or give --sudo").into());
         }
         if let Some(setter) = setter() {
-            let what =
-                format!("{setter} keeps the clock of this machine right, and would undo what is done to it");
+            let what = format!("{setter} synchronizes the clock of this machine, and would undo the skew");
             return Err(
                 Unavailable::new(what, format!("stop it for the run: sudo systemctl stop {setter}")).into()
             );
@@ -220,12 +219,12 @@ impl NodeFault for MachineClock {
         let off_ns = shared.truth.ahead_ns();
         let others = shared.others.load(Ordering::Relaxed);
         let mut evidence = format!(
-            "the clock of the machine was {} at last, and is right again to {}",
+            "the clock of the machine was {} before healing, and is restored to within {}",
             ahead(was_ns),
             seconds(off_ns)
         );
         if others > 0 {
-            evidence += &format!("; somebody else set it {}", count(others, "time"));
+            evidence += &format!("; another process set it {}", count(others, "time"));
         }
         let confirmed = bit && others == 0 && off_ns.abs_diff(0) < OTHERS_NS;
         Ok(Receipt { confirmed, ..Receipt::confirmed(evidence) }
@@ -248,7 +247,7 @@ impl MachineClock {
         shared.stop.store(true, Ordering::Release);
         let kept = keeper.join();
         let was_ns = shared.truth.restore()?;
-        ensure!(kept.is_ok(), "the keeper of the machine's clock panicked");
+        ensure!(kept.is_ok(), "the machine clock thread panicked");
         Ok(Some(was_ns))
     }
 }

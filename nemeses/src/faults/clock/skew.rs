@@ -75,7 +75,7 @@ const MACHINE: &str = "machine";
 
 const SETTINGS: [(&str, &str); 4] = [
     ("offset", "a time, such as 2s, -250ms or 1h"),
-    ("drift", "a rate, such as 500ppm or -1000000ppm, which is a clock that stands still"),
+    ("drift", "a rate, such as 500ppm or -1000000ppm, which is a stopped clock"),
     ("strobe", "a jump and a period, such as 200ms/1s"),
     ("clock", "real, monotonic or both"),
 ];
@@ -106,7 +106,7 @@ impl Skew {
                 self.drift_ppm = settings::quantity(value, &[("ppm", 1.0)])?.round() as i64;
                 ensure!(
                     (-1_000_000..=10_000_000).contains(&self.drift_ppm),
-                    "{value} is beyond -1000000 to 10000000 ppm"
+                    "{value} is outside the range -1000000 to 10000000 ppm"
                 );
             }
             "strobe" => {

@@ -27,7 +27,9 @@ impl Placed {
 /// able to remove the table itself.
 pub(super) fn open_within(network: &Network, at: At) -> Result<Box<dyn Filter>> {
     let opened = network.within(|| Nft::open(at)).and_then(|nft| nft);
-    match opened.and_then(|nft| nft.is_owner().then_some(nft).context("its table would outlive it")) {
+    match opened
+        .and_then(|nft| nft.is_owner().then_some(nft).context("the nft table would outlive the agent"))
+    {
         Ok(nft) => Ok(Box::new(nft)),
         Err(error) => Err(Unavailable::new(
             format!("packets cannot be dropped in the network of the container (nft: {error:#})"),

@@ -311,7 +311,7 @@ const CHANGED_FILES_MAX: usize = 32;
 fn lost_receipt(lost: &Lost) -> Receipt {
     let Lost { bytes, files, names, survived, ref changed } = *lost;
     let mut evidence = match (bytes, names) {
-        (0, 0) if survived == 0 => "nothing was there to lose, all was fsynced".to_owned(),
+        (0, 0) if survived == 0 => "nothing was lost: all data was fsynced".to_owned(),
         (0, 0) => "nothing lost".to_owned(),
         _ => {
             format!("{} of {} and {} lost", count(bytes, "byte"), count(files, "file"), count(names, "name"))

@@ -93,7 +93,7 @@ impl Server {
     }
 
     pub(super) fn ask(&mut self, ask: &Ask) -> Result<Answer> {
-        let line = self.line.as_mut().context("the file system was ended")?;
+        let line = self.line.as_mut().context("the file system process was stopped")?;
         let mut text = serde_json::to_string(ask)?;
         text.push('\n');
         let mut said = String::new();
@@ -102,7 +102,7 @@ impl Server {
         if asked.context("asking the file system")? == 0 {
             bail!("the file system process has exited: see agent.log");
         }
-        match serde_json::from_str(&said).context("what the file system said")? {
+        match serde_json::from_str(&said).context("parsing the file system's reply")? {
             Answer::Unavailable(what) => Err(what.into()),
             Answer::Error(message) => bail!("the file system: {message}"),
             answer => Ok(answer),

@@ -226,7 +226,7 @@ impl Disk {
                 let _ = hand.send(done);
             }
             Err(error) => {
-                eprintln!("no thread for a call that is to be held back: {error}; it goes on at once");
+                eprintln!("cannot start a thread to delay a call: {error}; the call is not delayed");
                 state.waiting.end(number);
                 done(&mut state, false);
             }

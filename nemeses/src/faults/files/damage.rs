@@ -38,7 +38,7 @@ const SETTINGS: [Named; 5] = [
     ("flip", "a number of bits"),
     ("truncate", "a size, such as 64B or 4KiB"),
     ("copy", "a size"),
-    ("restore", "the size of the greatest file to remember"),
+    ("restore", "the size of the largest file to snapshot"),
     ("file", "a pattern of names, such as wal*"),
 ];
 

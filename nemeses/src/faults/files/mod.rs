@@ -70,7 +70,7 @@ impl NodeFault for Files {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         self.done = None;
         let Some(path) = self.choose(&damage, &mut rng)? else {
-            return Ok(Receipt::unconfirmed("there is no such file that is not empty"));
+            return Ok(Receipt::unconfirmed("no non-empty file matches"));
         };
         let at = self.data.join(&path);
         let told = || format!("damaging {}", at.display());
@@ -233,11 +233,9 @@ impl Files {
                 thousands(file.metadata()?.len()),
                 thousands(size)
             ),
-            all => format!(
-                "{} of {} still as damaged",
-                thousands(still.count() as u64),
-                count(all as u64, "byte")
-            ),
+            all => {
+                format!("{} of {} still damaged", thousands(still.count() as u64), count(all as u64, "byte"))
+            }
         };
         Ok(Receipt::confirmed(format!("not healed, damage stays; {}: {told}", path.display())))
     }
@@ -351,7 +349,7 @@ mod tests {
             (Some(text[offset].into()), Some(now[offset].into()))
         );
         let healed = fault.heal(&[]).unwrap();
-        assert_eq!(healed.evidence, "not healed, damage stays; d/x.log: 3 of 3 bytes still as damaged");
+        assert_eq!(healed.evidence, "not healed, damage stays; d/x.log: 3 of 3 bytes still damaged");
         assert!(!fault.heal(&[]).unwrap().confirmed, "once only");
 
         fs::write(&log, &text).unwrap();

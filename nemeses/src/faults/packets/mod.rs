@@ -110,7 +110,7 @@ impl NodeFault for Packets {
     fn inject(&mut self, args: &Value, _pids: &[i32]) -> Result<Receipt> {
         let PacketArgs { seed, flows } =
             PacketArgs::deserialize(args).context("the arguments of a packet fault")?;
-        ensure!(!flows.is_empty(), "no flow is named");
+        ensure!(!flows.is_empty(), "no flow was given");
         let sources: Vec<IpAddr> = flows.iter().map(|flow| flow.from).collect();
         let kind = self.kind;
         let (before, by, there) =

@@ -103,7 +103,7 @@ impl NodeFault for Clock {
         let Some(clock) = self.skewed.take() else { return Ok(Receipt::unconfirmed("no clock was skewed")) };
         let ClockReading { errors_ns, wrong_reads } = ask(Change::SetSkew(Skew::default()))?;
         let evidence =
-            format!("{} at last, and read {}", ahead(errors_ns[clock]), count(wrong_reads, "time"));
+            format!("{} before healing, and read {}", ahead(errors_ns[clock]), count(wrong_reads, "time"));
         Ok(Receipt { confirmed: wrong_reads > 0, ..Receipt::confirmed(evidence) }
             .with("offset_ns", errors_ns[clock]))
     }

@@ -100,7 +100,7 @@ impl NodeFault for Switch {
         match *state {
             _ if args != KERNEL => bail!("the switch takes \"{KERNEL}\", not {args}"),
             State::Running(_) => {
-                bail!("the switch forwards already: choose the kernel before any network fault")
+                bail!("the switch is already forwarding: choose the kernel before any network fault")
             }
             _ => *state = State::Off("the kernel's mechanisms were chosen".to_owned()),
         }

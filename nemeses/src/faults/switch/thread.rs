@@ -100,7 +100,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if let Ok((sent, overflowed)) = self.with(|state| (state.sent, state.overflowed())) {
-            eprintln!("the switch sent {sent} frames, and lost {overflowed} for lack of room");
+            eprintln!("the switch sent {sent} frames, and lost {overflowed} to full buffers");
         }
         let _ = self.wake.shutdown(std::net::Shutdown::Both);
         if let Some(thread) = self.thread.take() {

@@ -107,7 +107,7 @@ impl Chaos {
                 let taken = [&other.ops.inject, &other.ops.heal]
                     .into_iter()
                     .find(|op| **op == ops.inject || **op == ops.heal);
-                ensure!(taken.is_none(), "{name} and {fault} both answer {}", taken.expect("some"));
+                ensure!(taken.is_none(), "{name} and {fault} both handle {}", taken.expect("some"));
             }
             let rng = stream(seed, &fault);
             let nemesis = Box::new(Validate(Timeout::new(nemesis, step_max)));
@@ -234,7 +234,11 @@ impl State {
         let Some(at) = answers else {
             let known = self.drivers.iter().flat_map(|driver| [driver.ops.inject.as_str(), &driver.ops.heal]);
             let known: Vec<&str> = known.collect();
-            return Err(anyhow!("no nemesis answers {}: they answer {}", op.f, known.join(", ")));
+            return Err(anyhow!(
+                "no nemesis handles {}: the supported operations are {}",
+                op.f,
+                known.join(", ")
+            ));
         };
         if op.f == self.drivers[at].ops.inject {
             return self.inject(at, &op.value).await;
@@ -434,7 +438,7 @@ pub(crate) fn do_again(plan: &Plan) -> Value {
 
 /// Parses a plan that is to be repeated, and checks that its nodes exist.
 fn again(plan: &Value, on: &Scene<'_>) -> Result<Plan> {
-    let plan = Plan::deserialize(plan).context("a fault to be done again")?;
+    let plan = Plan::deserialize(plan).context("parsing the recorded fault to replay")?;
     known(&plan.nodes, &on.cluster.names())?;
     Ok(plan)
 }

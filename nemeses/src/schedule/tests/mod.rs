@@ -309,7 +309,7 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
     assert!(error.starts_with("swarm cannot be combined in a list"), "{error}");
     // A node sends no packets to itself, so such a run would have no fault at all.
     let error = Schedule::of_list("packets:loss=5%@n1>n1", &SETTING, &registry::ALL).err().unwrap();
-    assert!(format!("{error:#}").contains("from n1 to n1 there are no packets"), "{error:#}");
+    assert!(format!("{error:#}").contains("no packets travel from n1 to n1"), "{error:#}");
     let list = Schedule::of_list("swarm", &SETTING, &registry::ALL).unwrap();
     assert_eq!(played(list, 3), played(file(r#"swarm = "all""#), 3));
 }
@@ -346,7 +346,7 @@ async fn what_cannot_act_is_left_out_of_a_swarm_and_nothing_else_changes() {
         let error = file(text).probe(0, &on).await.unwrap_err();
         assert_eq!(
             format!("{error:#}"),
-            "the nemesis clock cannot act here: there is no vDSO; use another machine"
+            "the nemesis clock cannot run here: there is no vDSO; use another machine"
         );
     }
 }
@@ -388,7 +388,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
             "[[step]]\nfault = \"clock:hour\"\n[[step]]\nfault = \"clock:hour+machine\"",
             "4:9: clock:hour+machine uses a different mechanism than clock:hour: a run can have only one of them",
         ),
-        ("mix = 3", "1:7: mix is a text or a list of texts"),
+        ("mix = 3", "1:7: mix must be a string or a list of strings"),
         ("mix = [", "1:8: "),
         ("", "1:1: the schedule is empty: it needs a mix, a swarm, a [[step]] or a [[phase]]"),
         (
@@ -397,7 +397,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         ),
         (
             "[[step]]\nat = \"1s\"",
-            "1:1: this step breaks nothing: fault = \"kill:one\", or faults = [\"kill\", \"clock\"]",
+            "1:1: this step has no fault: fault = \"kill:one\", or faults = [\"kill\", \"clock\"]",
         ),
         (
             "[[step]]\nevery = \"2s\"\nfault = \"kill\"",
@@ -451,7 +451,7 @@ fn mistakes_in_a_file_are_told_with_their_place() {
             "3:7: for: a phase lasts 10 ms or more",
         ),
         ("[[phase]]\nswarm = true\nfor = \"5s\"", "1:1: swarm = true needs a top-level swarm list"),
-        ("repeat = 0\n[[phase]]\nfor = \"5s\"", "1:10: repeat is a whole number from 1"),
+        ("repeat = 0\n[[phase]]\nfor = \"5s\"", "1:10: repeat must be a positive integer"),
     ] {
         let error = Schedule::of_file("s.toml", text, &SETTING, &registry::ALL).err();
         let error = format!("{:#}", error.unwrap_or_else(|| panic!("no error: {text}")));

@@ -189,7 +189,7 @@ impl Triggers {
         let unmet = steps.iter().enumerate().filter(|(_, step)| step.begun && !step.met);
         let told = |(at, _)| {
             let (trigger, faults) = (&self.0.triggers[at], &self.0.faults[at]);
-            format!("The schedule waited in vain for the event `{trigger}`: {faults} was not injected.")
+            format!("The event `{trigger}` never occurred: {faults} was not injected.")
         };
         unmet.map(told).collect()
     }

@@ -155,7 +155,7 @@ fn steps_wait_for_log_lines_and_recoveries_of_their_phase_and_say_what_never_cam
     ];
     assert_eq!(done, acts(&expected));
     // A phase that never began has not waited for any event.
-    assert_eq!(missed, ["The schedule waited in vain for the event `log:panic`: kill:one was not injected."]);
+    assert_eq!(missed, ["The event `log:panic` never occurred: kill:one was not injected."]);
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn mistakes_about_events_are_told_with_their_place() {
         ),
         (step("when = \"log:\""), "s.toml:3:8: log: must be followed by a part of the line to wait for"),
         (step("when = \"log:a\\nb\""), "s.toml:3:8: log: waits for one line, and this text has several"),
-        (step("when = 3"), "s.toml:3:8: when is a text"),
+        (step("when = 3"), "s.toml:3:8: when must be a string"),
         (step(""), "s.toml:2:9: the node `event` needs a step that waits for one: add when = \"leader\""),
         (
             step("nodes = \"event\""),

@@ -115,7 +115,7 @@ impl Clue<'_> {
         shortened(&printable(&format!("{message}{}", String::from_iter(others))), CHARS)
     }
 
-    /// How rare the line is: `in no valid run; 3 times here, also on n2; nowhere else in this run`.
+    /// How rare the line is: `not seen in any valid run; 3 times here, also on n2; nowhere else in this run`.
     pub(in crate::report) fn rarity(&self, nodes: &[String], scope: &str) -> String {
         let others = self.nodes.iter().filter(|&&node| node != self.line.node).map(|&node| &nodes[node]);
         let others: Vec<&String> = others.collect();
@@ -125,7 +125,7 @@ impl Clue<'_> {
             format!(", also on {}", node_names::brief(&others, ", "))
         };
         let parts = [
-            self.is_unusual.then(|| "in no valid run".to_owned()),
+            self.is_unusual.then(|| "not seen in any valid run".to_owned()),
             (self.here > 1).then(|| format!("{} times here{also}", self.here)),
             Some(match self.in_run - self.here {
                 0 => format!("nowhere else in {scope}"),
@@ -196,7 +196,7 @@ mod tests {
             Clues::of(&lines, &evidence).around(&lines, &Window { times: [50, 200], nodes: [0].into() });
         let texts: Vec<&str> = clues.iter().map(|clue| clue.line.text.as_str()).collect();
         assert_eq!(texts, [late[3], late[2], late[1], late[0]]);
-        assert_eq!(clues[0].rarity(&[], "this run"), "in no valid run; nowhere else in this run");
+        assert_eq!(clues[0].rarity(&[], "this run"), "not seen in any valid run; nowhere else in this run");
         assert_eq!(clues[2].rarity(&[], "this run"), "20 times elsewhere in this run");
     }
 }

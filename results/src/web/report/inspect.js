@@ -21,7 +21,7 @@ class Inspector {
   hide() {
     this.element.hidden = this.app.cards.length > 0 || !this.app.run.n;
     this.element.replaceChildren(Object.assign(document.createElement("p"), {
-      className: "quiet", textContent: "Click an operation on the timeline: what it did stands here.",
+      className: "quiet", textContent: "Click an operation on the timeline: its details appear here.",
     }));
   }
 

@@ -61,7 +61,7 @@ impl AtomClient {
     /// Performs an operation synchronously, without an async runtime.
     pub fn apply(&self, op: &Op) -> Completion {
         self.try_apply(op)
-            .unwrap_or_else(|| Completion::fail(format!("the store does not know {} {}", op.f, op.value)))
+            .unwrap_or_else(|| Completion::fail(format!("the store does not support {} {}", op.f, op.value)))
     }
 
     /// Like [`apply`](AtomClient::apply), but returns `None` for an operation that the store does not support.
@@ -259,8 +259,8 @@ mod tests {
                     json!([["r", 1, null], ["append", 1, 2], ["r", 1, null]]),
                     Completion::value(json!([["r", 1, null], ["append", 1, 2], ["r", 1, [2]]])),
                 ),
-                ("dance", json!(1), Completion::fail("the store does not know dance 1")),
-                ("txn", json!([["r"]]), Completion::fail("the store does not know txn [[\"r\"]]")),
+                ("dance", json!(1), Completion::fail("the store does not support dance 1")),
+                ("txn", json!([["r"]]), Completion::fail("the store does not support txn [[\"r\"]]")),
             ],
         );
     }

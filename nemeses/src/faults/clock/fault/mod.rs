@@ -171,7 +171,7 @@ impl NodeFault for Clock {
         let receipt = shared.receipt(&done);
         let mut receipt = receipt?.with("raw_calls", self.calls.is_some());
         if let Some(why) = &self.uncovered {
-            receipt.evidence += &format!(", but not to system calls of its own: {why}");
+            receipt.evidence += &format!(", but not to direct system calls: {why}");
         }
         Ok(receipt)
     }
@@ -195,9 +195,9 @@ impl NodeFault for Clock {
         let confirmed = lasted.took_effect.load(Ordering::Acquire) && is_right;
         let evidence = match last {
             Some((error_ns, ..)) => {
-                format!("{} at last, {} right again", ahead(error_ns), count(restored as u64, "clock"))
+                format!("{} before healing, {} restored", ahead(error_ns), count(restored as u64, "clock"))
             }
-            None => format!("{} right again", count(restored as u64, "clock")),
+            None => format!("{} restored", count(restored as u64, "clock")),
         };
         let evidence = match after {
             Some((off_ns, ..)) if !is_right => format!("{evidence}; but one is {}", ahead(off_ns)),
@@ -294,7 +294,7 @@ impl Clock {
     fn stop_keeper(&mut self) -> Result<Option<Arc<Shared>>> {
         let Some(Acting { shared, keeper, .. }) = self.acting.take() else { return Ok(None) };
         shared.stop.store(true, Ordering::Release);
-        ensure!(keeper.join().is_ok(), "the keeper of the clocks panicked");
+        ensure!(keeper.join().is_ok(), "the clock skew thread panicked");
         Ok(Some(shared))
     }
 

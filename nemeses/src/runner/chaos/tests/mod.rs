@@ -328,7 +328,10 @@ async fn a_fault_that_bit_on_some_of_its_nodes_does_not_count_and_names_the_othe
 async fn an_operation_that_nobody_answers_is_told() {
     let stage = stage(1, true, vec![Box::new(Kill::default()), Box::new(Noop)]);
     let error = stage.op("start-partition", Value::Null).await.error.unwrap();
-    assert_eq!(error, "no nemesis answers start-partition: they answer kill, start, start-noop, stop-noop");
+    assert_eq!(
+        error,
+        "no nemesis handles start-partition: the supported operations are kill, start, start-noop, stop-noop"
+    );
     let error = stage.op("kill", "n9").await.error.unwrap();
     assert_eq!(error, "there is no node n9; the nodes are n1");
     assert!(stage.phases().is_empty(), "nothing was touched");

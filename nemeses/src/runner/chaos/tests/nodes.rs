@@ -121,7 +121,7 @@ async fn what_another_fault_has_killed_joins_when_that_has_started_it() {
     let stage = stage(3, true, vec![Box::new(Replace::default()), Box::new(Kill::default())]);
     *stage.target.refusals.lock().unwrap() = 2;
     let value = stage.ok("replace", "n1").await;
-    assert!(value.contains("n1: stays a member: another change is under way"), "{value}");
+    assert!(value.contains("n1: not removed: another change is under way"), "{value}");
     stage.ok("kill", "n1").await;
     take(&stage.calls);
     let error = stage.op("rejoin", Value::Null).await.error.unwrap();
@@ -129,7 +129,7 @@ async fn what_another_fault_has_killed_joins_when_that_has_started_it() {
     assert!(take(&stage.calls).is_empty());
     stage.ok("start", Value::Null).await;
     let value = stage.ok("rejoin", Value::Null).await;
-    assert!(value.contains("n1: still the old one is a member"), "{value}");
+    assert!(value.contains("n1: the old node is a member"), "{value}");
     assert_eq!(take(&stage.calls), ["n1: start"]);
 }
 
@@ -139,7 +139,7 @@ async fn a_node_is_replaced_by_the_first_that_agrees() {
     let stage = stage(3, true, vec![Box::new(Replace::default())]);
     *stage.target.refusals.lock().unwrap() = 1;
     let value = stage.ok("replace", "n1").await;
-    assert!(value.contains("wiped; a new one is a member"), "{value}");
+    assert!(value.contains("wiped; the new node is a member"), "{value}");
     let calls = take(&stage.calls);
     assert_eq!(&calls[..3], ["n2: remove n1", "n3: remove n1", "n1: kill"], "{calls:?}");
     assert_eq!(calls.last().unwrap(), "n2: add n1");
@@ -150,7 +150,7 @@ async fn nodes_leave_at_once_through_different_nodes_and_join_again() {
     let stage = everything(5, true);
     *stage.target.refusals.lock().unwrap() = 1;
     let value = stage.ok("leave", "n1+n2").await;
-    assert!(value.contains("n1: stays: another change is under way; n2: left"), "{value}");
+    assert!(value.contains("n1: not removed: another change is under way; n2: left"), "{value}");
     assert_eq!(take(&stage.calls), ["n3: remove n1", "n4: remove n2"]);
     let value = stage.ok("join", Value::Null).await;
     assert!(value.contains("n1,n2 joined: members n1,n2,n3,n4,n5"), "{value}");
@@ -179,8 +179,11 @@ async fn random_faults_spare_nodes_that_another_fault_holds_down() {
     assert_eq!(what(stage.ok("kill", "live").await), r#""n4,n5""#);
     // A named node gets the fault regardless. If no node is live, any node may be chosen.
     assert_eq!(what(stage.ok("pause", "n1").await), r#""n1""#);
-    assert!(what(stage.ok("kill", "one").await).ends_with(r#" (no node is live, so any)""#));
-    assert!(what(stage.ok("start-partition", "one").await).ends_with(r#" (no node is live, so any)""#));
+    assert!(what(stage.ok("kill", "one").await).ends_with(r#" (no node is live, so chosen from all)""#));
+    assert!(
+        what(stage.ok("start-partition", "one").await)
+            .ends_with(r#" (no node is live, so chosen from all)""#)
+    );
     // Healed nodes are chosen again.
     stage.chaos.heal_all().await;
     assert_eq!(what(stage.ok("kill", "live").await), r#""n1,n2,n3,n4,n5""#);
