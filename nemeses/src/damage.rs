@@ -115,7 +115,7 @@ const NO_REASON_TO_STOP: [&str; 15] = [
 ];
 
 /// How long after the healing of a fault a process may still stop because of it.
-const AFTERMATH_NS: u64 = 5_000_000_000;
+const CRASH_WINDOW_NS: u64 = 5_000_000_000;
 
 /// The fault that justifies this crash, in words. `None` if no fault in the journal explains the crash.
 #[doc(hidden)]
@@ -137,7 +137,7 @@ pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
             "files" => ended_ns.is_none(),
             fault => !NO_REASON_TO_STOP.contains(&fault),
         };
-        is_reason && ended_ns.is_none_or(|ended_ns| crash.time_ns <= ended_ns + AFTERMATH_NS)
+        is_reason && ended_ns.is_none_or(|ended_ns| crash.time_ns <= ended_ns + CRASH_WINDOW_NS)
     };
     let mut intents =
         before.iter().filter(|event| event.phase == Phase::Intent && event.nodes.contains(&crash.node));

@@ -81,7 +81,7 @@ impl Memory {
         let mut lifted = BTreeMap::new();
         // Children inherit the limit, and may be forked while it is being lifted from their parents.
         loop {
-            self.find_heirs();
+            self.find_inherited_limits();
             let limited = std::mem::take(&mut self.limited);
             let left: Vec<_> = limited.into_iter().filter(|(pid, _)| !lifted.contains_key(pid)).collect();
             if left.is_empty() {
@@ -103,7 +103,7 @@ impl Memory {
     }
 
     /// Records the processes that inherited one of our limits.
-    fn find_heirs(&mut self) {
+    fn find_inherited_limits(&mut self) {
         for pid in target_pids() {
             let Some(has) = read_back(pid).filter(|_| !self.limited.contains_key(&pid)) else { continue };
             if let Some(limit) = self.limited.values().find(|limit| limit.bytes == has && limit.before != has)
@@ -164,7 +164,7 @@ impl NodeFault for Memory {
         if self.headroom.is_none() {
             return Ok(Receipt::unconfirmed("no memory was limited"));
         }
-        self.find_heirs();
+        self.find_inherited_limits();
         let limited = self.limited.clone();
         let ended: Vec<i32> = limited.keys().copied().filter(|&pid| state(pid).is_none()).collect();
         let live = || limited.iter().filter(|(pid, _)| !ended.contains(pid));

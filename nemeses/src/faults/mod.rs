@@ -21,7 +21,7 @@ mod throttle;
 pub use clock::{CALLS, CLOCK, Clock, Clocks, MACHINE_CLOCK, MachineClock, MachineClockArgs, Skew};
 pub(crate) use cut::LOST;
 pub use cut::{At, Cut, CutArgs, CutOptions, CutOptions as How, Flap};
-pub(crate) use disk::FADE;
+pub(crate) use disk::ANNOUNCE_POWER_FAILURE;
 pub use disk::{DISK, Disk, DiskArgs, DiskProfile, FUSE};
 pub use files::{Act, Damage, FILES, Files, FilesArgs};
 pub use memory::{Headroom, Memory};
@@ -33,7 +33,7 @@ pub(crate) use switch::{KERNEL, SWITCH, SwitchPackets, TRAFFIC};
 pub use throttle::{Share, Throttle};
 
 /// If an effect was expected this many times and never occurred, the fault is considered not to work.
-const SURELY: f64 = 20.0;
+const EXPECTED_EFFECTS_MIN: f64 = 20.0;
 
 /// One instance of every fault, for an agent.
 pub fn all() -> Vec<Box<dyn NodeFault>> {

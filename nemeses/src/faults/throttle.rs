@@ -22,7 +22,7 @@ use super::signal::try_to_stop;
 /// One cycle: short enough to look like a slow machine rather than a paused one.
 const PERIOD: Duration = Duration::from_millis(100);
 /// How often CPU usage is sampled, unless the argument `look_ms` overrides it.
-const LOOK: Duration = Duration::from_millis(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum number of periods for which a node is stopped to pay back excess CPU time. A longer stop would look like
 /// a pause rather than a slow machine.
 const AT_MOST: u32 = 10;
@@ -258,7 +258,7 @@ impl NodeFault for Throttle {
     fn inject(&mut self, args: &Value, pids: &[i32]) -> Result<Receipt> {
         let share = Share::deserialize(args).context("the arguments of a throttle")?;
         self.end()?;
-        let look = args["look_ms"].as_u64().map_or(LOOK, Duration::from_millis);
+        let look = args["look_ms"].as_u64().map_or(SAMPLE_INTERVAL, Duration::from_millis);
         let (stop, seen) = Default::default();
         let shared = Arc::new(Shared { kind: self.kind, when: self.when, share, look, stop, seen });
         let keeper = {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use squall_history::Receipt;
 
 use crate::entry::{Entry, Named, Package, Setting, given_or};
-use crate::faults::{DISK, DiskArgs, FADE, FUSE};
+use crate::faults::{ANNOUNCE_POWER_FAILURE, DISK, DiskArgs, FUSE};
 use crate::injection::{self, Injection};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::{self, CHOICES, NodeChoice, unknown};
@@ -106,7 +106,7 @@ impl Nemesis for Power {
         };
         // Kill all nodes before any disk loses data, because the power fails everywhere at once.
         hold_down("power", &plan.nodes, &mut self.off, on);
-        on.receipts(&plan.nodes, |node| node.inject(DISK, FADE.into())).await?;
+        on.receipts(&plan.nodes, |node| node.inject(DISK, ANNOUNCE_POWER_FAILURE.into())).await?;
         let killed = on.live_receipts(&plan.nodes, &mut self.off, |node| node.kill_processes()).await?;
         let args =
             |at: usize| json!(DiskArgs::Lose { tearing: tearing.map(|seed| seed.wrapping_add(at as u64)) });

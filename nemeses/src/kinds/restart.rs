@@ -75,7 +75,7 @@ const UPTIME: Duration = Duration::from_millis(300);
 
 /// The variants of a [`Restart`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Manner {
+enum RestartMode {
     /// All nodes together.
     AtOnce,
     /// One node at a time, each after the previous one answers again, as in a rolling upgrade.
@@ -84,12 +84,12 @@ enum Manner {
     CrashLoop,
 }
 
-impl Manner {
+impl RestartMode {
     fn fault(self) -> &'static str {
         match self {
-            Manner::AtOnce => "restart",
-            Manner::Rolling => "rolling",
-            Manner::CrashLoop => "crash-loop",
+            RestartMode::AtOnce => "restart",
+            RestartMode::Rolling => "rolling",
+            RestartMode::CrashLoop => "crash-loop",
         }
     }
 }
@@ -99,28 +99,28 @@ impl Manner {
 /// that another fault has killed since.
 #[derive(Clone, Debug)]
 pub struct Restart {
-    manner: Manner,
+    manner: RestartMode,
     touched: BTreeSet<String>,
 }
 
 impl Restart {
-    fn new(manner: Manner) -> Restart {
+    fn new(manner: RestartMode) -> Restart {
         Restart { manner, touched: BTreeSet::new() }
     }
 
     /// All nodes together.
     pub fn at_once() -> Restart {
-        Restart::new(Manner::AtOnce)
+        Restart::new(RestartMode::AtOnce)
     }
 
     /// One node after the other.
     pub fn rolling() -> Restart {
-        Restart::new(Manner::Rolling)
+        Restart::new(RestartMode::Rolling)
     }
 
     /// Each node repeatedly.
     pub fn crash_loop() -> Restart {
-        Restart::new(Manner::CrashLoop)
+        Restart::new(RestartMode::CrashLoop)
     }
 
     /// Restarts one node at a time, and stops at a node that does not come back, as an operator would.
@@ -156,9 +156,9 @@ impl Nemesis for Restart {
 
     fn ops(&self) -> Ops {
         match self.manner {
-            Manner::AtOnce => Ops::new("restart", "await-restart"),
-            Manner::Rolling => Ops::new("roll", "await-roll"),
-            Manner::CrashLoop => Ops::new("start-crash-loop", "stop-crash-loop"),
+            RestartMode::AtOnce => Ops::new("restart", "await-restart"),
+            RestartMode::Rolling => Ops::new("roll", "await-roll"),
+            RestartMode::CrashLoop => Ops::new("start-crash-loop", "stop-crash-loop"),
         }
     }
 
@@ -168,7 +168,7 @@ impl Nemesis for Restart {
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let choices: &[NodeChoice] =
-            if self.manner == Manner::Rolling { &[NodeChoice::All] } else { &CHOICES };
+            if self.manner == RestartMode::Rolling { &[NodeChoice::All] } else { &CHOICES };
         nodes_of(value, choices, on, rng).await
     }
 
@@ -176,9 +176,13 @@ impl Nemesis for Restart {
         let on = *on;
         // Skip nodes that are already down: another fault or a crash stopped them, so they stay down.
         match self.manner {
-            Manner::AtOnce => on.each_live(&plan.nodes, &mut self.touched, |node| restart(node, on)).await,
-            Manner::Rolling => self.roll(&plan.nodes, on).await,
-            Manner::CrashLoop => on.each_live(&plan.nodes, &mut self.touched, |node| crash(node, on)).await,
+            RestartMode::AtOnce => {
+                on.each_live(&plan.nodes, &mut self.touched, |node| restart(node, on)).await
+            }
+            RestartMode::Rolling => self.roll(&plan.nodes, on).await,
+            RestartMode::CrashLoop => {
+                on.each_live(&plan.nodes, &mut self.touched, |node| crash(node, on)).await
+            }
         }
     }
 

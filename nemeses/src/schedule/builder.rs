@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::trigger::{EVENT, Seen, Trigger, Triggers};
-use super::{Kind, Phase, Plot, Schedule};
+use super::{Kind, Phase, Schedule, ScheduleData};
 use crate::entry::{self, Draw, Entry, Package, Setting, constant};
 use crate::injection;
 use crate::kinds::maintenance;
@@ -269,7 +269,11 @@ impl<'a> Builder<'a> {
         self.kinds.sort_by_key(|kind| changes_members(&kind.name));
         let Builder { kinds, faults, nemeses, skips, points, triggers, .. } = self;
         let triggers = Triggers::new(triggers);
-        Schedule { nemeses, points, plot: Arc::new(Plot { kinds, faults, phases, rounds, skips, triggers }) }
+        Schedule {
+            nemeses,
+            points,
+            plot: Arc::new(ScheduleData { kinds, faults, phases, rounds, skips, triggers }),
+        }
     }
 }
 

@@ -48,7 +48,7 @@ impl Schedule {
         }
         let hits: BTreeMap<u64, Hit> = events.iter().filter_map(|it| Some((it.id, Hit::of(it)?))).collect();
         let mut builder = Builder::new(setting, known);
-        let mut steps: Vec<Again> = Vec::new();
+        let mut steps: Vec<ReplayStep> = Vec::new();
         for event in events.iter().filter(|event| event.phase == Phase::Intent) {
             let FaultEvent { what, nodes, args, .. } = event.clone();
             let there = 1..=setting.nodes;
@@ -64,7 +64,7 @@ impl Schedule {
             let over_ns = over_ns.get(&event.id).copied();
             match steps.last_mut().filter(|step| event.time_ns < step.first_injected_ns) {
                 Some(step) => step.join(fault, injected_ns, over_ns),
-                None => steps.push(Again {
+                None => steps.push(ReplayStep {
                     faults: vec![fault],
                     at_ns: event.time_ns,
                     first_injected_ns: injected_ns,
@@ -84,7 +84,7 @@ impl Schedule {
 }
 
 /// Faults that were injected together: all of them were planned before any was in force.
-struct Again {
+struct ReplayStep {
     faults: Vec<usize>,
     at_ns: u64,
     /// The time at which the first fault was in force. `injected_ns` is that of the last.
@@ -96,7 +96,7 @@ struct Again {
     hit: Option<Hit>,
 }
 
-impl Again {
+impl ReplayStep {
     fn join(&mut self, fault: usize, injected_ns: u64, over_ns: Option<u64>) {
         self.faults.push(fault);
         self.first_injected_ns = self.first_injected_ns.min(injected_ns);

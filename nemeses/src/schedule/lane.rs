@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
 use super::trigger::{EVENT, Seen};
-use super::{Plot, Step};
+use super::{ScheduleData, Step};
 
 /// One sequence of operations within a phase. Values are drawn lazily from the lane's own random stream, so they depend
 /// only on the seed.
@@ -97,7 +97,7 @@ impl Lane {
     }
 
     /// Returns the operation that is due, and advances the lane.
-    pub(super) fn act(&mut self, plot: &Plot, steps: &[Step]) -> Act {
+    pub(super) fn act(&mut self, plot: &ScheduleData, steps: &[Step]) -> Act {
         match self {
             Lane::Mix(mix) => mix.act(plot),
             Lane::Step(stepping) => stepping.act(plot, &steps[stepping.step]),
@@ -115,7 +115,7 @@ impl Mix {
         Duration::from_nanos(self.interval_ns)
     }
 
-    fn act(&mut self, plot: &Plot) -> Act {
+    fn act(&mut self, plot: &ScheduleData) -> Act {
         let act = match self.healthy {
             true => Act::Inject(self.fault, (plot.faults[self.fault].draw)(&mut self.rng)),
             false => Act::Heal(vec![self.fault]),
@@ -150,7 +150,7 @@ impl Stepping {
     }
 
     /// Offers an event to the step, in a phase that began at `begun_ns`. Returns whether the event triggers it.
-    pub(super) fn heeds(&mut self, seen: Arc<Seen>, begun_ns: u64) -> bool {
+    pub(super) fn offer_event(&mut self, seen: Arc<Seen>, begun_ns: u64) -> bool {
         let Some(at_ns) = seen.time_ns.checked_sub(begun_ns) else { return false };
         if self.waits_ns.is_none_or(|from_ns| at_ns < from_ns) {
             return false;
@@ -166,7 +166,7 @@ impl Stepping {
         }
     }
 
-    fn act(&mut self, plot: &Plot, step: &Step) -> Act {
+    fn act(&mut self, plot: &ScheduleData, step: &Step) -> Act {
         if !self.open.is_empty() {
             let again = step.every.filter(|_| step.times.is_none_or(|times| self.injections < times));
             let again_ns = again.map(|every| self.began_ns.saturating_add(nanos(every)));

@@ -47,13 +47,13 @@ use crate::nemesis::{Nemesis, Ops, Scene};
 pub struct Schedule {
     /// One nemesis per fault, built for that fault's parameter. Each is probed, but only the first of a kind injects.
     nemeses: Vec<Box<dyn Nemesis>>,
-    plot: Arc<Plot>,
+    plot: Arc<ScheduleData>,
     /// Whether crash points are recorded even if no step waits for one.
     points: bool,
 }
 
 /// The contents of a schedule (its phases, faults and triggers), without the nemeses.
-struct Plot {
+struct ScheduleData {
     /// The kinds of fault, in the order in which they are healed.
     kinds: Vec<Kind>,
     /// The faults that phases name.
@@ -296,7 +296,7 @@ impl Schedule {
     }
 }
 
-impl Plot {
+impl ScheduleData {
     /// Whether a fault is required: it appears outside of swarms, and the schedule does not skip unavailable faults.
     fn is_named(&self, fault: usize) -> bool {
         if self.skips {

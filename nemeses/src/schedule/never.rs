@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::lane::Lane;
-use super::{Length, Plot, Step};
+use super::{Length, ScheduleData, Step};
 
 /// A part of a schedule that never happens.
 struct Missed {
@@ -48,7 +48,7 @@ struct Begun {
     over: Over,
 }
 
-impl Plot {
+impl ScheduleData {
     /// Describes, in one sentence each, the phases, steps and recurring faults that never happen because a run with
     /// this seed, or a phase, is too short. Assumes that waits for recovery take no time.
     pub(super) fn never(&self, seed: u64, limit: Duration) -> Vec<String> {

@@ -29,11 +29,11 @@ pub(super) struct Pattern {
     pub(super) nodes: usize,
     pub(super) load: Load,
     pub(super) symptom: Option<Symptom>,
-    pub(super) beats: &'static [Beat],
+    pub(super) beats: &'static [ScenarioStep],
 }
 
 /// One fault of a scenario.
-pub(super) struct Beat {
+pub(super) struct ScenarioStep {
     pub(super) from: From,
     /// The duration of the fault; `None` means until the round ends.
     pub(super) lasts: Option<Span>,
@@ -120,7 +120,7 @@ impl Pattern {
     }
 }
 
-impl Beat {
+impl ScenarioStep {
     /// The alternatives that suit the setting, each a list of faults.
     fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<String>> {
         let rest = &names(setting.nodes)[1..];

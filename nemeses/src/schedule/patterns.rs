@@ -8,29 +8,29 @@ use super::load::Load::{Busy, Crowd, Impatient, Light};
 use super::load::Symptom::{LostWrite, StaleRead};
 use super::load::{Load, Symptom};
 use super::pattern::From::{Begin, Elected, End, Logged};
-use super::pattern::{Beat, From, Pattern, Span};
+use super::pattern::{From, Pattern, ScenarioStep, Span};
 
 const fn pattern(
     name: &'static str,
     load: Load,
     symptom: Option<Symptom>,
-    beats: &'static [Beat],
+    beats: &'static [ScenarioStep],
 ) -> Pattern {
     Pattern { name, nodes: 3, load, symptom, beats }
 }
 
-const fn beat(from: From, lasts: Span, faults: &'static [&'static str]) -> Beat {
-    Beat { from, lasts: Some(lasts), faults, again: None }
+const fn beat(from: From, lasts: Span, faults: &'static [&'static str]) -> ScenarioStep {
+    ScenarioStep { from, lasts: Some(lasts), faults, again: None }
 }
 
 /// A fault that lasts to the end of the round.
-const fn lasting(from: From, faults: &'static [&'static str]) -> Beat {
-    Beat { from, lasts: None, faults, again: None }
+const fn lasting(from: From, faults: &'static [&'static str]) -> ScenarioStep {
+    ScenarioStep { from, lasts: None, faults, again: None }
 }
 
 /// A short fault that repeats.
-const fn repeated(again: Span, faults: &'static [&'static str]) -> Beat {
-    Beat { from: Begin(again), lasts: Some(BRIEF), faults, again: Some(again) }
+const fn repeated(again: Span, faults: &'static [&'static str]) -> ScenarioStep {
+    ScenarioStep { from: Begin(again), lasts: Some(BRIEF), faults, again: Some(again) }
 }
 
 const NOW: From = Begin((0.0, 0.0));

@@ -11,7 +11,7 @@ use squall_workloads::{Context, Generator, Next};
 use super::lane::{Act, Lane, nanos};
 use super::swarm::Drawn;
 use super::trigger::Seen;
-use super::{Length, Phase, Plot};
+use super::{Length, Phase, ScheduleData};
 use crate::recovery::RECOVER;
 use crate::runner::at_point::{AT_POINT, AtPoint, HeldCall, MISSED};
 use crate::runner::roles::{Exchange, FIND_LEADER};
@@ -30,7 +30,7 @@ const ARM_EVERY_NS: u64 = 1_000_000;
 /// duration counts from the completion of its injection. A phase begins at the planned end of the previous one or,
 /// after a wait for recovery or for a leader, when that wait is over.
 pub(super) struct Player {
-    plot: Arc<Plot>,
+    plot: Arc<ScheduleData>,
     seed: u64,
     round: u32,
     /// The index of the next phase.
@@ -70,14 +70,14 @@ struct Current {
 impl Player {
     /// Creates a player, and arms the crash points of the steps at time zero, so that agents can receive them before
     /// the first client starts.
-    pub(super) fn new(plot: Arc<Plot>, seed: u64) -> Player {
+    pub(super) fn new(plot: Arc<ScheduleData>, seed: u64) -> Player {
         let first = plot.phases.first().filter(|phase| phase.leader.is_none());
         let steps = first.iter().flat_map(|phase| &phase.steps).filter(|step| step.at.is_zero());
         steps.filter_map(|step| step.when).for_each(|when| plot.triggers.arm(when, 0));
         Player::unarmed(plot, seed)
     }
 
-    fn unarmed(plot: Arc<Plot>, seed: u64) -> Player {
+    fn unarmed(plot: Arc<ScheduleData>, seed: u64) -> Player {
         let open = vec![0; plot.kinds.len()];
         Player {
             plot,
@@ -98,11 +98,11 @@ impl Player {
     }
 
     /// A player for a forecast.
-    pub(super) fn foreseeing(plot: Arc<Plot>, seed: u64) -> Player {
+    pub(super) fn foreseeing(plot: Arc<ScheduleData>, seed: u64) -> Player {
         Player { foresees: true, ..Player::unarmed(plot, seed) }
     }
 
-    pub(super) fn plot(&self) -> &Plot {
+    pub(super) fn plot(&self) -> &ScheduleData {
         &self.plot
     }
 
@@ -151,8 +151,10 @@ impl Player {
             let step = &phase.steps[stepping.place()];
             if let Some(when) = step.when {
                 let time_ns = begun_ns.saturating_add(nanos(step.at));
-                stepping
-                    .heeds(Arc::new(Seen::foreseen(self.plot.triggers.trigger(when), time_ns)), *begun_ns);
+                stepping.offer_event(
+                    Arc::new(Seen::foreseen(self.plot.triggers.trigger(when), time_ns)),
+                    *begun_ns,
+                );
             }
         }
     }
@@ -175,7 +177,7 @@ impl Player {
         for lane in lanes {
             let Lane::Step(stepping) = lane else { continue };
             let Some(when) = self.plot.phases[*phase].steps[stepping.place()].when else { continue };
-            if triggers.last(when).is_some_and(|seen| stepping.heeds(renamed(seen), *begun_ns)) {
+            if triggers.last(when).is_some_and(|seen| stepping.offer_event(renamed(seen), *begun_ns)) {
                 // A crash point counts as reached only once the agent confirms that it still holds the call.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
@@ -363,7 +365,7 @@ impl Player {
     }
 }
 
-impl Plot {
+impl ScheduleData {
     /// The lanes of a phase, including those for the faults that a swarm has drawn.
     pub(super) fn lanes(&self, seed: u64, round: u32, at: usize, drawn: &Drawn) -> Vec<Lane> {
         let (phase, faults) = (&self.phases[at], &self.faults);

@@ -58,7 +58,7 @@ fn lines(
     ended: impl Fn(&Operation<'_>) -> Option<String>,
 ) -> String {
     let mut lines = Vec::new();
-    for span in client_operations(history).filter(is_told) {
+    for span in client_operations(history).filter(is_exported) {
         lines.push((span.begun.index(), begun(&span)));
         lines.extend(span.ended.and_then(|end| Some((end.index(), ended(&span)?))));
     }
@@ -68,7 +68,7 @@ fn lines(
 
 /// Whether an operation belongs in the log. Failed operations and `info` reads carry no information. The exception is a
 /// compare-and-set mismatch, which is an observation.
-fn is_told(span: &Operation<'_>) -> bool {
+fn is_exported(span: &Operation<'_>) -> bool {
     match span.outcome() {
         Type::Ok | Type::Invoke => true,
         Type::Fail => span.begun.f() == "cas" && span.ended.is_some_and(|ended| ended.is_mismatch()),

@@ -11,7 +11,7 @@ use crate::report::{Witnesses, with_parts};
 use crate::{PointHit, RunData};
 
 /// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
-const AFTERMATH_NS: u64 = 2_000_000_000;
+const FAULT_WINDOW_NS: u64 = 2_000_000_000;
 
 /// The faults that destroy data on disk.
 const DESTRUCTIVE: [&str; 3] = ["power", "files", "disk"];
@@ -178,7 +178,7 @@ impl<'a> Blame<'a> {
             });
             blamed = likeliest.or_else(last).into_iter().collect();
         }
-        let is_near = |fault: &&Fault| fault.overlaps(from_ns.saturating_sub(AFTERMATH_NS), to_ns);
+        let is_near = |fault: &&Fault| fault.overlaps(from_ns.saturating_sub(FAULT_WINDOW_NS), to_ns);
         let others: Vec<&Fault> = faults.iter().filter(is_near).collect();
         let family = family(&anomaly.kind);
         if NOT_A_LOSS.contains(&family) {

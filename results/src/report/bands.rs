@@ -8,7 +8,7 @@ use squall_history::{Fault, FaultEvent};
 
 /// A fault as the timeline draws it, with the network links that it affected.
 #[derive(Serialize)]
-pub(crate) struct Band<'a> {
+pub(crate) struct FaultBand<'a> {
     #[serde(flatten)]
     fault: &'a Fault,
     /// The links that dropped all packets: see [`links`].
@@ -20,14 +20,14 @@ pub(crate) struct Band<'a> {
 }
 
 /// Pairs each fault with the links that it affected, taken from its intent record in the fault journal.
-pub(crate) fn bands<'a>(faults: &'a [Fault], journal: &[FaultEvent], nodes: &[String]) -> Vec<Band<'a>> {
+pub(crate) fn bands<'a>(faults: &'a [Fault], journal: &[FaultEvent], nodes: &[String]) -> Vec<FaultBand<'a>> {
     let planned = journal.iter().filter(|event| event.args.is_object());
     let args: HashMap<u64, &Value> = planned.map(|event| (event.id, &event.args)).collect();
     let links = |fault: &Fault, field: &str| {
         let field = args.get(&fault.id).and_then(|args| args.get(field));
         field.map_or_else(Vec::new, |field| links(field, nodes))
     };
-    let band = |fault| Band { fault, cuts: links(fault, "grudge"), disturbs: links(fault, "flows") };
+    let band = |fault| FaultBand { fault, cuts: links(fault, "grudge"), disturbs: links(fault, "flows") };
     faults.iter().map(band).collect()
 }
 

@@ -6,7 +6,7 @@ use super::ops::{OpRow, Ops, Outcome, split};
 use super::units;
 
 /// A fault that ended more than this long before an operation is considered unrelated to it.
-const JUST_NS: u64 = 2_000_000_000;
+const RECENT_FAULT_NS: u64 = 2_000_000_000;
 
 /// The faults that can make a node lose acknowledged data, the likeliest first.
 const LOSE_DATA: [&str; 8] =
@@ -183,7 +183,7 @@ fn near<'a>(rows: &[OpRow], fault: &'a Fault, recovered: usize) -> Option<Near<'
         .iter()
         .filter(|row| fault.healed && (row.first as usize) < recovered)
         .filter_map(|row| row.start_ns.checked_sub(fault.end_ns))
-        .filter(|&ns| ns <= JUST_NS)
+        .filter(|&ns| ns <= RECENT_FAULT_NS)
         .map(When::Healed);
     let came = rows
         .iter()

@@ -6,7 +6,7 @@ use serde::Serialize;
 use squall_history::{Raw, Verdict, node_names};
 
 use super::anomaly::{self, CARDS, Found};
-use super::bands::{Band, bands};
+use super::bands::{FaultBand, bands};
 use super::columns::Layout;
 use super::context::lanes::{Span, lanes};
 use super::html::shortened;
@@ -29,7 +29,7 @@ pub(crate) struct Meta<'a> {
     /// Whether events have timestamps. If not, their indices serve as times.
     timed: bool,
     layout: &'a columns::Layout,
-    bands: Vec<Band<'a>>,
+    bands: Vec<FaultBand<'a>>,
     anomalies: Vec<AnomalyMeta<'a>>,
     /// The indices of the events at which checkers found anomalies that have no card in the report.
     also: Vec<u32>,

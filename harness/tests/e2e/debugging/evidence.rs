@@ -72,8 +72,7 @@ fn a_lost_write_comes_with_its_log_lines_its_packets_its_data_and_a_bug_report()
     assert_eq!(evidence["data"]["n2"]["left_out"], serde_json::json!([]));
     assert!(fs::metadata(run.path("nodes/n2/data/wal")).unwrap().len() > 0);
     let report = run.text("report.html");
-    for text in [sentence, "became leader of term", "any valid run", " dropped</summary>", "nodes/n2/data/"]
-    {
+    for text in [sentence, "became leader of term", "any valid run", " dropped</summary>", "nodes/n2/data/"] {
         assert!(report.contains(text), "the report lacks {text:?}");
     }
 

@@ -14,7 +14,7 @@ use super::skew::Skews;
 use crate::sys::CLOCK_STUB_MARK;
 
 /// CLOCK_REALTIME, REALTIME_COARSE and TAI; CLOCK_MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE and BOOTTIME.
-const KIN: [&[u32]; 2] = [&[0, 5, 11], &[1, 4, 6, 7]];
+const CLOCK_FAMILIES: [&[u32]; 2] = [&[0, 5, 11], &[1, 4, 6, 7]];
 
 /// A deadline later than this (in the year 2200) is left alone: some programs use such values to wait forever.
 const NEVER_S: i64 = 7_258_118_400;
@@ -76,7 +76,7 @@ impl RawCalls {
 
     /// The true time of a clock and its intended offset, in nanoseconds. `None` if the clock is not skewed.
     fn look(&self, clock: i32) -> Option<(i64, i64)> {
-        let kin = KIN.iter().position(|kin| kin.contains(&(clock as u32)))?;
+        let kin = CLOCK_FAMILIES.iter().position(|kin| kin.contains(&(clock as u32)))?;
         let (skews, since) = (*self.skew.read().unwrap_or_else(PoisonError::into_inner))?;
         let skew = skews[kin]?;
         let time = clock_gettime(ClockId::from_raw(clock)).ok()?;
@@ -139,7 +139,7 @@ impl Answers for RawCalls {
         let futex = (libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME) as u32;
         let absolute = libc::TIMER_ABSTIME as u32;
         let reads = vec![
-            one_of(0, u32::MAX, &KIN.concat()),
+            one_of(0, u32::MAX, &CLOCK_FAMILIES.concat()),
             // Skip calls from our vDSO stub, which applies the skew itself.
             Test::Not { argument: 2, value: CLOCK_STUB_MARK },
         ];

@@ -51,7 +51,7 @@ public class Waits {
 const WAITS: [&str; 8] = ["time", "sleep", "wait", "park", "park until", "poll", "schedule", "collect"];
 
 /// The time-out of a command, generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Jvm {
     child: Child,
@@ -84,7 +84,7 @@ impl Jvm {
     fn does(&mut self, what: &str) -> Option<(f64, Duration)> {
         let began = Instant::now();
         self.child.stdin.as_mut().unwrap().write_all(format!("{what}\n").as_bytes()).unwrap();
-        match self.lines.recv_timeout(PATIENCE) {
+        match self.lines.recv_timeout(COMMAND_TIMEOUT) {
             Ok(ms) => Some((ms as f64 / 1e3 - now()[0] as f64 / 1e9, began.elapsed())),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => panic!("Java ended during {what}"),

@@ -65,7 +65,7 @@ pub struct MachineClock {
 /// The state shared between the fault and the keeper thread, which maintains the skew.
 struct Shared {
     skew: Skew,
-    truth: Truth,
+    truth: TrueTime,
     /// The start time of the skew.
     since_ns: i64,
     stop: AtomicBool,
@@ -99,12 +99,12 @@ impl Shared {
 
 /// The true wall-clock time, derived from the time since boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Truth {
+struct TrueTime {
     /// The true wall-clock time minus the time since boot.
     day_ns: i64,
 }
 
-impl Truth {
+impl TrueTime {
     fn now_ns(self) -> i64 {
         self.day_ns + read(ClockId::CLOCK_BOOTTIME)
     }
@@ -115,8 +115,8 @@ impl Truth {
     }
 
     /// Takes the current clock as the true time, and records it in the state file.
-    fn write_down() -> Result<Truth> {
-        let truth = Truth { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
+    fn write_down() -> Result<TrueTime> {
+        let truth = TrueTime { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
         let mut file = match OpenOptions::new().write(true).create_new(true).open(STATE) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -132,10 +132,10 @@ impl Truth {
     }
 
     /// The true time that an agent recorded during this boot. `None` if the clock is not skewed.
-    fn written_down() -> Option<Truth> {
+    fn written_down() -> Option<TrueTime> {
         let text = fs::read_to_string(STATE).ok()?;
         let (boot, day_ns) = text.trim().split_once(' ')?;
-        (boot == boot_id().ok()?).then_some(Truth { day_ns: day_ns.parse().ok()? })
+        (boot == boot_id().ok()?).then_some(TrueTime { day_ns: day_ns.parse().ok()? })
     }
 
     /// Restores the clock, and returns how far it was ahead.
@@ -150,7 +150,7 @@ impl Truth {
 /// How far an agent has skewed this machine's clock ahead; 0 if it is not skewed.
 #[cfg(any(test, target_arch = "x86_64"))]
 pub(super) fn machine_ahead_ns() -> i64 {
-    Truth::written_down().map_or(0, Truth::ahead_ns)
+    TrueTime::written_down().map_or(0, TrueTime::ahead_ns)
 }
 
 impl NodeFault for MachineClock {
@@ -183,7 +183,7 @@ impl NodeFault for MachineClock {
         self.probe(args)?;
         let skew = MachineClockArgs::deserialize(args)?.skew.context("no skew")?;
         self.end()?;
-        let truth = Truth::write_down()?;
+        let truth = TrueTime::write_down()?;
         let (stop, others) = Default::default();
         let shared = Arc::new(Shared { skew, truth, since_ns: truth.now_ns(), stop, others });
         let asked_ns = shared.error_ns();
@@ -234,7 +234,7 @@ impl NodeFault for MachineClock {
     }
 
     fn sweep(&mut self) -> Result<Vec<String>> {
-        let Some(truth) = Truth::written_down() else { return Ok(Vec::new()) };
+        let Some(truth) = TrueTime::written_down() else { return Ok(Vec::new()) };
         let was_ns = truth.restore()?;
         Ok(vec![format!("the clock of the machine was {}", ahead(was_ns))])
     }
@@ -326,13 +326,13 @@ mod tests {
             );
         }
         assert!(!clock.heal(&[]).unwrap().confirmed);
-        assert_eq!(Truth::written_down(), None);
+        assert_eq!(TrueTime::written_down(), None);
         let after = read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME);
         assert!(before.abs_diff(after) < 1_000_000_000, "{before} {after}");
     }
 
     /// How many seconds the timestamp of a newly created file is ahead of the true time.
-    fn stamped_ahead_s(truth: Truth) -> f64 {
+    fn stamped_ahead_s(truth: TrueTime) -> f64 {
         sh("rm -f /tmp/stamped; : > /tmp/stamped");
         let stamp = fs::metadata("/tmp/stamped").unwrap().modified().unwrap();
         let stamp = stamp.duration_since(SystemTime::UNIX_EPOCH).unwrap();
@@ -344,7 +344,7 @@ mod tests {
     fn a_machine_tells_the_time_that_it_is_given() {
         const TEST: &str = "faults::clock::machine::tests::a_machine_tells_the_time_that_it_is_given";
         in_guest(TEST, &[], || {
-            let truth = Truth { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
+            let truth = TrueTime { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
             let near = |seen: f64, asked: f64| assert!((seen - asked).abs() < 2.0, "{seen} s, not {asked} s");
             let args = |text: &str| {
                 let controller = "another machine".to_owned();

@@ -16,7 +16,7 @@ use nix::errno::Errno as Error;
 use nix::libc;
 
 use super::content::{Content, PAGE};
-use super::state::{Deed, Disk, FADE_MAX, Listing, State};
+use super::state::{ANNOUNCEMENT_TIMEOUT, CallKind, Disk, Listing, State};
 use super::tree::{Attributes, Body, Inode};
 
 /// The kernel must not cache names or attributes, because a power failure changes them.
@@ -94,7 +94,7 @@ fn time(time: TimeOrNow) -> SystemTime {
 fn hang(caller: u32, reply: ReplyEmpty) {
     let held = move || {
         let begin = Instant::now();
-        while begin.elapsed() < FADE_MAX && !is_being_killed(caller) {
+        while begin.elapsed() < ANNOUNCEMENT_TIMEOUT && !is_being_killed(caller) {
             thread::sleep(Duration::from_millis(1));
         }
         reply.error(Errno::EIO);
@@ -154,13 +154,13 @@ impl Fs {
             return reply.ok();
         }
         state.counts.fsyncs += 1;
-        let fails = state.fails(Deed::Fsync);
-        let delay = state.delay(Deed::Fsync);
+        let fails = state.fails(CallKind::Fsync);
+        let delay = state.delay(CallKind::Fsync);
         let caller = request.pid();
         if state.fades() {
             return hang(caller, reply);
         }
-        self.disk.after(state, (Deed::Fsync, delay), move |state, power_failed| {
+        self.disk.after(state, (CallKind::Fsync, delay), move |state, power_failed| {
             if state.fades() {
                 return hang(caller, reply);
             }
@@ -227,7 +227,7 @@ impl Filesystem for Fs {
         let mut state = self.disk.lock();
         if let Some(size) = size {
             or_fail!(reply, state.tree.content(number.0));
-            if !self.spares(request) && state.fails(Deed::Write) {
+            if !self.spares(request) && state.fails(CallKind::Write) {
                 return reply.error(Errno::EIO);
             }
             or_fail!(reply, state.tree.change_size(number.0, |content| content.resize(size)));
@@ -373,9 +373,9 @@ impl Filesystem for Fs {
             return reply.data(&bytes);
         }
         state.counts.reads += 1;
-        let fails = state.fails(Deed::Read);
-        let delay = state.delay(Deed::Read);
-        self.disk.after(state, (Deed::Read, delay), move |_, _| {
+        let fails = state.fails(CallKind::Read);
+        let delay = state.delay(CallKind::Read);
+        self.disk.after(state, (CallKind::Read, delay), move |_, _| {
             if fails {
                 reply.error(Errno::EIO);
             } else {
@@ -402,7 +402,7 @@ impl Filesystem for Fs {
         let range = offset..offset + data.len() as u64;
         let pages = or_fail!(reply, state.tree.content(number.0)).new_pages(range);
         state.counts.writes += u64::from(!spared);
-        if !spared && state.fails(Deed::Write) {
+        if !spared && state.fails(CallKind::Write) {
             state.counts.writes_failed += 1;
             return reply.error(Errno::EIO);
         }
@@ -415,8 +415,8 @@ impl Filesystem for Fs {
             return reply.written(length);
         }
         // For O_SYNC and O_DSYNC the kernel sends an fsync after each write (since Linux 4.14).
-        let delay = state.delay(Deed::Write);
-        self.disk.after(state, (Deed::Write, delay), move |_, _| reply.written(length));
+        let delay = state.delay(CallKind::Write);
+        self.disk.after(state, (CallKind::Write, delay), move |_, _| reply.written(length));
     }
 
     fn fsync(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {

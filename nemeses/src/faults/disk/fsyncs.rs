@@ -13,7 +13,7 @@ use rand_chacha::rand_core::SeedableRng as _;
 use squall_targets::agent::calls::{Answer, Answers, Call, Watched};
 
 use super::profile::Profile;
-use super::state::{Counts, Deed};
+use super::state::{CallKind, Counts};
 use super::waiting::Waiting;
 
 /// Fails or delays fsync and fdatasync for the files under a directory. A failed call is not executed; its data may
@@ -82,7 +82,7 @@ impl Drop for Held {
     fn drop(&mut self) {
         let mut state = self.shared.lock();
         if state.waiting.end(self.number).is_some() {
-            state.counts.held[Deed::Fsync as usize] -= 1;
+            state.counts.held[CallKind::Fsync as usize] -= 1;
         }
     }
 }
@@ -111,7 +111,7 @@ impl Answers for Fsyncs {
             return Answer::Pass;
         }
         let delay = Duration::from_secs_f64(slow_fsync_ms / 1000.0);
-        state.counts.held[Deed::Fsync as usize] += 1;
+        state.counts.held[CallKind::Fsync as usize] += 1;
         let held = Held { number: state.waiting.begin(), shared: self.shared.clone() };
         Answer::PassAfter(Box::new(move || held.wait(delay)))
     }

@@ -40,7 +40,7 @@ use squall_targets::agent::calls::{Answers, Calls};
 use self::content::Lost;
 use self::fsyncs::Fsyncs;
 pub use self::profile::Profile as DiskProfile;
-use self::server::{Answer, Ask, Server};
+use self::server::{Answer, Server, ServerRequest};
 use self::state::Counts;
 
 /// The name under which nemeses request this fault from an agent.
@@ -51,7 +51,7 @@ pub const FUSE: &str = "fuse";
 
 /// The argument that announces a power failure to the disk, so that no fsync in progress succeeds. Otherwise a process
 /// that is killed during an fsync would wait for it to complete, and no data would be lost.
-pub(crate) const FADE: &str = "fade";
+pub(crate) const ANNOUNCE_POWER_FAILURE: &str = "fade";
 
 /// The arguments of a disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -164,8 +164,8 @@ impl NodeFault for Disk {
     }
 
     fn inject(&mut self, args: &Value, pids: &[i32]) -> Result<Receipt> {
-        if args == FADE {
-            return match self.server()?.ask(&Ask::Fade)? {
+        if args == ANNOUNCE_POWER_FAILURE {
+            return match self.server()?.ask(&ServerRequest::Fade)? {
                 Answer::Fades => Ok(Receipt::confirmed("no fsync succeeds any more")),
                 other => bail!("the file system answered {other:?}"),
             };
@@ -220,7 +220,7 @@ impl Disk {
             self.profile = profile;
             return Ok(fsyncs.set(profile, seed));
         }
-        match self.server()?.ask(&Ask::Set { profile, seed })? {
+        match self.server()?.ask(&ServerRequest::Set { profile, seed })? {
             Answer::Was(counts) => {
                 self.profile = profile;
                 Ok(counts)
@@ -239,7 +239,7 @@ impl Disk {
         syncfs(&root).context("collecting what was written through memory maps")?;
         drop(root);
         let begin = Instant::now();
-        let answer = self.server()?.ask(&Ask::Lose { tearing })?;
+        let answer = self.server()?.ask(&ServerRequest::Lose { tearing })?;
         let Answer::Lost(lost) = answer else { bail!("the file system answered {answer:?}") };
         Ok(lost_receipt(&lost).with("us", begin.elapsed().as_micros() as u64))
     }
@@ -283,7 +283,7 @@ fn receipt(profile: &DiskProfile, counts: &Counts) -> Receipt {
     for (expected, what, how, n, of) in effects {
         let Some(expected) = expected else { continue };
         happened |= n > 0;
-        failed |= n == 0 && expected >= super::SURELY;
+        failed |= n == 0 && expected >= super::EXPECTED_EFFECTS_MIN;
         words.push(format!("{} of {} {how}", thousands(n), count(of, what)));
     }
     let held: u64 = counts.held.iter().sum();

@@ -42,7 +42,7 @@ const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user ope
 /// A request from the agent to the server.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Ask {
+pub(super) enum ServerRequest {
     /// Mount the file system at this path. Always the first request.
     Mount(PathBuf),
     /// Fail or delay calls according to `profile` from now on.
@@ -86,13 +86,13 @@ impl Server {
             // In a deterministic run, the server must be scheduled once to ask the supervisor to stop scheduling it.
             std::thread::sleep(Duration::from_millis(10));
         }
-        match server.ask(&Ask::Mount(data.to_owned()))? {
+        match server.ask(&ServerRequest::Mount(data.to_owned()))? {
             Answer::Mounted => Ok(server),
             other => bail!("the file system answered {other:?}"),
         }
     }
 
-    pub(super) fn ask(&mut self, ask: &Ask) -> Result<Answer> {
+    pub(super) fn ask(&mut self, ask: &ServerRequest) -> Result<Answer> {
         let line = self.line.as_mut().context("the file system process was stopped")?;
         let mut text = serde_json::to_string(ask)?;
         text.push('\n');
@@ -144,21 +144,21 @@ pub(super) fn serve() -> Result<()> {
     Ok(())
 }
 
-fn answer(mounted: &mut Option<Mounted>, ask: Ask) -> Result<Answer> {
+fn answer(mounted: &mut Option<Mounted>, ask: ServerRequest) -> Result<Answer> {
     let disk = mounted.as_ref().map(|mounted| &mounted.disk).context("it is not mounted");
     Ok(match ask {
-        Ask::Mount(at) => {
+        ServerRequest::Mount(at) => {
             *mounted = Some(Mounted::new(&at, parent_id())?);
             Answer::Mounted
         }
-        Ask::Set { profile, seed } => Answer::Was(disk?.set(profile, seed)),
+        ServerRequest::Set { profile, seed } => Answer::Was(disk?.set(profile, seed)),
         // In a deterministic run, no fsync is in progress while the agent runs, and none may be blocked.
-        Ask::Fade if supervision::is_active() => Answer::Fades,
-        Ask::Fade => {
+        ServerRequest::Fade if supervision::is_active() => Answer::Fades,
+        ServerRequest::Fade => {
             disk?.fade();
             Answer::Fades
         }
-        Ask::Lose { tearing } => Answer::Lost(disk?.lose(tearing)),
+        ServerRequest::Lose { tearing } => Answer::Lost(disk?.lose(tearing)),
     })
 }
 

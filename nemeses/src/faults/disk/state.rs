@@ -29,7 +29,7 @@ pub(super) struct Counts {
     pub(super) writes_failed: u64,
     /// Calls that failed with ENOSPC.
     pub(super) refused: u64,
-    /// The number of delayed calls, indexed by [`Deed`].
+    /// The number of delayed calls, indexed by [`CallKind`].
     pub(super) held: [u64; 3],
     /// The total delay, in microseconds.
     pub(super) held_us: u64,
@@ -37,7 +37,7 @@ pub(super) struct Counts {
 
 /// The kinds of call that faults distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(super) enum CallKind {
     Fsync,
     Read,
     Write,
@@ -65,7 +65,7 @@ pub(super) struct State {
 }
 
 /// An announced power failure is cancelled if it does not happen within this time.
-pub(super) const FADE_MAX: Duration = Duration::from_secs(2);
+pub(super) const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A disk with injectable faults. Clones share the same disk.
 #[derive(Clone)]
@@ -78,11 +78,11 @@ pub(super) struct Disk {
 impl State {
     /// Decides at random whether a call fails. The failure is counted immediately, because a delayed call may return
     /// only after the fault is healed.
-    pub(super) fn fails(&mut self, deed: Deed) -> bool {
+    pub(super) fn fails(&mut self, deed: CallKind) -> bool {
         let (share, failed) = match deed {
-            Deed::Fsync => (self.profile.eio_fsync, &mut self.counts.fsyncs_failed),
-            Deed::Read => (self.profile.eio_read, &mut self.counts.reads_failed),
-            Deed::Write => (self.profile.eio_write, &mut self.counts.writes_failed),
+            CallKind::Fsync => (self.profile.eio_fsync, &mut self.counts.fsyncs_failed),
+            CallKind::Read => (self.profile.eio_read, &mut self.counts.reads_failed),
+            CallKind::Write => (self.profile.eio_write, &mut self.counts.writes_failed),
         };
         let fails = share > 0.0 && self.rng.random_bool(share);
         *failed += u64::from(fails);
@@ -90,18 +90,18 @@ impl State {
     }
 
     /// The delay for this kind of call.
-    pub(super) fn delay(&self, deed: Deed) -> Duration {
+    pub(super) fn delay(&self, deed: CallKind) -> Duration {
         let ms = match deed {
-            Deed::Fsync => self.profile.slow_fsync_ms,
-            Deed::Read => self.profile.slow_read_ms,
-            Deed::Write => self.profile.slow_write_ms,
+            CallKind::Fsync => self.profile.slow_fsync_ms,
+            CallKind::Read => self.profile.slow_read_ms,
+            CallKind::Write => self.profile.slow_write_ms,
         };
         Duration::from_secs_f64(ms / 1000.0)
     }
 
     /// Whether the power is about to fail.
     pub(super) fn fades(&self) -> bool {
-        self.fades.is_some_and(|since| since.elapsed() < FADE_MAX)
+        self.fades.is_some_and(|since| since.elapsed() < ANNOUNCEMENT_TIMEOUT)
     }
 
     /// Whether `pages` more pages fit on the disk.
@@ -190,8 +190,12 @@ impl Disk {
     /// Calls `done` after a delay, without holding the lock while waiting. The wait ends early if the profile changes,
     /// and is skipped if no thread can be spawned. The callback's flag is true if the power failed in the meantime, in
     /// which case nothing may be saved.
-    pub(super) fn after<F>(&self, mut state: MutexGuard<'_, State>, (deed, delay): (Deed, Duration), done: F)
-    where
+    pub(super) fn after<F>(
+        &self,
+        mut state: MutexGuard<'_, State>,
+        (deed, delay): (CallKind, Duration),
+        done: F,
+    ) where
         F: FnOnce(&mut State, bool) + Send + 'static,
     {
         let failures = state.failures;

@@ -13,10 +13,10 @@ use super::backlog::{Backlog, Decision};
 use super::copies::Copies;
 use super::counts::BySender;
 use super::packet::Packet;
-use super::queue::{Caught, Queue};
+use super::queue::{Queue, QueuedPacket};
 
 /// How long the thread may sleep before it looks for changed flows or a request to stop.
-const NAP: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The thread and its queue. Dropping the engine releases all held packets immediately.
 pub(super) struct Engine {
@@ -27,11 +27,11 @@ pub(super) struct Engine {
 struct Shared {
     stop: AtomicBool,
     /// The delayed packets, each with a flag that says whether it was corrupted.
-    backlog: Mutex<Backlog<(Caught, bool)>>,
+    backlog: Mutex<Backlog<(QueuedPacket, bool)>>,
 }
 
 impl Shared {
-    fn backlog(&self) -> MutexGuard<'_, Backlog<(Caught, bool)>> {
+    fn backlog(&self) -> MutexGuard<'_, Backlog<(QueuedPacket, bool)>> {
         self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -96,8 +96,9 @@ impl Server {
         while !shared.stop.load(Ordering::Acquire) {
             self.receive()?;
             let next = shared.backlog().next_due();
-            self.queue
-                .wait(next.map_or(NAP, |due| due.saturating_duration_since(Instant::now()).min(NAP)))?;
+            self.queue.wait(next.map_or(POLL_INTERVAL, |due| {
+                due.saturating_duration_since(Instant::now()).min(POLL_INTERVAL)
+            }))?;
         }
         self.receive()?;
         while let Some((caught, corrupted)) = shared.backlog().release() {
@@ -122,7 +123,11 @@ impl Server {
         }
     }
 
-    fn decide(&mut self, mut caught: Caught, backlog: &mut Backlog<(Caught, bool)>) -> io::Result<()> {
+    fn decide(
+        &mut self,
+        mut caught: QueuedPacket,
+        backlog: &mut Backlog<(QueuedPacket, bool)>,
+    ) -> io::Result<()> {
         let Some(Packet { source, header, .. }) = Packet::parse(&caught.payload) else {
             return self.queue.accept(&caught, false);
         };

@@ -12,7 +12,7 @@ pub(super) struct Lines {
     start: Instant,
     by_sender: HashMap<IpAddr, Line>,
     /// The configuration number, which increases each time the flows are set.
-    era: u64,
+    generation: u64,
     /// The senders whose profile was changed or removed since the last call of `changed`.
     changed: HashSet<IpAddr>,
 }
@@ -22,7 +22,7 @@ pub(super) struct Line {
     pub(super) shaper: Shaper,
     /// All counters except the holding time, which is in `held`.
     pub(super) counts: Counts,
-    /// The holding time, by the configuration number (`era`) under which the packets arrived.
+    /// The holding time, by the configuration number (`generation`) under which the packets arrived.
     held: BTreeMap<u64, Tally>,
 }
 
@@ -40,14 +40,14 @@ struct Tally {
 #[derive(Clone, Copy)]
 pub(super) struct Entry {
     pub(super) from: IpAddr,
-    era: u64,
+    generation: u64,
     came: Duration,
 }
 
 impl Lines {
     pub(super) fn new() -> Lines {
         let (by_sender, changed) = Default::default();
-        Lines { start: Instant::now(), by_sender, era: 0, changed }
+        Lines { start: Instant::now(), by_sender, generation: 0, changed }
     }
 
     pub(super) fn start(&self) -> Instant {
@@ -59,7 +59,7 @@ impl Lines {
     pub(super) fn set(&mut self, shapers: impl IntoIterator<Item = (IpAddr, Shaper)>) -> BySender {
         let counts = self.counts(self.start.elapsed());
         let mut before = std::mem::take(&mut self.by_sender);
-        self.era += 1;
+        self.generation += 1;
         for (from, shaper) in shapers {
             let mut line = match before.remove(&from) {
                 // Keep the state: packets in flight still occupy the rate-limited link.
@@ -70,7 +70,7 @@ impl Lines {
                 }
                 None => Line { shaper, counts: Counts::default(), held: BTreeMap::new() },
             };
-            line.held.insert(self.era, Tally::default());
+            line.held.insert(self.generation, Tally::default());
             self.by_sender.insert(from, line);
         }
         self.changed.extend(before.into_keys());
@@ -92,20 +92,20 @@ impl Lines {
 
     /// Records that a packet is being held.
     pub(super) fn hold(&mut self, from: IpAddr, came: Duration) -> Entry {
-        let era = self.era;
+        let generation = self.generation;
         if let Some(line) = self.by_sender.get_mut(&from) {
             line.counts.delayed += 1;
-            let tally = line.held.entry(era).or_default();
+            let tally = line.held.entry(generation).or_default();
             tally.waiting += 1;
             tally.came += came;
         }
-        Entry { from, era, came }
+        Entry { from, generation, came }
     }
 
     /// Records the release of a packet. Does nothing if the sender's flow has been removed in the meantime.
     pub(super) fn release(&mut self, entry: Entry, now: Duration) {
         let line = self.by_sender.get_mut(&entry.from);
-        let Some(tally) = line.and_then(|line| line.held.get_mut(&entry.era)) else { return };
+        let Some(tally) = line.and_then(|line| line.held.get_mut(&entry.generation)) else { return };
         tally.waiting -= 1;
         tally.came -= entry.came;
         tally.gone += now.saturating_sub(entry.came);

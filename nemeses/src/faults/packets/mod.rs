@@ -191,7 +191,7 @@ fn told(done: &[(Profile, Counts)]) -> Receipt {
         let expected: f64 =
             done.iter().map(|(profile, flow)| (effect.share)(profile) * flow.seen as f64).sum();
         happened |= number > 0;
-        failed |= number == 0 && expected >= super::SURELY;
+        failed |= number == 0 && expected >= super::EXPECTED_EFFECTS_MIN;
         words.push(match effect.word {
             "delayed" if held_us > 0 => {
                 format!("{} delayed by {mean_ms:.1} ms on average", thousands(number))

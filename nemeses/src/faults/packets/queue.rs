@@ -54,7 +54,7 @@ pub(super) struct Queue {
 }
 
 /// A packet that the kernel holds.
-pub(super) struct Caught {
+pub(super) struct QueuedPacket {
     id: u32,
     /// The packet, starting at the IP header.
     pub(super) payload: Vec<u8>,
@@ -125,7 +125,7 @@ impl Queue {
     }
 
     /// The next packet, if one has come.
-    pub(super) fn next(&mut self) -> io::Result<Option<Caught>> {
+    pub(super) fn next(&mut self) -> io::Result<Option<QueuedPacket>> {
         loop {
             match recv(self.socket.as_raw_fd(), &mut self.buffer, MsgFlags::empty()) {
                 Ok(length) => {
@@ -142,16 +142,16 @@ impl Queue {
     }
 
     /// Accepts a packet, and passes its new content to the kernel if it was changed.
-    pub(super) fn accept(&self, caught: &Caught, is_changed: bool) -> io::Result<()> {
+    pub(super) fn accept(&self, caught: &QueuedPacket, is_changed: bool) -> io::Result<()> {
         self.decide(caught, 1, is_changed)
     }
 
     /// Drops a packet.
-    pub(super) fn drop_it(&self, caught: &Caught) -> io::Result<()> {
+    pub(super) fn drop_it(&self, caught: &QueuedPacket) -> io::Result<()> {
         self.decide(caught, 0, false)
     }
 
-    fn decide(&self, caught: &Caught, verdict: u32, is_changed: bool) -> io::Result<()> {
+    fn decide(&self, caught: &QueuedPacket, verdict: u32, is_changed: bool) -> io::Result<()> {
         let mut message = Message::new(VERDICT, NLM_F_REQUEST, self.number);
         message.attribute(VERDICT_HEADER, &[verdict.to_be_bytes(), caught.id.to_be_bytes()].concat());
         if is_changed {
@@ -166,7 +166,7 @@ impl Queue {
 }
 
 /// Parses the packet in a netlink message.
-fn caught(message: &[u8]) -> Option<Caught> {
+fn caught(message: &[u8]) -> Option<QueuedPacket> {
     if u16::from_ne_bytes(message.get(4..6)?.try_into().ok()?) != PACKET {
         return None;
     }
@@ -184,7 +184,7 @@ fn caught(message: &[u8]) -> Option<Caught> {
         }
         rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
     }
-    Some(Caught { id: id?, payload })
+    Some(QueuedPacket { id: id?, payload })
 }
 
 /// A message under construction.

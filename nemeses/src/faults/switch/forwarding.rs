@@ -10,7 +10,7 @@ use squall_targets::cluster::local::Port;
 use super::connections::{Connections, Direction};
 use super::frame::{self, ACK, Endpoint, Headers, IP, RST, Tcp};
 use super::ports::{open_ring, route};
-use super::trace::{Fate, Trace};
+use super::trace::{FrameOutcome, Trace};
 use super::traffic::Traffic;
 use crate::faults::CutOptions;
 use crate::faults::cut::Pair;
@@ -123,7 +123,7 @@ impl Forwarding {
 
     fn forward(&mut self, nodes @ [_, to]: [usize; 2], frame: &[u8]) {
         let Some(headers) = Headers::parse(frame).filter(|headers| !headers.is_link_control(frame)) else {
-            return self.deliver(nodes, frame, Fate::Forwarded);
+            return self.deliver(nodes, frame, FrameOutcome::Forwarded);
         };
         // Faults identify nodes by address, but apply to all packets between those nodes, whatever their addresses.
         let pair @ (sender, _) = pair(&self.ports, nodes, headers.ip.source.is_ipv4());
@@ -138,14 +138,14 @@ impl Forwarding {
             *dropped += 1;
             return match tcp.filter(|_| self.cuts.how.reset) {
                 Some(tcp) => self.refuse(nodes, frame, &headers, tcp),
-                None => self.record(nodes, frame, Fate::Cut, Duration::ZERO),
+                None => self.record(nodes, frame, FrameOutcome::Cut, Duration::ZERO),
             };
         }
         if let Some(tcp) = tcp {
             self.connections.see(nodes.map(|node| node as u8), &headers, tcp);
         }
         let Some(corrupts) = self.backlogs[to].profile(sender).map(|profile| profile.corrupt > 0.0) else {
-            return self.deliver(nodes, frame, Fate::Forwarded);
+            return self.deliver(nodes, frame, FrameOutcome::Forwarded);
         };
         for mut segment in headers.segments(frame) {
             if corrupts {
@@ -164,18 +164,18 @@ impl Forwarding {
     ) {
         if self.backlogs[to].len() >= HELD_MAX {
             self.overflowed += 1;
-            return self.record(nodes, &frame, Fate::Overflowed, Duration::ZERO);
+            return self.record(nodes, &frame, FrameOutcome::Overflowed, Duration::ZERO);
         }
         let Decision::Arrives { corrupted, twice, delay } =
             self.backlogs[to].decide(sender, &mut frame[IP..], header)
         else {
-            return self.record(nodes, &frame, Fate::Lost, Duration::ZERO);
+            return self.record(nodes, &frame, FrameOutcome::Lost, Duration::ZERO);
         };
         if twice {
-            self.deliver(nodes, &frame, Fate::Duplicate);
+            self.deliver(nodes, &frame, FrameOutcome::Duplicate);
             self.backlogs[to].count_copy(sender);
         }
-        let fate = if corrupted { Fate::Corrupted } else { Fate::Forwarded };
+        let fate = if corrupted { FrameOutcome::Corrupted } else { FrameOutcome::Forwarded };
         let Some(delay) = delay else { return self.deliver(nodes, &frame, fate) };
         self.record(nodes, &frame, fate, delay.duration());
         self.backlogs[to].hold(frame, delay);
@@ -187,7 +187,7 @@ impl Forwarding {
         let sender = Endpoint { mac: self.ports[from].mac, ip: headers.ip.source, port: tcp.ports[0] };
         let receiver = Endpoint { mac: self.ports[to].mac, ip: headers.ip.destination, port: tcp.ports[1] };
         let (sequence, ack) = if tcp.flags & ACK != 0 { (tcp.ack, None) } else { (0, Some(tcp.next)) };
-        self.record(nodes, frame, Fate::Reset, Duration::ZERO);
+        self.record(nodes, frame, FrameOutcome::Reset, Duration::ZERO);
         self.send(from, &frame::reset(receiver, sender, sequence, ack));
     }
 
@@ -204,12 +204,12 @@ impl Forwarding {
         }
     }
 
-    fn deliver(&mut self, nodes: [usize; 2], frame: &[u8], fate: Fate) {
+    fn deliver(&mut self, nodes: [usize; 2], frame: &[u8], fate: FrameOutcome) {
         self.record(nodes, frame, fate, Duration::ZERO);
         self.send(nodes[1], frame);
     }
 
-    fn record(&mut self, nodes: [usize; 2], frame: &[u8], fate: Fate, delay: Duration) {
+    fn record(&mut self, nodes: [usize; 2], frame: &[u8], fate: FrameOutcome, delay: Duration) {
         if let Some(trace) = &mut self.trace {
             trace.record(nodes, frame, fate, delay);
         }

@@ -15,7 +15,7 @@ const HEAD: usize = 128;
 
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Fate {
+pub(super) enum FrameOutcome {
     Forwarded,
     /// Dropped by a partition.
     Cut,
@@ -31,21 +31,24 @@ pub(super) enum Fate {
     Overflowed,
 }
 
-impl Fate {
+impl FrameOutcome {
     pub(super) fn is_dropped(self) -> bool {
-        matches!(self, Fate::Cut | Fate::Reset | Fate::Lost | Fate::Overflowed)
+        matches!(
+            self,
+            FrameOutcome::Cut | FrameOutcome::Reset | FrameOutcome::Lost | FrameOutcome::Overflowed
+        )
     }
 
     /// The comment that a capture file attaches to a packet with this fate.
     pub(super) fn comment(self) -> Option<&'static str> {
         Some(match self {
-            Fate::Forwarded => return None,
-            Fate::Cut => "dropped by a partition",
-            Fate::Reset => "dropped by a partition and answered with a reset",
-            Fate::Lost => "dropped by a packet fault",
-            Fate::Corrupted => "corrupted by a packet fault",
-            Fate::Duplicate => "duplicated by a packet fault",
-            Fate::Overflowed => "dropped because too many packets were delayed",
+            FrameOutcome::Forwarded => return None,
+            FrameOutcome::Cut => "dropped by a partition",
+            FrameOutcome::Reset => "dropped by a partition and answered with a reset",
+            FrameOutcome::Lost => "dropped by a packet fault",
+            FrameOutcome::Corrupted => "corrupted by a packet fault",
+            FrameOutcome::Duplicate => "duplicated by a packet fault",
+            FrameOutcome::Overflowed => "dropped because too many packets were delayed",
         })
     }
 }
@@ -53,7 +56,7 @@ impl Fate {
 struct Record {
     time: SystemTime,
     nodes: [usize; 2],
-    fate: Fate,
+    fate: FrameOutcome,
     delay: Duration,
     bytes: usize,
     /// The start of the frame, including the offload header.
@@ -75,7 +78,7 @@ impl Trace {
         Trace { records: VecDeque::new(), capacity, missed: 0, total: 0 }
     }
 
-    pub(super) fn record(&mut self, nodes: [usize; 2], frame: &[u8], fate: Fate, delay: Duration) {
+    pub(super) fn record(&mut self, nodes: [usize; 2], frame: &[u8], fate: FrameOutcome, delay: Duration) {
         if self.records.len() >= self.capacity {
             self.records.pop_front();
             self.missed += 1;

@@ -23,7 +23,7 @@ use super::Switch;
 use super::frame::ETHERNET;
 use super::pcap::Pcap;
 use super::ports::{open_ring, route};
-use super::trace::Fate;
+use super::trace::FrameOutcome;
 use crate::sys::PacketRing;
 
 /// The kind of the request that controls the counting.
@@ -62,7 +62,7 @@ impl Traffic {
     }
 
     /// Counts a frame, which begins with its offload header.
-    pub(super) fn record(&self, [from, to]: [usize; 2], frame: &[u8], fate: Fate) {
+    pub(super) fn record(&self, [from, to]: [usize; 2], frame: &[u8], fate: FrameOutcome) {
         let (mut counters, frame) = (self.lock(), &frame[ETHERNET..]);
         let interval = (counters.start.0.elapsed().as_nanos() / counters.interval.as_nanos()) as u32;
         let [packets, bytes, dropped] = counters.links.entry((interval, from as u8, to as u8)).or_default();
@@ -122,7 +122,8 @@ fn tap(mut ring: PacketRing, ports: &[Port], traffic: &Traffic, stopped: &mpsc::
         let is_last = stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
         for _ in 0..ring.slots() {
             let Some(interface) = ring.receive(&mut frame) else { break };
-            route(ports, interface, &frame).for_each(|nodes| traffic.record(nodes, &frame, Fate::Forwarded));
+            route(ports, interface, &frame)
+                .for_each(|nodes| traffic.record(nodes, &frame, FrameOutcome::Forwarded));
         }
         if is_last {
             traffic.lock().missed = ring.overflowed();

@@ -430,10 +430,10 @@ impl State {
 /// The value of an injection that repeats an earlier plan exactly.
 pub(crate) fn do_again(plan: &Plan) -> Value {
     #[derive(Serialize)]
-    struct Again<'a> {
+    struct ReplayArgs<'a> {
         again: &'a Plan,
     }
-    json!(Again { again: plan })
+    json!(ReplayArgs { again: plan })
 }
 
 /// Parses a plan that is to be repeated, and checks that its nodes exist.

@@ -101,10 +101,10 @@ impl Seen {
 /// The events that the steps of a schedule wait for. Clones share their state: a watcher reports events through one
 /// clone, and the schedule's generator checks another each time it is polled.
 #[derive(Clone, Debug, Default)]
-pub struct Triggers(Arc<Board>);
+pub struct Triggers(Arc<TriggerState>);
 
 #[derive(Debug, Default)]
-struct Board {
+struct TriggerState {
     /// The trigger of each waiting step.
     triggers: Vec<Trigger>,
     /// The faults of each of these steps.
@@ -132,7 +132,7 @@ impl Triggers {
     pub(super) fn new(steps: Vec<(Trigger, String)>) -> Triggers {
         let waiting = Mutex::new(vec![Waiting::default(); steps.len()]);
         let (triggers, faults) = steps.into_iter().unzip();
-        Triggers(Arc::new(Board { triggers, faults, steps: waiting, ..Board::default() }))
+        Triggers(Arc::new(TriggerState { triggers, faults, steps: waiting, ..TriggerState::default() }))
     }
 
     /// Whether no step waits for an event.

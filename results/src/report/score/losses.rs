@@ -19,7 +19,7 @@ use crate::stats::operations::client_operations;
 
 /// The measurement for one operation.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Fate {
+pub(super) enum Measurement {
     /// A read. Its value had been overwritten at least `age_ns` before it began; 0 if the read is not stale.
     Read { age_ns: u64 },
     /// An acknowledged write, and whether it was lost.
@@ -47,20 +47,20 @@ impl Losses {
         Losses::sum(&of(history))
     }
 
-    pub(super) fn sum(fates: &Fates) -> Losses {
+    pub(super) fn sum(fates: &Measurements) -> Losses {
         let mut losses = Losses::default();
         fates.values().for_each(|fate| losses.add(*fate));
         losses
     }
 
-    pub(super) fn add(&mut self, fate: Fate) {
+    pub(super) fn add(&mut self, fate: Measurement) {
         match fate {
-            Fate::Read { age_ns } => {
+            Measurement::Read { age_ns } => {
                 self.reads += 1;
                 self.stale += u64::from(age_ns > 0);
                 self.oldest_ns = self.oldest_ns.max(age_ns);
             }
-            Fate::Write { lost } => {
+            Measurement::Write { lost } => {
                 self.writes += 1;
                 self.lost += u64::from(lost);
             }
@@ -69,16 +69,16 @@ impl Losses {
 }
 
 /// The measurement for each operation, keyed by the index of its invocation.
-pub(super) type Fates = HashMap<usize, Fate>;
+pub(super) type Measurements = HashMap<usize, Measurement>;
 
-pub(super) fn of(history: &History) -> Fates {
+pub(super) fn of(history: &History) -> Measurements {
     let is_any = |wanted: &dyn Fn(&str) -> bool| history.labels().any(|label| wanted(label.f));
     if is_any(&|f| matches!(Kind::of(f), Some(kind) if kind != Kind::Read)) {
         Registers::of(history).fates(history)
     } else if is_any(&adds) && !is_any(&|f| f == "remove") {
         elements(history)
     } else {
-        Fates::new()
+        Measurements::new()
     }
 }
 
@@ -130,13 +130,13 @@ impl<'h> Registers<'h> {
         registers
     }
 
-    fn fates(&self, history: &History) -> Fates {
+    fn fates(&self, history: &History) -> Measurements {
         let recovered = recovered(history);
-        let mut fates = Fates::new();
+        let mut fates = Measurements::new();
         for register in self.keys.values() {
             register.ages(history, &mut fates);
             if let Some((at, lost)) = register.last_write(recovered) {
-                fates.insert(at - 1, Fate::Write { lost });
+                fates.insert(at - 1, Measurement::Write { lost });
             }
         }
         fates
@@ -153,7 +153,7 @@ impl<'h> Register<'h> {
         }
     }
 
-    fn ages(&self, history: &History, fates: &mut Fates) {
+    fn ages(&self, history: &History, fates: &mut Measurements) {
         let mut first_end: Vec<usize> = self.acknowledged.iter().map(|write| write.1).collect();
         for at in (1..first_end.len()).rev() {
             first_end[at - 1] = first_end[at - 1].min(first_end[at]);
@@ -171,7 +171,7 @@ impl<'h> Register<'h> {
             let overwritten = first_end.get(next).copied().filter(|end| *end < begin);
             let ns = |event: usize| history.get(event - 1).time_ns();
             let age_ns = overwritten.map_or(0, |overwritten| ns(begin).saturating_sub(ns(overwritten)));
-            fates.insert(begin - 1, Fate::Read { age_ns });
+            fates.insert(begin - 1, Measurement::Read { age_ns });
         }
     }
 
@@ -190,16 +190,16 @@ impl<'h> Register<'h> {
 }
 
 /// Checks each acknowledged element of a grow-only set against the final read.
-fn elements(history: &History) -> Fates {
+fn elements(history: &History) -> Measurements {
     let recovered = recovered(history);
     let reads =
         client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() >= recovered);
     let read = reads.filter_map(|op| op.ok()).last();
-    let Some(items) = read.and_then(|read| read.raw().items()) else { return Fates::new() };
+    let Some(items) = read.and_then(|read| read.raw().items()) else { return Measurements::new() };
     let present: HashSet<Raw<'_>> = items.collect();
     client_operations(history)
         .filter(|op| adds(op.begun.f()) && op.ok().is_some())
-        .map(|op| (op.begun.index(), Fate::Write { lost: !present.contains(&op.begun.raw()) }))
+        .map(|op| (op.begun.index(), Measurement::Write { lost: !present.contains(&op.begun.raw()) }))
         .collect()
 }
 

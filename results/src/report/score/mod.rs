@@ -129,7 +129,7 @@ impl State {
         if self.score.side.is_none() { self.spans.first() } else { node.map(|node| &self.spans[node]) }
     }
 
-    fn count(&mut self, row: &OpRow, answered: bool, fate: Option<losses::Fate>) {
+    fn count(&mut self, row: &OpRow, answered: bool, fate: Option<losses::Measurement>) {
         let score = &mut self.score;
         score.ops += 1;
         score.answered += u64::from(answered);
@@ -152,7 +152,7 @@ impl State {
 }
 
 /// An operation belongs to every kind of fault that was in force while it ran, and to `normal` where none was.
-fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Fates) -> Vec<Score> {
+fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Measurements) -> Vec<Score> {
     let faulty = Spans::of(bands, |_| true);
     let (faulty_ns, usual_ns) = (faulty.length_ns(), usual_latency(ops, &faulty));
     let mut normal = State::new("normal", None, ops.end_ns.saturating_sub(faulty_ns), Vec::new());

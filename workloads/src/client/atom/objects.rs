@@ -19,7 +19,7 @@ const LEASE_WITHOUT_TOKENS_NS: u64 = 20_000_000_000;
 const COPY_NS: u64 = 500_000_000;
 
 /// The number of leader queries between two elections.
-const REIGN: u64 = 20;
+const QUERIES_PER_TERM: u64 = 20;
 
 /// The maximum number of messages that a poll returns from one log.
 const POLL_MAX: usize = 100;
@@ -145,7 +145,7 @@ impl Objects {
     /// Answers a leader query. If the write of a new term is lost, the old term gets two leaders.
     fn leader(&mut self, mistakes: &mut Mistakes) -> Option<Completion> {
         let leaders = &mut self.leaders;
-        if leaders.asked.is_multiple_of(REIGN) {
+        if leaders.asked.is_multiple_of(QUERIES_PER_TERM) {
             leaders.elections += 1;
             leaders.term += u64::from(mistakes.write_holds());
         }

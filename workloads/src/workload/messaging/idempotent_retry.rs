@@ -33,7 +33,7 @@ const QUIET: Duration = Duration::from_secs(3);
 
 /// A client that does not give up.
 #[derive(Clone, Debug, Default)]
-struct Stubborn {
+struct RetryingClient {
     /// The next job id, shared by all clients.
     ids: Arc<AtomicU64>,
     /// The job that this client retries until it is acknowledged.
@@ -41,7 +41,7 @@ struct Stubborn {
     not_before_ns: u64,
 }
 
-impl Generator for Stubborn {
+impl Generator for RetryingClient {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         if ctx.time_ns < self.not_before_ns {
             return Next::Pending(Some(self.not_before_ns));
@@ -63,7 +63,7 @@ impl Generator for Stubborn {
 /// Jobs that clients retry and that must run exactly once; op set `jobs`.
 pub fn idempotent_retry(options: &Options) -> Workload {
     let read = forever(Op::new("read")).stagger(READ_INTERVAL);
-    Workload::new("idempotent-retry", any([Stubborn::default().each_thread().boxed(), read.boxed()]))
+    Workload::new("idempotent-retry", any([RetryingClient::default().each_thread().boxed(), read.boxed()]))
         .op_set("jobs")
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
         .built_in()

@@ -32,10 +32,10 @@ const LEASE: Duration = Duration::from_secs(10);
 const RENEWAL: Duration = Duration::from_secs(3);
 
 /// How often the agent looks for processes that it did not start itself: `exec` gives a process an unskewed clock.
-const LOOK: Duration = Duration::from_millis(20);
+const SCAN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How often the agent checks whether the skew has become visible.
-const SIGHT: Duration = Duration::from_millis(150);
+const VERIFY_INTERVAL: Duration = Duration::from_millis(150);
 
 /// How far the measured offset may differ from the requested one, in addition to the time that the read takes.
 const TOLERANCE: Duration = Duration::from_millis(2);
@@ -101,7 +101,7 @@ impl Shared {
     fn keep(&self) {
         let (mut renewed, mut looked) = (Instant::now(), Instant::now());
         while !self.stop.load(Ordering::Acquire) {
-            thread::sleep(LOOK);
+            thread::sleep(SCAN_INTERVAL);
             let renews = renewed.elapsed() > RENEWAL;
             let known = self.skewed.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let pids: Vec<i32> =
@@ -113,7 +113,7 @@ impl Shared {
                 eprintln!("skewing clocks: {error:#}");
             }
             // A drifting or strobing clock becomes wrong only later, and may be right again when the fault ends.
-            if !self.took_effect.load(Ordering::Acquire) && looked.elapsed() > SIGHT {
+            if !self.took_effect.load(Ordering::Acquire) && looked.elapsed() > VERIFY_INTERVAL {
                 looked = Instant::now();
                 let _ = target_pids().first().map(|&pid| self.read_back(pid));
             }
