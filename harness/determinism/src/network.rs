@@ -27,7 +27,7 @@ use crate::sys;
 
 /// The listening Unix socket on which the network accepts its end of each program's socket. `/run` is private to the
 /// run.
-const MEETING_POINT: &str = "/run/squall-network";
+const LISTENER_PATH: &str = "/run/squall-network";
 
 /// The shortest time that a segment takes between two hosts, and within one.
 const LATENCY_NS: u64 = 50_000;
@@ -196,13 +196,13 @@ pub(crate) struct Network {
     /// The pending events, ordered by time and then by order of creation.
     events: BTreeMap<(u64, u64), Event>,
     serial: u64,
-    meeting_point: UnixListener,
+    unix_listener: UnixListener,
     epoll: Rc<Epoll>,
     buffer: Vec<u8>,
 }
 
 /// The parts of the supervisor's state that the network needs to send segments.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct SendContext<'a> {
     pub(crate) now_ns: u64,
     pub(crate) faults: &'a mut Faults,
     pub(crate) steps: &'a mut Steps,
@@ -211,10 +211,10 @@ pub(crate) struct Surroundings<'a> {
 /// The operations behind the socket calls that programs make.
 impl Network {
     pub(crate) fn new(epoll: Rc<Epoll>) -> Result<Network> {
-        let meeting_point = UnixListener::bind(MEETING_POINT).context("creating the simulated network")?;
+        let unix_listener = UnixListener::bind(LISTENER_PATH).context("creating the simulated network")?;
         let (sockets, by_inode, listeners, ports, events) = Default::default();
         let buffer = vec![0; SEGMENT_MAX];
-        Ok(Network { sockets, by_inode, listeners, ports, events, serial: 0, meeting_point, epoll, buffer })
+        Ok(Network { sockets, by_inode, listeners, ports, events, serial: 0, unix_listener, epoll, buffer })
     }
 
     pub(crate) fn find(&self, inode: u64) -> Option<SocketId> {
@@ -227,16 +227,16 @@ impl Network {
     }
 
     /// Connects a new Unix socket of a program to the supervisor. Returns its inode number and the other end.
-    pub(crate) fn meet(&self, theirs: &OwnedFd) -> nix::Result<(u64, UnixStream)> {
-        connect(theirs.as_raw_fd(), &UnixAddr::new(MEETING_POINT)?)?;
-        let (end, _) = self.meeting_point.accept().map_err(|_| Errno::ENFILE)?;
+    pub(crate) fn connect_socket(&self, theirs: &OwnedFd) -> nix::Result<(u64, UnixStream)> {
+        connect(theirs.as_raw_fd(), &UnixAddr::new(LISTENER_PATH)?)?;
+        let (end, _) = self.unix_listener.accept().map_err(|_| Errno::ENFILE)?;
         end.set_nonblocking(true).map_err(|_| Errno::ENFILE)?;
         Ok((fstat(theirs)?.st_ino, end))
     }
 
     /// Associates a program's new Unix socket with the simulated TCP socket `id`.
     pub(crate) fn attach(&mut self, id: SocketId, theirs: &OwnedFd) -> nix::Result<()> {
-        let (inode, end) = self.meet(theirs)?;
+        let (inode, end) = self.connect_socket(theirs)?;
         self.by_inode.insert(inode, id);
         self.sockets[id].end = Some(end);
         self.flush(id);
@@ -298,7 +298,7 @@ impl Network {
         id: SocketId,
         theirs: &OwnedFd,
         mut to: SocketAddr,
-        around: &mut Surroundings<'_>,
+        around: &mut SendContext<'_>,
     ) -> nix::Result<()> {
         let (host, bound) = (self.sockets[id].host, self.sockets[id].local);
         host.find(to.ip()).ok_or(Errno::ENETUNREACH)?;
@@ -340,7 +340,7 @@ impl Network {
         self.events.first_key_value().map(|((at_ns, _), _)| *at_ns)
     }
 
-    pub(crate) fn perform_next_event(&mut self, around: &mut Surroundings<'_>) {
+    pub(crate) fn perform_next_event(&mut self, around: &mut SendContext<'_>) {
         match self.events.pop_first() {
             Some((_, Event::Arrival(sender, segment))) => self.receive(sender, segment, around),
             Some((_, Event::Retransmission(id))) => {
@@ -352,7 +352,7 @@ impl Network {
     }
 
     /// Handles the events that epoll has reported for a socket.
-    pub(crate) fn serve(&mut self, id: SocketId, events: EpollFlags, around: &mut Surroundings<'_>) {
+    pub(crate) fn serve(&mut self, id: SocketId, events: EpollFlags, around: &mut SendContext<'_>) {
         self.flush(id);
         while let Some(segment) = self.read(id) {
             self.send(id, segment, around);
@@ -464,13 +464,13 @@ impl Network {
         self.sockets[id].peer.into_iter().chain([id]).for_each(|end| self.reset(end));
     }
 
-    fn send(&mut self, id: SocketId, segment: Segment, around: &mut Surroundings<'_>) {
+    fn send(&mut self, id: SocketId, segment: Segment, around: &mut SendContext<'_>) {
         self.sockets[id].sending.queue.push_back(segment);
         self.transmit(id, around);
     }
 
     /// Sends the queued segments of a socket, until one of them or its acknowledgement is lost.
-    fn transmit(&mut self, id: SocketId, around: &mut Surroundings<'_>) {
+    fn transmit(&mut self, id: SocketId, around: &mut SendContext<'_>) {
         let socket = &self.sockets[id];
         let Some(route) = socket.route() else { return };
         let (key, is_local) = (socket.key, socket.host.find(route.to.ip()) == Some(socket.host));
@@ -511,7 +511,7 @@ impl Network {
         self.events.insert((at_ns, self.serial), event);
     }
 
-    fn receive(&mut self, sender: SocketId, segment: Segment, around: &mut Surroundings<'_>) {
+    fn receive(&mut self, sender: SocketId, segment: Segment, around: &mut SendContext<'_>) {
         let Some(route) = self.sockets[sender].route() else { return };
         let word = match segment {
             Segment::Syn => "SYN",
@@ -539,7 +539,7 @@ impl Network {
         self.flush(id);
     }
 
-    fn answer_syn(&mut self, client: SocketId, route: Route, around: &mut Surroundings<'_>) {
+    fn answer_syn(&mut self, client: SocketId, route: Route, around: &mut SendContext<'_>) {
         let Some(host) = self.sockets[client].host.find(route.to.ip()) else { return };
         let serves = |id: &SocketId| self.sockets[*id].host == host && self.sockets[*id].covers(route.to);
         let listeners = Vec::from_iter(self.listeners.iter().copied().filter(serves));

@@ -17,7 +17,7 @@ use squall_targets::agent::points;
 
 use crate::calls::{self, Next};
 use crate::chance::mix;
-use crate::network::{CONTROLLER, Surroundings};
+use crate::network::{CONTROLLER, SendContext};
 use crate::processor::Processor;
 use crate::program::VirtualVdso;
 use crate::state::{Futex, Phase, Process, Role, State, THREAD_TOKEN, World};
@@ -101,7 +101,7 @@ impl Supervisor {
             let timer = world.timers.iter().map(|(&timer, &[at_ns, _])| (at_ns, timer)).min();
             let segment_ns = world.network.next_event_ns();
             let times = [segment_ns, timer.map(|it| it.0), turn.map(|it| it.0)];
-            let next_ns = times.into_iter().flatten().min().context("every thread waits for ever")?;
+            let next_ns = times.into_iter().flatten().min().context("every thread is blocked forever")?;
             if world.phase == Phase::Held && next_ns > world.now_ns {
                 self.follow_real_time(next_ns)?;
                 continue;
@@ -109,7 +109,7 @@ impl Supervisor {
             world.now_ns = next_ns.max(world.now_ns);
             if segment_ns == Some(next_ns) {
                 let World { now_ns, network, faults, steps, .. } = world;
-                network.perform_next_event(&mut Surroundings { now_ns: *now_ns, faults, steps });
+                network.perform_next_event(&mut SendContext { now_ns: *now_ns, faults, steps });
             } else if let Some((_, timer)) = timer.filter(|it| it.0 == next_ns) {
                 world.expire(timer);
             } else if let Some((_, thread)) = turn {
@@ -137,7 +137,7 @@ impl Supervisor {
                 self.world.wake(Tid(event.data() as i32));
             } else {
                 let World { now_ns, network, faults, steps, .. } = &mut self.world;
-                let around = &mut Surroundings { now_ns: *now_ns, faults, steps };
+                let around = &mut SendContext { now_ns: *now_ns, faults, steps };
                 network.serve(event.data() as usize, event.events(), around);
             }
         }

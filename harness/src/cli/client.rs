@@ -60,7 +60,7 @@ impl ClientArgs {
         }
         if self.running.is_none() {
             bail!(BadArgument(format!(
-                "{file} is about a cluster that runs already: say which node to ask, as in --running {address}"
+                "{file} describes an already running cluster: say which node to ask, as in --running {address}"
             )));
         }
         Ok(())
@@ -68,7 +68,7 @@ impl ClientArgs {
 }
 
 /// Time-out of one operation, as in a run.
-const PATIENCE: Duration = Duration::from_secs(5);
+const OP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sample operations for each op set, at least one of each kind, that show whether a client works.
 const SAMPLES: &[(&str, &str)] = &[
@@ -142,7 +142,7 @@ pub(super) async fn run(
     // Use fresh keys, so that the client reads nothing left by an earlier invocation.
     let name = format!("client-{}", squall_results::Timestamp::now());
     let client = ValidatedClient::of(target.client_of_run(op_set, &name, logs)?, op_set);
-    let mut client = TimeoutClient::new(Box::new(client), PATIENCE).open(&node).await?;
+    let mut client = TimeoutClient::new(Box::new(client), OP_TIMEOUT).open(&node).await?;
     let mut trial = Trial {
         op_set,
         model: AtomClient::new().serving(op_set),
@@ -195,13 +195,16 @@ struct Trial<'a> {
 impl Trial<'_> {
     async fn try_all(&mut self, client: &mut dyn Client, operations: &[String]) -> Result<()> {
         if operations.iter().any(|operation| operation == "-") {
-            return self.converse(client).await;
+            return self.run_interactively(client).await;
         }
         let sample = SAMPLES.iter().find(|(op_set, _)| *op_set == self.op_set).map(|(_, sample)| *sample);
         let operations: Vec<&str> = match (operations, sample) {
             ([], Some(sample)) => sample.split("; ").collect(),
             ([], None) => {
-                bail!(BadArgument(format!("name operations of {}: there is no sample of them", self.op_set)))
+                bail!(BadArgument(format!(
+                    "op set {} has no sample operations: give some as arguments",
+                    self.op_set
+                )))
             }
             (given, _) => given.iter().map(String::as_str).collect(),
         };
@@ -216,7 +219,7 @@ impl Trial<'_> {
     }
 
     /// Reads operations from standard input, one per line, and tries each.
-    async fn converse(&mut self, client: &mut dyn Client) -> Result<()> {
+    async fn run_interactively(&mut self, client: &mut dyn Client) -> Result<()> {
         let asks = stdin().is_terminal() && !self.json;
         loop {
             if asks {
@@ -371,7 +374,7 @@ fn parse(text: &str) -> Result<Op, String> {
         format!("an operation is a word and a value in JSON, such as 'write [1,5]', not {text:?}: {error}")
     })?;
     if f.is_empty() {
-        Err("an operation is a word and perhaps a value, such as 'write [1,5]'".to_owned())
+        Err("an operation is a word and an optional value, such as 'write [1,5]'".to_owned())
     } else {
         Ok(Op::new(f.to_owned()).value(value))
     }

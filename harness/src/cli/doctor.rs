@@ -176,7 +176,7 @@ impl<'a> Asked<'a> {
             }
         };
         if target.is_none() && !args.option.is_empty() {
-            bail!(BadArgument("-o is an option of a target: name that with -t".to_owned()));
+            bail!(BadArgument("-o sets an option of a target: choose the target with -t".to_owned()));
         }
         let environment = match &target {
             Some((_, target)) => given.suited_to(target.as_ref())?,

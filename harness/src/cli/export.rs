@@ -93,7 +93,7 @@ fn protect_input(args: &ExportArgs, run: Option<&Run>, store: &Store) -> Result<
     }
     match inputs.iter().find(|input| is_history(output, input, store)) {
         Some(input) => Err(BadArgument(format!(
-            "--output {} is the file of {input}, which would be overwritten: name another",
+            "--output {} would overwrite {input}: choose another file",
             output.display()
         ))
         .into()),

@@ -28,8 +28,8 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     // The default folder does not exist before the first run, but a folder that the user names must exist.
     let dir = store.dir();
     if dir != Path::new(RESULTS) && !dir.is_dir() {
-        let what = format!("--results {}: there is no such directory, so no run in it", dir.display());
-        bail!(BadArgument(format!("{what}; name the one that the runs are in")));
+        let what = format!("--results {}: there is no such directory", dir.display());
+        bail!(BadArgument(format!("{what}; give the directory that contains the runs")));
     }
     // Addresses of nodes that are clean now.
     let mut clean: Vec<String> = Vec::new();

@@ -36,7 +36,7 @@ fn load(squall: &Squall, flag: Option<&Path>) -> Result<KnownFile, BadArgument> 
         if explain::anomalies().any(|name| is_misspelling(anomaly, name)) {
             return Err(BadArgument(format!("{}: {unknown}", path.display())));
         }
-        eprintln!("warning  {}: `{anomaly}` is no anomaly that `squall explain` knows", path.display());
+        eprintln!("warning  {}: `{anomaly}` is not an anomaly listed by `squall explain`", path.display());
     }
     let kinds = squall.nemeses.iter().map(|nemesis| nemesis.name).chain(fault_classes());
     let kinds = std::collections::BTreeSet::from_iter(kinds);

@@ -121,7 +121,7 @@ pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
     let paths =
         [template.file, TARGET].map(|name| if is_here { name.into() } else { args.folder.join(name) });
     if let Some(path) = paths.iter().find(|path| path.exists()) {
-        bail!(BadArgument(format!("{} is there already: name another folder with --folder", path.display())));
+        bail!(BadArgument(format!("{} already exists: choose another folder with --folder", path.display())));
     }
     fs::create_dir_all(&args.folder).with_context(|| format!("making {}", args.folder.display()))?;
     let list = |words: &[&str]| words.iter().map(|word| format!("{word:?}")).collect::<Vec<_>>().join(", ");

@@ -41,7 +41,7 @@ pub(crate) fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
     match matches.subcommand().map(|(_, given)| EnvironmentArgs::ssh_only_flags(given)) {
         Some(flags) if !flags.is_empty() => {
             let what = format!(
-                "{}: for --env ssh only; name that and its nodes (--env ssh --nodes db1,db2), or leave this out",
+                "{}: for --env ssh only; add that flag and the nodes (--env ssh --nodes db1,db2), or leave this out",
                 flags.join(", ")
             );
             Err(Cli::command().error(ErrorKind::ArgumentConflict, what))

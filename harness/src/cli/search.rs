@@ -45,7 +45,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let environment = Environment::of(&base)?;
     if matches!(environment, Environment::Running(_)) && jobs.is_some_and(|jobs| jobs > 1) {
         let what =
-            "--jobs: a running cluster takes one run at a time, or runs would meet each other's faults";
+            "--jobs: a running cluster takes one run at a time, or one run's faults would affect the others";
         return Err(BadArgument(what.to_owned()).into());
     }
     let least = side_by_side(jobs, &environment);

@@ -59,7 +59,7 @@ pub(super) fn demo(
     let ended = test(squall, &spec, store, Mode { json, quiet, ..Mode::default() })?;
     if let (Some(bug), Ended::Exit(Exit::Valid)) = (&args.bug, &ended) {
         eprintln!(
-            "warning  the bug {bug} was switched on and did not show: try again, or look longer with squall hunt"
+            "warning  the bug {bug} was switched on but not detected: try again, or look longer with squall hunt"
         );
     }
     Ok(ended)
@@ -134,10 +134,10 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
     let wants_primaries =
         spec.faults.list().into_iter().chain([&*plan.config.schedule]).any(|text| text.contains("primaries"));
     if wants_primaries && plan.config.nodes.len() > 1 && plan.target.primaries().is_none() {
-        eprintln!("warning  random nodes are taken for primaries: {PRIMARIES}");
+        eprintln!("warning  random nodes are used as primaries: {PRIMARIES}");
     }
     let forecast = plan.forecast(spec.time_limit);
-    forecast.never.iter().for_each(|never| eprintln!("warning  the schedule never comes to {never}"));
+    forecast.never.iter().for_each(|never| eprintln!("warning  the schedule never reaches {never}"));
     if !quiet && !json && !plan.schedule.kinds(seed).is_empty() {
         forecast.brief().iter().for_each(|line| eprintln!("schedule {line}"));
         if let Some(length) = plan.schedule.length().filter(|&length| length > spec.time_limit) {
@@ -202,7 +202,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
     let (mut verdict, history) = if let Some(judged) = judged { judged } else { judging.await }?;
     ran.history = history;
     if let Some(error) = ran.broken.as_ref().filter(|_| verdict.valid != Valid::False) {
-        verdict.parts.insert(0, Verdict::unknown(BROKEN, format!("the run broke off: {error}")));
+        verdict.parts.insert(0, Verdict::unknown(BROKEN, format!("the run was aborted: {error}")));
         verdict = Verdict::compose(verdict.checker, verdict.parts);
     }
     let mut config = dir.config().unwrap_or(planned);
@@ -245,7 +245,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         }
     });
     if let Some(error) = ran.broken {
-        let error = error.context("the run broke off; what was recorded until then has been judged");
+        let error = error.context("the run was aborted; what was recorded until then has been judged");
         // A violation that was found is reported despite the error.
         if verdict.valid != Valid::False {
             return Err(error);

@@ -75,7 +75,7 @@ impl CrashWatch {
         }
         if !trimmed.is_empty() {
             let logs = node_names::brief(&Vec::from_iter(&trimmed), ", ");
-            warnings.insert(format!("Too much was logged: {logs} kept only head and tail."));
+            warnings.insert(format!("Logs grew too large: only the start and end were kept for {logs}."));
         }
         warnings.into_iter().collect()
     }

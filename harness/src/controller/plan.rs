@@ -99,7 +99,10 @@ fn schedule(
         }
         Faults::List(list) if list == RECIPE => {
             let [name] = spec.bugs.as_slice() else {
-                return Err(BadArgument(format!("-n {RECIPE} brings out one bug: give it with --bug")).into());
+                return Err(BadArgument(format!(
+                    "-n {RECIPE} triggers a specific bug: choose the bug with --bug"
+                ))
+                .into());
             };
             let bug = find_bug(name)?;
             bug.schedule().map_or_else(|| of_list(bug.nemesis), |text| of_file(RECIPE, text.to_owned()))
@@ -254,7 +257,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         let design =
             target_options.last("design").map(|design| format!(" with design {design}")).unwrap_or_default();
         return Err(UnsupportedWorkload(format!(
-            "target {}{design} does not know the operations of workload {} ({}); it knows {knows}",
+            "target {}{design} does not support the operations of workload {} ({}); it supports {knows}",
             spec.target, workload.name, workload.op_set,
         ))
         .into());
@@ -274,7 +277,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
             return Err(bad(&why).into());
         }
         Environment::Running(_) if spec.faults.list() == Some(SWARM) => {
-            return Err(bad(&"name the faults for a cluster that runs already: -n partition,kill").into());
+            return Err(bad(&"name the faults for an already running cluster: -n partition,kill").into());
         }
         Environment::Running(running) => {
             Environment::Running(Box::new(running.for_faults(&schedule.kinds(seed))?))

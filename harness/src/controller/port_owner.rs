@@ -42,15 +42,15 @@ pub(crate) async fn refuse(
                     commands.iter().filter_map(|(_, argv)| Some(argv.first()?.as_str())).collect();
                 if matches!(environment, Environment::Running(_)) {
                     bail!(NothingRan(format!(
-                        "none of the processes that [running] names on {name} ({}) waits for connections, but \
-                         others there do: {nemesis} would not act on what answers the clients. Correct service, \
+                        "none of the processes that [running] names on {name} ({}) listens for connections, \
+                         but others there do: {nemesis} would miss the server that clients use. Correct service, \
                          container or pids",
                         started.join(", ")
                     )));
                 }
                 bail!(NothingRan(format!(
-                    "no process that squall started on {name} ({}) waits for connections, but others there do: \
-                     {nemesis} would not act on what answers the clients. Let squall start that system, or leave \
+                    "no process that squall started on {name} ({}) listens for connections, but others there \
+                     do: {nemesis} would miss the server that clients use. Let squall start that system, or leave \
                      {nemesis} out",
                     started.join(", ")
                 )));

@@ -69,7 +69,7 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
     target.unite(cluster).await?;
     tokio::select! {
         answered = await_all(target, cluster, logs) => answered?,
-        never = tell_whom_it_awaits(target, cluster) => match never {},
+        never = print_pending_nodes(target, cluster) => match never {},
     }
     target.set_up(cluster).await
 }
@@ -111,7 +111,7 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
 }
 
 /// After [`LONG`], prints which nodes do not answer and why, since a port or an address may be wrong.
-async fn tell_whom_it_awaits(target: &dyn Target, cluster: &Cluster) -> Infallible {
+async fn print_pending_nodes(target: &dyn Target, cluster: &Cluster) -> Infallible {
     sleep(LONG).await;
     for awaited in node_names::first_texts(unready(target, cluster).await, str::to_owned) {
         eprintln!("waiting  up to {} s for {awaited}", target.ready_within().as_secs());
@@ -260,7 +260,7 @@ impl RecoveryWait {
         let mut recovery = self.recovery(self.within).await?;
         if let Some(started) = last_start {
             sleep(STAYS_UP.saturating_sub(started.elapsed())).await;
-            self.bury(&mut recovery).await;
+            self.mark_exited_nodes(&mut recovery).await;
         }
         if recovery.nodes.is_empty() {
             operations.give_up();
@@ -270,7 +270,7 @@ impl RecoveryWait {
         {
             // If a node has exited meanwhile, that is the real cause, and the node may have an excuse such as damaged
             // files.
-            self.bury(&mut recovery).await;
+            self.mark_exited_nodes(&mut recovery).await;
             if recovery.silent.is_empty() {
                 let first = self.cluster.nodes[0].name();
                 recovery.nodes.remove(first);
@@ -304,7 +304,7 @@ impl RecoveryWait {
     }
 
     /// Reclassifies as silent the nodes that answered but have exited since.
-    async fn bury(&self, recovery: &mut Recovery) {
+    async fn mark_exited_nodes(&self, recovery: &mut Recovery) {
         for node in &self.cluster.nodes {
             let is_gone = node.pids().await.is_ok_and(|pids| pids.is_empty());
             if is_gone && recovery.nodes.remove(node.name()).is_some() {
@@ -354,8 +354,7 @@ impl RecoveryWait {
             };
             notes.push((name.as_str(), note));
         }
-        [restarted, node_names::first_texts(notes, |rest| format!("Also without an answer: {rest}."))]
-            .concat()
+        [restarted, node_names::first_texts(notes, |rest| format!("Also not answering: {rest}."))].concat()
     }
 }
 
@@ -432,7 +431,7 @@ impl Client for NemesisClient {
         } else if settles
             && timeout(within.saturating_sub(began.elapsed()), self.until_settled()).await.is_err()
         {
-            error = Some("the cluster did not take a write and settle".to_owned());
+            error = Some("the cluster did not accept a write and stabilise".to_owned());
         }
         let error = error.map(|error| if left.is_some() { error + " before the time limit" } else { error });
         Ok(Completion { kind: Type::Info, value: Some(serde_json::to_value(&recovery)?), error })

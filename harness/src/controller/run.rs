@@ -232,7 +232,7 @@ fn allow_open_files(config: &RunConfig) -> Result<()> {
     if allowed < 32 + 4 * nodes + clients {
         bail!(NothingRan(format!(
             "{nodes} nodes and {clients} clients need more than the {allowed} open files that this process may \
-             have: raise the hard limit (ulimit -Hn) to {wanted}, or take fewer"
+             have: raise the hard limit (ulimit -Hn) to {wanted}, or use fewer"
         )));
     }
     Ok(())
@@ -456,7 +456,7 @@ impl Stage {
             points.disarm().await;
         }
         if let Err(error) = storing_zero.await? {
-            self.notes.push(format!("The wall time of second 0 was not stored: {error:#}."));
+            self.notes.push(format!("The wall-clock start time was not stored: {error:#}."));
         }
         let unhealed = if hold && ending.is_violated() && outcome.is_ok() {
             sink.event(Event::Phase("violation found"));

@@ -41,7 +41,7 @@ fn live(command: Option<String>) -> String {
     command.map(|command| format!("`{command}`")).unwrap_or_default()
 }
 
-fn ladder(title: &str, rungs: &[Rung]) -> String {
+fn model_table(title: &str, rungs: &[Rung]) -> String {
     let mut table = format!("| {title} | means | broken when | on a running system |\n|---|---|---|---|\n");
     for Rung { name, .. } in rungs {
         let example = examples::of(name).unwrap_or_else(|| panic!("{name} has no example"));
@@ -60,8 +60,8 @@ fn ladder(title: &str, rungs: &[Rung]) -> String {
 fn models_are_drawn_and_listed_as_the_checkers_have_them() {
     hold("reference/models-registers.svg", &picture::svg("Models of registers", REGISTERS));
     hold("reference/models-transactions.svg", &picture::svg("Models of transactions", TRANSACTIONS));
-    hold("reference/MODELS.md", &ladder("of registers", REGISTERS));
-    hold("reference/MODELS.md", &ladder("of transactions", TRANSACTIONS));
+    hold("reference/MODELS.md", &model_table("of registers", REGISTERS));
+    hold("reference/MODELS.md", &model_table("of transactions", TRANSACTIONS));
     let listed = |name: &str| REGISTERS.iter().chain(TRANSACTIONS).any(|rung| rung.name == name);
     let mut others = "| others | means | broken when | on a running system |\n|---|---|---|---|\n".to_owned();
     for model in MODELS.iter().filter(|model| !listed(model.name)) {

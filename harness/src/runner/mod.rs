@@ -76,7 +76,9 @@ impl<'a> Runner<'a> {
     /// A runner that stores its runs in `store`. Call it inside a tokio runtime.
     pub(crate) fn new(squall: &'a Squall, store: &'a Store, caller: Caller) -> io::Result<Runner<'a>> {
         let stop = match caller {
-            Caller::Search(_) => Stop::on_signal("the runs under way heal and end", SecondSignal::Ignore)?,
+            Caller::Search(_) => {
+                Stop::on_signal("healing faults and ending the active runs", SecondSignal::Ignore)?
+            }
             // Print no message: the child prints its own when it gets the signal.
             Caller::Command => Stop::on_signal("", SecondSignal::Exit)?,
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,

@@ -131,7 +131,7 @@ impl Candidate {
     pub(crate) fn keys(&self) -> String {
         match self.spec.ops_per_key {
             ONE_KEY.. => "one".to_owned(),
-            ops => format!("one for {ops} operations"),
+            ops => format!("one per {ops} operations"),
         }
     }
 

@@ -27,7 +27,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(5);
 
 /// The search ends after this many consecutive runs without a verdict, which indicate a problem with the machine or the
 /// arguments.
-const TROUBLE_MAX: usize = 5;
+const ERRORS_IN_A_ROW_MAX: usize = 5;
 
 /// The parameters of a hunt.
 pub(crate) struct Plan<'a> {
@@ -73,7 +73,7 @@ pub(crate) async fn hunt(
     let mut result = Ok(());
     loop {
         let is_found = !plan.keep_going && tally.seen().any(|finding| finding.status == Status::New);
-        if is_found || elapsed() >= plan.max || troubled >= TROUBLE_MAX || result.is_err() {
+        if is_found || elapsed() >= plan.max || troubled >= ERRORS_IN_A_ROW_MAX || result.is_err() {
             runner.stop.request();
         }
         while !runner.stop.is_requested() && result.is_ok() && plan.capacity.admits(children.len()) {

@@ -179,7 +179,7 @@ fn warnings(hunt: &Hunt) -> Vec<String> {
     if hunt.header.state == State::Interrupted {
         warnings.push("the hunt was interrupted; the same command with --resume continues it".to_owned());
     } else if hunt.runs.is_empty() && hunt.header.warnings.is_empty() {
-        warnings.push("no run came to its end: give the hunt more time with --for".to_owned());
+        warnings.push("no run finished: give the hunt more time with --for".to_owned());
     }
     warnings
 }

@@ -37,7 +37,7 @@ const SEEDS_MIN: usize = 8;
 const RUNS_MAX: usize = 30;
 
 /// The accepted probability of rejecting a smaller candidate that reproduces the violation just as often.
-const GIVEN_UP: f64 = 0.1;
+const FALSE_REJECTION_PROBABILITY: f64 = 0.1;
 
 /// The time limit of a smaller run, as a multiple of the time that the violation took to appear.
 const SLACK: f64 = 2.0;
@@ -193,7 +193,7 @@ fn runs_allowed(hits: usize, runs: usize) -> usize {
     let rate = hits as f64 / runs as f64;
     let enough = |&allowed: &usize| {
         let misses = (1.0 - rate).powi(allowed as i32 - 1);
-        misses * (1.0 - rate + allowed as f64 * rate) <= GIVEN_UP
+        misses * (1.0 - rate + allowed as f64 * rate) <= FALSE_REJECTION_PROBABILITY
     };
     (HITS_TO_KEEP..RUNS_MAX).find(enough).unwrap_or(RUNS_MAX)
 }
@@ -236,7 +236,7 @@ fn likely_from(hits: &[ChildRun]) -> Option<String> {
         causes.iter().map(|cause| cause.earlier_s).reduce(pick).unwrap_or_default()
     });
     Some(format!(
-        "likely from fault {first} on: the violation came {least:.1} to {most:.1} s after a {}",
+        "likely caused by fault {first} or later: the violation came {least:.1} to {most:.1} s after a {}",
         kinds.join(" or ")
     ))
 }

@@ -10,7 +10,7 @@ use squall_results::hunt::{Finding, Signature};
 use super::tally::Tally;
 
 /// How often a search prints its progress when there is no terminal.
-const STILL: Duration = Duration::from_secs(60);
+const PRINT_EVERY: Duration = Duration::from_secs(60);
 
 /// Shows the progress of a search: a table on a terminal, otherwise one line per finding and one per minute.
 pub(crate) struct Table {
@@ -66,7 +66,7 @@ impl Table {
 
     fn tell(&mut self, tally: &Tally, elapsed: Duration) {
         let runs = tally.stored.hunt.runs.len();
-        if elapsed - self.told_at >= STILL {
+        if elapsed - self.told_at >= PRINT_EVERY {
             self.told_at = elapsed;
             if !self.quiet {
                 let (runs, findings) = (count(runs, "run"), count(tally.seen().count(), "finding"));

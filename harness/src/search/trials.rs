@@ -18,7 +18,7 @@ use crate::runner::{Caller, ChildRun, RunError, Runner, Shortcuts};
 use crate::{Squall, TestSpec};
 
 /// The accepted probability that a series of runs is clean although the bug is still there.
-const DOUBT: f64 = 0.05;
+const FALSE_CLEAN_PROBABILITY: f64 = 0.05;
 
 /// The limits of a series of runs.
 #[derive(Clone, Copy, Debug)]
@@ -204,7 +204,7 @@ pub(crate) fn judge(verdict: &Verdict) -> Option<String> {
 pub(crate) fn clean_runs_needed(hits: usize, runs: usize) -> usize {
     let clean = (runs - hits) as f64;
     let (mut doubt, mut needed) = (1.0, 0);
-    while doubt > DOUBT {
+    while doubt > FALSE_CLEAN_PROBABILITY {
         doubt *= (clean + 1.0 + needed as f64) / (runs as f64 + 2.0 + needed as f64);
         needed += 1;
     }

@@ -277,5 +277,5 @@ impl EnvironmentSpec {
 }
 
 fn parse_count(text: &str) -> Result<u32, String> {
-    text.parse().ok().filter(|&count| count > 0).ok_or_else(|| "must be a number from 1".to_owned())
+    text.parse().ok().filter(|&count| count > 0).ok_or_else(|| "must be a positive integer".to_owned())
 }

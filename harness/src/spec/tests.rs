@@ -98,7 +98,7 @@ fn a_mistake_names_its_flag() {
         ("--rate -1", "--rate -1: a rate is"),
         ("--time-limit soon", "--time-limit soon: "),
         ("--availability 99", "total, or a share from 0 to 1"),
-        ("--ops-per-key 0", "--ops-per-key 0: must be a number from 1"),
+        ("--ops-per-key 0", "--ops-per-key 0: must be a positive integer"),
         ("--env cloud", "local or ssh"),
         ("--sticky=yes", "true or false"),
         ("etcd", "etcd is not a flag"),

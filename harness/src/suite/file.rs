@@ -62,7 +62,9 @@ pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
         cases.push(case);
     }
     if shares_cluster && options.jobs > 1 {
-        eprintln!("jobs     one test at a time: on a shared cluster, tests would meet each other's faults");
+        eprintln!(
+            "jobs     one test at a time: on a shared cluster, one test's faults would affect the others"
+        );
         options.jobs = 1;
     }
     let name = path.file_stem().map_or_else(|| "suite".into(), |stem| stem.to_string_lossy().into_owned());
@@ -152,12 +154,12 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         None => default_runs(&finds),
         Some(runs) => {
             let runs = runs.as_integer().and_then(|runs| u32::try_from(runs).ok()).filter(|&runs| runs > 0);
-            runs.ok_or("runs is a number from 1")?
+            runs.ok_or("runs must be a positive integer")?
         }
     };
     let strict = match table.get("strict") {
         None => false,
-        Some(strict) => strict.as_bool().ok_or("strict is true or false")?,
+        Some(strict) => strict.as_bool().ok_or("strict must be true or false")?,
     };
     let seeds = table.iter().find(|(key, _)| flag_of(key) == "seed");
     let seeds = seeds.and_then(|(_, seeds)| seeds.as_array()).map_or(0, Vec::len);
@@ -278,7 +280,7 @@ fn choices(value: &Value, key: &str, words: impl Fn(&str) -> Vec<String>) -> Res
 fn scalars(value: &Value, key: &str) -> Result<Vec<String>, String> {
     match value {
         Value::Array(items) if items.iter().any(|item| item.is_array() || item.is_table()) => {
-            Err(format!("{key} holds texts or numbers, or a list of them"))
+            Err(format!("{key} must be a string, a number, or a list of them"))
         }
         Value::Array(items) => items.iter().map(|item| Ok(scalars(item, key)?.concat())).collect(),
         Value::String(text) => Ok(vec![text.clone()]),
@@ -375,7 +377,7 @@ mod tests {
             ("target =", "TOML parse error at line 1"),
             ("[test]\ntarget = \"etcd\"", "two brackets"),
             ("target = \"etcd\"\nexpect = \"lost-wirte\"", "`lost-write`"),
-            ("target = \"etcd\"\nruns = 0", "runs is a number from 1"),
+            ("target = \"etcd\"\nruns = 0", "runs must be a positive integer"),
             ("expect = \"linearizable\"", "is not an anomaly"),
             ("expect = [\"valid\", \"invalid\"]", "a [[test]] for each verdict"),
             ("results = \"o\"", "give --results to squall suite"),

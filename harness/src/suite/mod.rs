@@ -150,7 +150,7 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
     let summary = options.summary.map(|path| outputs::write_summary(path, suite, &all, trend.as_ref()));
     junit.into_iter().chain(summary).collect::<Result<()>>()?;
     if let Some(exit) = stopped {
-        eprintln!("{} of {} tests are done; --resume goes on from here", done.len(), cases.len());
+        eprintln!("{} of {} tests are done; --resume continues from here", done.len(), cases.len());
         return Ok((done, exit));
     }
     log.end();

@@ -38,7 +38,7 @@ const CORRECT: &[(&str, &str, &str, u8)] = &[
 ];
 
 /// Faults that every design must tolerate, tested with registers or else the first workload that the design supports.
-const BORNE: [&str; 4] = ["partition,kill", "packets,pause", "power,restart", "clock,slow"];
+const TOLERATED_FAULTS: [&str; 4] = ["partition,kill", "packets,pause", "power,restart", "clock,slow"];
 
 /// How long clients run in a quick test of a correct design, and at most in one that looks for a bug.
 const QUICK: Duration = Duration::from_secs(5);
@@ -81,7 +81,7 @@ pub(crate) fn run(selection: &Selection, options: Options<'_>) -> Result<Exit> {
         let Some(workload) = registers.chain(workload::ALL).find(serves).map(|entry| entry.name) else {
             continue;
         };
-        correct.extend(BORNE.map(|nemesis| Row {
+        correct.extend(TOLERATED_FAULTS.map(|nemesis| Row {
             design: design.name,
             workload,
             nemesis,

@@ -93,8 +93,11 @@ impl Row {
     fn unfit(&self, name: &str, version: &str) -> Option<String> {
         let early = self.since.as_ref().filter(|since| number(version) < number(since));
         let late = self.before.as_ref().filter(|before| number(version) >= number(before));
-        let early = early.map(|since| format!("it holds from {name} {since} on, and this is {version}"));
-        early.or_else(|| late.map(|before| format!("it held before {name} {before}, and this is {version}")))
+        let early =
+            early.map(|since| format!("it applies to {name} {since} and later, but this is {version}"));
+        early.or_else(|| {
+            late.map(|before| format!("it applies to {name} before {before}, but this is {version}"))
+        })
     }
 }
 

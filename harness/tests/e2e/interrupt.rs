@@ -102,10 +102,10 @@ fn a_run_whose_switch_is_killed_stops_and_blames_no_node() {
     let (switch, _) = marked(&running.marker.0).into_iter().find(is_switch).expect("the agent of the switch");
     kill(Pid::from_raw(switch), Signal::SIGKILL).unwrap();
     let (folder, said) = running.end();
-    assert!(said.stdout.starts_with("UNKNOWN  set: the run broke off: "), "{said:#?}");
+    assert!(said.stdout.starts_with("UNKNOWN  set: the run was aborted: "), "{said:#?}");
     assert!(said.code(255).stderr.contains("the network between the nodes has failed"));
     assert!(folder.run().history().is_cut_off());
-    assert!(folder.squall("check latest").code(2).stdout.contains("the run broke off"));
+    assert!(folder.squall("check latest").code(2).stdout.contains("the run was aborted"));
 }
 
 #[test]

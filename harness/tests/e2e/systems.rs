@@ -87,7 +87,7 @@ fn a_client_in_another_language_serves_a_target_file() {
     folder.write("etcd_client.py", fs::read(format!("{SYSTEMS}/etcd_client.py")).unwrap());
     // A user's file takes precedence over the built-in target of that name, and does not support the workload `append`.
     let said = folder.squall("test -t etcd -w append").code(254);
-    assert!(said.stderr.contains("it knows register, set"), "{said:#?}");
+    assert!(said.stderr.contains("it supports register, set"), "{said:#?}");
     let said = folder
         .squall_with_faults(
             "test -t etcd -w set -n kill:all --nodes 3 --time-limit 6s --interval 2s",
@@ -162,7 +162,7 @@ fn a_server_that_squall_did_not_start_serves_run_after_run_and_is_not_killed_by_
         }
         let said = machines.squall("test -t running.toml -w set -n kill --time-limit 2s").code(4);
         assert!(
-            said.stderr.contains("no process that squall started on n1 (sleep) waits for connections"),
+            said.stderr.contains("no process that squall started on n1 (sleep) listens for connections"),
             "{said:#?}"
         );
         // With `--running` the server can be killed, and then loses its data. Each run removes its keys.
@@ -251,7 +251,7 @@ fn a_target_file_is_found_or_its_mistake_is_told() {
         assert!(said.stderr.contains(why), "{said:#?}");
     };
     refused("test -t no-such.toml", "No such file");
-    refused(&format!("test -t {SYSTEMS}/etcd.toml -w bank"), "it knows register, register-delete, set, txn");
+    refused(&format!("test -t {SYSTEMS}/etcd.toml -w bank"), "it supports register, register-delete, set, txn");
     refused(&format!("test -t {SYSTEMS}/etcd.toml -o a=b"), "no target option `a`");
     folder.write("plain.toml", "process = [{ name = 'a', argv = ['a'] }]\nclient.driver = 'memcached'");
     refused("test -t plain.toml -o a=b", "takes no -o");

@@ -301,7 +301,7 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
 fn unsupported(world: &mut World, call: &Call, feature: &str) -> Handled {
     let program = &world.process_of(call.thread).program;
     let warning = format!(
-        "{program} asked for {feature}, which a deterministic run lacks: the call failed with ENOSYS."
+        "{program} asked for {feature}, which deterministic runs do not support: the call failed with ENOSYS."
     );
     world.warnings.insert(warning);
     Err(Errno::ENOSYS)

@@ -48,7 +48,7 @@ pub(super) fn read(world: &mut World, call: &Call, inode: u64) -> Handled {
 
 fn create(call: &Call, flags: u64, reports: Reports) -> Outcome {
     create_stand_in(call, flags, move |world, thread, theirs| {
-        let ((inode, end), process) = (world.network.meet(theirs)?, world.thread(thread).process);
+        let ((inode, end), process) = (world.network.connect_socket(theirs)?, world.thread(thread).process);
         world.notifiers_created += 1;
         let serial = world.notifiers_created;
         world.notifiers.insert(inode, Notifier { process, serial, end, reports, expirations: 0 });

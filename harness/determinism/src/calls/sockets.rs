@@ -10,7 +10,7 @@ use nix::poll::PollFlags;
 use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, drain, ready, wait_for};
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::chance::mix;
-use crate::network::{SocketId, Stage, Surroundings, wildcard};
+use crate::network::{SendContext, SocketId, Stage, wildcard};
 use crate::state::{Call, World};
 use crate::tracee::{Descriptor, Tid};
 
@@ -155,7 +155,7 @@ fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
                 id,
                 &theirs,
                 read_address(call)?,
-                &mut Surroundings { now_ns: *now_ns, faults, steps },
+                &mut SendContext { now_ns: *now_ns, faults, steps },
             )?;
             Errno::EINPROGRESS
         }

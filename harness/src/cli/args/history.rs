@@ -190,7 +190,7 @@ pub(crate) enum RunsCommand {
     /// Show how the results of suites and repeated runs change over time.
     #[command(after_help = "Examples:
   squall runs trend                  what changed since the last time, and the last results of each test
-  squall runs trend --html           a page beside the runs")]
+  squall runs trend --html           an HTML page in the folder of the runs")]
     Trend(TrendArgs),
     /// Label a run, or write a note on it. Runs with a label are not pruned.
     #[command(after_help = "Examples:

@@ -46,7 +46,7 @@ pub(crate) enum Command {
     /// Break the reference KV on this machine: no root, no configuration, under a minute.
     #[command(after_help = "Examples:
   squall demo                        a correct Raft under partitions, kills and pauses
-  squall demo --bug stale-read       the same with a bug, which is found
+  squall demo --bug stale-read       the same with a bug for squall to find
   squall list bugs                   all bugs")]
     Demo(DemoArgs),
     /// Run one test: a workload against a target under nemeses.
@@ -58,7 +58,7 @@ pub(crate) enum Command {
   squall test -w set -n partition:primaries --interval 4s --bug ack-before-commit
   squall test -t etcd -n clock:hour,partition:primaries
   squall test --env ssh --nodes root@db1,root@db2,root@db3 -n partition,kill
-  squall test -t etcd --running db1:2379,db2:2379     a cluster that runs already
+  squall test -t etcd --running db1:2379,db2:2379     an already running cluster
   squall test -n swarm               a mixture of nemeses that the seed chooses
   squall test --schedule storm.toml  faults at given times, from a file
   squall test -n kill --dry-run      print the schedule, and run nothing
@@ -93,7 +93,7 @@ The exit code is that of the whole hunt or suite; a missing shard makes it 2 at 
     #[command(after_help = "Examples:
   squall rerun latest                until it was invalid three times, in 20 runs at most
   squall rerun 7f3a --runs 40 --hits 40
-The verdict of a run depends on timing, which no seed decides: the same seed often shows nothing.")]
+The verdict of a run depends on timing, which no seed decides: the same seed often gives a valid run.")]
     Rerun(RerunArgs),
     /// Find the fewest faults, nodes, clients and keys that still show the violation of a run.
     #[command(after_help = "Examples:
@@ -149,7 +149,7 @@ A step of a schedule with when = \"point:KEY\" injects its faults exactly there.
   squall suite ci.toml --resume      after an interruption
   squall suite                       correct designs must pass, every bug must be found
   squall suite --only bugs --tries 5
-  squall suite track-record          real systems, as far as they are installed"
+  squall suite track-record          the real systems that are installed"
     )]
     Suite(SuiteArgs),
     /// Run several systems under the same faults, and show side by side what each gives up for its consistency.
@@ -162,14 +162,14 @@ Each system runs twice: once with reads and writes of registers, once with a set
     #[command(
         subcommand,
         after_help = "Example:
-  squall new client --lang python    a client that works at once, and a target file"
+  squall new client --lang python    a working client, and a target file"
     )]
     New(NewCommand),
     /// Try out a client: send it one operation of each kind, and report every wrong answer.
     #[command(after_help = "Examples:
   squall client system.toml          starts the system on this machine
   squall client system.toml 'write [1,5]' 'read [1,null]'
-  squall client system.toml -        operations from standard input, one a line
+  squall client system.toml -        operations from standard input, one per line
   squall client redis -w append --running 10.0.0.7:6379")]
     Client(ClientArgs),
     /// Judge a stored run or a history of your own.
@@ -247,7 +247,7 @@ The exit code is that of the worst verdict. See squall list models, squall list 
     Doctor(DoctorArgs),
     /// Clean up after runs that were killed, on this machine and on ssh nodes.
     #[command(after_help = "Examples:
-  squall heal                        after a crash; more than once does no harm
+  squall heal                        after a crash; safe to repeat
   squall heal --env ssh --nodes root@db1,root@db2")]
     Heal(HealArgs),
     /// Print shell completions.

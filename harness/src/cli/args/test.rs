@@ -64,19 +64,19 @@ pub(crate) struct TestArgs {
     /// System to test: a name of `squall list targets`, or a file that describes it (`squall explain etcd` prints one).
     #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = TestSpec::default_of("target"))]
     pub(crate) target: String,
-    /// Test a cluster that runs already: its file, its compose file or project, or where its nodes answer clients.
-    /// Squall starts and stops nothing there but what --allow lists: see `squall explain running`.
+    /// Test an already running cluster, given by its file, its compose file or project, or its client addresses.
+    /// Squall starts and stops nothing there except as --allow permits: see `squall explain running`.
     #[arg(long, env = "SQUALL_RUNNING", value_name = "FILE|PROJECT|HOST:PORT,..")]
     pub(crate) running: Option<String>,
-    /// Faults that may be injected into a cluster that runs already; none without it.
+    /// Faults that may be injected into an already running cluster; none without it.
     #[arg(long, help_heading = FAULTS, env = "SQUALL_ALLOW", value_name = "NAME,..", value_delimiter = ',')]
     pub(crate) allow: Vec<String>,
     /// Operations that clients run: see `squall list workloads`. By default the one that shows the bug of --bug, else
     /// `register`, else the first that the target can serve.
     #[arg(long, short, env = "SQUALL_WORKLOAD", value_name = "NAME")]
     pub(crate) workload: Option<String>,
-    /// Faults to inject, separated by commas: see `squall list nemeses`. `swarm` lets the seed choose, `recipe` brings
-    /// out the bug of --bug.
+    /// Faults to inject, separated by commas: see `squall list nemeses`. `swarm` lets the seed choose, `recipe`
+    /// triggers the bug of --bug.
     #[arg(long, short, help_heading = FAULTS, env = "SQUALL_NEMESIS", value_name = "NAME[:SPEC],..")]
     #[arg(default_value = TestSpec::default_of("nemesis"))]
     pub(crate) nemesis: String,
@@ -90,7 +90,7 @@ pub(crate) struct TestArgs {
     #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_CONCURRENCY", value_name = "N|Nn")]
     #[arg(default_value = TestSpec::default_of("concurrency"))]
     pub(crate) concurrency: String,
-    /// Keep each client at its node. Without it, a client moves on to the next node when its node does not answer.
+    /// Keep each client on its node. By default a client moves on to the next node when its node does not answer.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_STICKY")]
     pub(crate) sticky: bool,
     /// Operations per second over all clients; 0 for as many as they can.
@@ -140,7 +140,7 @@ pub(crate) struct TestArgs {
     /// flags given here override the run's.
     #[arg(long, help_heading = FAULTS, value_name = "RUN")]
     pub(crate) replay: Option<String>,
-    /// Run on after the first violation.
+    /// Continue after the first violation.
     #[arg(long, env = "SQUALL_KEEP_GOING")]
     pub(crate) keep_going: bool,
     /// Time in which the cluster must recover after the last fault. By default it is half of the time in which the
@@ -153,7 +153,7 @@ pub(crate) struct TestArgs {
     /// Record the crash points that the nodes reach: `squall points` lists them.
     #[arg(long, help_heading = FAULTS, env = "SQUALL_POINTS")]
     pub(crate) points: bool,
-    /// Print the fault schedule, and for a cluster that runs already what would be done on each node; run nothing.
+    /// Print the fault schedule, and for an already running cluster what would be done on each node; run nothing.
     #[arg(long, help_heading = FAULTS)]
     pub(crate) dry_run: bool,
     /// At the first violation, keep the cluster up with its faults in force until Ctrl-C: see `squall shell`.
@@ -162,7 +162,7 @@ pub(crate) struct TestArgs {
     /// Capture the packets between local nodes in packets.pcapng, for Wireshark.
     #[arg(long, help_heading = DEBUGGING, env = "SQUALL_PCAP")]
     pub(crate) pcap: bool,
-    /// Size of the nodes' data that an invalid run keeps, of all nodes together; 0 keeps none.
+    /// Maximum total size of the node data that an invalid run keeps; 0 keeps none.
     #[arg(long, help_heading = DEBUGGING, env = "SQUALL_DATA_CAP", value_name = "SIZE")]
     #[arg(default_value = TestSpec::default_of("data-cap"), value_parser = parse_cap)]
     pub(crate) data_cap: u64,

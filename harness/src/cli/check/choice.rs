@@ -56,12 +56,10 @@ impl<'a> Choice<'a> {
     /// crate.
     pub(super) fn of_run(&self, origin: &Origin, config: Option<&RunConfig>) -> Result<Chosen, BadArgument> {
         let entry = self.squall.find_workload(&origin.workload).map_err(|error| {
-            BadArgument(format!(
-                "the run names no workload whose checkers could judge it, name some with -c: {error}"
-            ))
+            BadArgument(format!("the run's workload is not available, so choose checkers with -c: {error}"))
         })?;
         let judge = Judge::new((entry.build)(&options(config)).checkers).promised(origin.model.as_deref());
-        let why = format!("those of workload {}, which the header names", origin.workload);
+        let why = format!("from workload {}, named in the header", origin.workload);
         Ok(Chosen { judge: judge.map_err(|error| BadArgument(error.to_string()))?, why: Some(why) })
     }
 
@@ -76,7 +74,7 @@ impl<'a> Choice<'a> {
             }
             (_, workload) => (registry::of_workload(workload?)?, format!("workload {}", workload?)),
         };
-        Some(Chosen { judge: Judge::new(checkers), why: Some(format!("for {what}, which the folder names")) })
+        Some(Chosen { judge: Judge::new(checkers), why: Some(format!("for {what}, from the folder's name")) })
     }
 
     /// Chooses a judge from the kinds of operation in a history.
@@ -86,7 +84,7 @@ impl<'a> Choice<'a> {
             let unfit =
                 |why| BadArgument(format!("{why}; --function NAME=read and the like rename functions"));
             checkers = registry::chosen(history, facts).map_err(unfit)?;
-            why = Some("chosen by the operations; -c CHECKER or --model MODEL asks for another".to_owned());
+            why = Some("inferred from the operations; override with -c CHECKER or --model MODEL".to_owned());
         }
         for entry in &self.checkers {
             let checker = (entry.build)(facts);

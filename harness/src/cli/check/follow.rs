@@ -157,7 +157,7 @@ impl Watch<'_> {
 
 /// Whether the operations so far determine the checker, so that later ones cannot change the choice. They may not: a
 /// counter is judged by a weaker model if it has final reads, and so is a lock if it has fencing tokens.
-pub(super) fn settle_the_checker(facts: &Facts) -> bool {
+pub(super) fn determines_checker(facts: &Facts) -> bool {
     const UPDATES: [&str; 7] = ["write", "put", "cas", "append", "enqueue", "push", "txn"];
     facts.transactions() || UPDATES.iter().any(|f| facts.fs.contains(*f)) && !facts.fs.contains("acquire")
 }

@@ -31,18 +31,22 @@ fn unknown_function(history: &History, verdict: &Verdict) -> Option<&'static str
 fn unjudged_mismatches(history: &History, judge: &Judge, verdict: &Verdict) -> Option<&'static str> {
     let is_weak = !judge.needs_real_time() && history.labels().any(|label| label.f == "cas");
     (verdict.valid == Valid::True && is_weak && history.iter().any(|event| event.is_mismatch())).then_some(
-        "a cas that found another value does not say which, so only linearizability judges every such refusal",
+        "a failed cas does not report the value it found, so only linearizability checks every mismatch",
     )
 }
 
 fn guessed_keys(history: &History) -> Option<&'static str> {
     history.keying().is_guess().then(|| match history.is_keyed() {
-        true => "no read names a key, and pairs were taken for [key, value]; if one register holds pairs: --key no",
-        false if history.labels().any(|label| adds(label.f)) => {
-            "pairs were taken for elements of one set, as Jepsen does; if they are [key, element]: --key yes"
+        true => {
+            "no read names a key, so pairs were read as [key, value]; if one register holds pairs: --key no"
         }
-        false => "no read names a key, so pairs were taken for values of one register; if they are [key, \
-            value]: --key yes",
+        false if history.labels().any(|label| adds(label.f)) => {
+            "pairs were read as elements of one set, as Jepsen does; if they are [key, element]: --key yes"
+        }
+        false => {
+            "no read names a key, so pairs were read as values of one register; if they are [key, \
+            value]: --key yes"
+        }
     })
 }
 
@@ -55,9 +59,9 @@ fn names(history: &History, verdict: &Verdict) -> Option<&'static str> {
     };
     let witness = &verdict.all_anomalies().first()?.witness;
     witness.iter().any(|&at| is_named(history.get(at))).then(|| match history.is_keyed() {
-        true => "a single argument was taken for a key; if there is only one object: --key no",
+        true => "a single argument was read as a key; if there is only one object: --key no",
         false => {
-            "all operations were taken for those of one object; if their arguments name objects: --key yes"
+            "all operations were assumed to be on one object; if their arguments name objects: --key yes"
         }
     })
 }
@@ -97,7 +101,7 @@ fn equal_times(history: &History, verdict: &Verdict) -> Option<&'static str> {
         end.time_ns() == next.time_ns() && end.process() != next.process() && witness.contains(&end.index())
     };
     (alternates && neighbours.any(touches)).then_some(
-        "an operation of the witness ends at the time at which the next begins, and the order of the lines \
-         decided; if the two may overlap, write that invocation before the completion",
+        "an operation of the witness ends exactly when the next begins, so line order decided which came \
+         first; if the two may overlap, write that invocation before the completion",
     )
 }

@@ -11,7 +11,7 @@ use crate::exit::Exit;
 /// Handles signals by cancelling the running checks.
 #[derive(Clone, Default)]
 pub(super) struct Interrupt {
-    heard: Arc<OnceLock<Exit>>,
+    received: Arc<OnceLock<Exit>>,
     budgets: Arc<Mutex<Vec<Arc<Budget>>>>,
 }
 
@@ -33,16 +33,16 @@ impl Interrupt {
                         _ = ctrl_c.recv() => Exit::Interrupted,
                         _ = terminate.recv() => Exit::Terminated,
                     };
-                    heard.hear(exit);
+                    heard.on_signal(exit);
                 }
             });
         });
         Ok(interrupt)
     }
 
-    fn hear(&self, exit: Exit) {
+    fn on_signal(&self, exit: Exit) {
         let budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.heard.set(exit).is_err() || budgets.is_empty() {
+        if self.received.set(exit).is_err() || budgets.is_empty() {
             std::process::exit(exit as i32);
         }
         eprintln!("\nstopping: printing results so far; press Ctrl-C again to quit");
@@ -53,7 +53,7 @@ impl Interrupt {
     pub(super) fn watch(&self, budget: Budget) -> Arc<Budget> {
         let budget = Arc::new(budget);
         let mut budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.heard.get().is_some() {
+        if self.received.get().is_some() {
             budget.cancel();
         }
         budgets.push(budget.clone());
@@ -61,7 +61,7 @@ impl Interrupt {
     }
 
     /// The exit code for the signal that was received, if any.
-    pub(super) fn heard(&self) -> Option<Exit> {
-        self.heard.get().copied()
+    pub(super) fn received(&self) -> Option<Exit> {
+        self.received.get().copied()
     }
 }

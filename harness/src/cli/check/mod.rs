@@ -82,14 +82,14 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     }
     if judged.len() == 1 {
         let exit = judged.remove(0)?.verdict().valid.into();
-        return Ok(checking.interrupt.heard().unwrap_or(exit));
+        return Ok(checking.interrupt.received().unwrap_or(exit));
     }
     for (name, error) in
         args.histories.iter().zip(&judged).filter_map(|(name, judged)| Some((name, judged.as_ref().err()?)))
     {
         eprintln!("error: {}", of_file(name, error));
     }
-    Ok(checking.interrupt.heard().unwrap_or(table::worst(&judged)))
+    Ok(checking.interrupt.received().unwrap_or(table::worst(&judged)))
 }
 
 /// Validates `--report` before any check starts: a report must not overwrite a history or another report.
@@ -97,7 +97,7 @@ fn check_report(args: &CheckArgs, store: &Store) -> Result<()> {
     let Some(path) = &args.report else { return Ok(()) };
     let shown = path.display();
     if args.histories.len() > 1 {
-        bail!(BadArgument(format!("--report {shown} is the report of one history: give one")));
+        bail!(BadArgument(format!("--report {shown} needs exactly one history")));
     }
     if path.is_dir() || is_history(path, &args.histories[0], store) {
         bail!(BadArgument(format!("--report {shown} is a folder or the history itself: name another file")));
@@ -198,14 +198,14 @@ impl Checking<'_> {
         let prepare = |mut parsed: Parsed| {
             let (chosen, facts) = self.prepare(&mut parsed, name, &named).ok()?;
             let is_guessed = self.choice.is_open() && parsed.history.origin().is_none();
-            if is_guessed && !follow::settle_the_checker(&facts) {
+            if is_guessed && !follow::determines_checker(&facts) {
                 return None;
             }
             self.begin_with_initial(&chosen.judge, &mut parsed.history).ok()?;
             Some((parsed.history, chosen.judge))
         };
         let is_late = || self.args.time_cap.is_some_and(|cap| opened.elapsed() > cap);
-        let must_stop = || is_late() || self.interrupt.heard().is_some();
+        let must_stop = || is_late() || self.interrupt.received().is_some();
         let watch = Watch { options: &self.read_options, prepare: &prepare, must_stop: &must_stop };
         let Followed { input, is_cut_off } = watch.follow(io::stdin());
         // The default time limit covers only the check, not the time that the other program takes to write the history.
@@ -274,7 +274,7 @@ impl Checking<'_> {
                 Err(RecvTimeoutError::Timeout) if begun.elapsed() > self.time_cap() => {
                     return Ok(Err(Spent::Time(self.time_cap())));
                 }
-                Err(RecvTimeoutError::Timeout) if self.interrupt.heard().is_none() => {}
+                Err(RecvTimeoutError::Timeout) if self.interrupt.received().is_none() => {}
                 Err(_) => bail!(NothingRan(format!("{name} was not read to its end"))),
             }
         }
@@ -299,7 +299,7 @@ impl Checking<'_> {
         if !history.iter().any(|op| op.is_client()) {
             let why = match parsed.warnings.last().filter(|_| parsed.torn) {
                 Some(torn) => format!("{name}: {torn}"),
-                None => format!("{name} holds no operation of a client: there is nothing to judge"),
+                None => format!("{name} has no operations by clients: there is nothing to judge"),
             };
             bail!(NothingRan(why));
         }
@@ -409,7 +409,7 @@ impl Checking<'_> {
         if let Some(keyed) = self.args.key {
             if own && keyed != data.history.is_keyed() {
                 bail!(BadArgument(
-                    "the checkers of the run's workload do not follow --key: name others with --model or -c"
+                    "the checkers of the run's workload do not support --key: choose others with --model or -c"
                         .to_owned()
                 ));
             }
@@ -435,7 +435,7 @@ impl Checking<'_> {
         let stored = data.verdict.replace(verdict.clone());
         // Overwrite the stored verdict only if the run's own checkers finished, on the history as it was recorded.
         let mut keeps =
-            own && damage.is_none() && self.args.initial.is_none() && self.interrupt.heard().is_none();
+            own && damage.is_none() && self.args.initial.is_none() && self.interrupt.received().is_none();
         let undecided = verdict.parts.iter().any(|part| part.valid == Valid::Unknown);
         let capped = budget.ask().is_err() || self.args.memory_cap.is_some() && undecided;
         if let Some(stored) = stored.filter(|_| keeps)
@@ -494,7 +494,7 @@ fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
 }
 
 /// How a history was read: the numbers of operations and clients, whether it has keys, and its initial value.
-fn understood(history: &History, of_transactions: bool) -> String {
+fn describe_history(history: &History, of_transactions: bool) -> String {
     let (ops, clients) = Totals::ops_and_clients(history);
     let ops = count(ops, "operation");
     let mut said = format!("{ops} of {}", count(clients, "client"));
@@ -502,7 +502,7 @@ fn understood(history: &History, of_transactions: bool) -> String {
         said += if history.is_keyed() { ", values are [key, value]" } else { ", without keys" };
     }
     if let Some(initial) = history.initial() {
-        said += &format!(", {initial} at first");
+        said += &format!(", initially {initial}");
     }
     said
 }

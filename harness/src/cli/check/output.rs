@@ -7,7 +7,7 @@ use serde_json::json;
 use squall_checkers::Value;
 use squall_checkers::history::text::printable;
 
-use super::{Judged, profile, table, understood};
+use super::{Judged, describe_history, profile, table};
 use crate::outcome::{CheckDetails, TestOutcome};
 use crate::output::summary::text;
 
@@ -27,7 +27,11 @@ pub(super) fn texts(names: &[String], judged: &[Result<Judged>]) -> Result<Strin
 fn text_of(judged: &Judged) -> Result<String> {
     let mut said = text(&judged.data, judged.report.clone())?;
     if let Some(format) = judged.format {
-        writeln!(said, "format   {format}, {}", understood(&judged.data.history, judged.of_transactions))?;
+        writeln!(
+            said,
+            "format   {format}, {}",
+            describe_history(&judged.data.history, judged.of_transactions)
+        )?;
     }
     if let skipped @ [_, ..] = judged.data.history.skipped_fields() {
         let names = printable(&skipped.join(", ")).into_owned();

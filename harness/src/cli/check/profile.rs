@@ -6,7 +6,7 @@ use serde_json::json;
 use squall_checkers::history::FileFormat;
 use squall_checkers::{Profile, Valid, Value, Verdict};
 
-use super::{Judged, understood};
+use super::{Judged, describe_history};
 
 /// A line for the strongest models that hold, and one for each model.
 pub(super) fn text(judged: &Judged) -> String {
@@ -19,8 +19,11 @@ pub(super) fn text(judged: &Judged) -> String {
         last = why;
     }
     if let Some(format) = judged.format {
-        let _ =
-            writeln!(said, "format   {format}, {}", understood(&judged.data.history, judged.of_transactions));
+        let _ = writeln!(
+            said,
+            "format   {format}, {}",
+            describe_history(&judged.data.history, judged.of_transactions)
+        );
     }
     said
 }

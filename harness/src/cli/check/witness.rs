@@ -41,7 +41,7 @@ impl Place {
         if let Some(history) = args.histories.iter().find(|name| is_history(path, name, store)) {
             let history = if history == "-" { "standard input" } else { history };
             return Err(BadArgument(format!(
-                "--witness {shown} is the file of {history}, which would be overwritten: name another"
+                "--witness {shown} would overwrite {history}: choose another file"
             )));
         }
         try_to_write(path)
@@ -85,7 +85,7 @@ impl Place {
         let of = if args.histories.len() > 1 { format!(" of {name}") } else { String::new() };
         let initial = if args.initial.is_some() { " with the same --initial" } else { "" };
         eprintln!(
-            "witness  {shown}: {events}{of}, which squall check -c {}{initial} judges alone",
+            "witness  {shown}: {events}{of}, which squall check -c {}{initial} can check without the rest",
             part.checker
         );
         Ok(())

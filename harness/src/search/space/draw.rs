@@ -225,7 +225,7 @@ impl Space<'_> {
             outline.load =
                 Some(Load::Busy).filter(|_| !self.has_room_for_full_load() || rng.random_bool(0.5));
         }
-        if outline.cards.iter().any(Card::plants_damage) {
+        if outline.cards.iter().any(Card::causes_latent_damage) {
             outline.symptom = Some(Symptom::LostWrite);
         }
         Some(outline)
@@ -360,7 +360,7 @@ impl Space<'_> {
             spec = spec.nodes(nodes);
         }
         spec.interval = interval;
-        if self.may_hurry && !self.is_given("recover_within") && nodes > 1 {
+        if self.may_shorten_timeouts && !self.is_given("recover_within") && nodes > 1 {
             spec.recover_within =
                 self.calibration.recovery().filter(|&time| time < self.target.ready_within() / 2);
         }

@@ -131,7 +131,7 @@ pub(crate) struct Space<'a> {
     hints: HuntHints,
     is_running: bool,
     /// Whether the hunt may shorten the time-outs of the system, and its time to recover.
-    may_hurry: bool,
+    may_shorten_timeouts: bool,
     /// The cluster sizes for all runs except single-node runs. Empty if the target supports only one node.
     sizes: Vec<usize>,
     single_node: SingleNode,
@@ -185,9 +185,9 @@ impl<'a> Space<'a> {
         let has_own_times =
             is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
         let is_close = matches!(first.environment, Environment::Local(_)) && first.config.nodes.len() <= FEW;
-        let may_hurry = is_close && !has_own_times;
+        let may_shorten_timeouts = is_close && !has_own_times;
         let quick = options::quick(&first.target.hunt_hints(), &base.options);
-        if may_hurry && !quick.is_empty() {
+        if may_shorten_timeouts && !quick.is_empty() {
             base.options.extend(quick);
             first = tried(&base)?;
         }
@@ -254,14 +254,14 @@ impl<'a> Space<'a> {
             target,
             hints,
             is_running,
-            may_hurry,
+            may_shorten_timeouts,
             sizes,
             single_node,
             exclusions,
         };
         if space.has_given_faults() && without.iter().any(|name| squall.find_workload(name).is_err()) {
             let what =
-                "--without leaves faults out of those that a hunt draws; with -n or --schedule it draws none";
+                "--without only limits the faults that a hunt chooses; with -n or --schedule it chooses none";
             return Err(BadArgument(what.to_owned()).into());
         }
         if space.workloads.names().next().is_none() && !space.is_given("workload") && !without.is_empty() {

@@ -96,7 +96,7 @@ impl Card {
     }
 
     /// Whether the fault's effect appears only when a node reads its disk again.
-    pub(super) fn plants_damage(&self) -> bool {
+    pub(super) fn causes_latent_damage(&self) -> bool {
         ["files", "disk"].contains(&self.kind)
     }
 }
@@ -236,7 +236,7 @@ impl Cards {
             length: Some(end + 0.1),
             recovery: 3.0 * interval,
             // File damage is permanent, so it must hit the same node in every round instead of following the leader.
-            follows_leader: self.nodes > 1 && !cards.iter().any(Card::plants_damage),
+            follows_leader: self.nodes > 1 && !cards.iter().any(Card::causes_latent_damage),
             lists_points: false,
         }
     }
@@ -280,7 +280,7 @@ impl Cards {
         let is_outage = ["majority", "all"].contains(&card.target) || self.nodes == 1;
         if card.kind == "files" || (is_crash && (is_outage || rng.random_bool(0.3))) {
             rng.random_range(0.02..0.3)
-        } else if is_outage && card.plants_damage() {
+        } else if is_outage && card.causes_latent_damage() {
             rng.random_range(0.3..1.0)
         } else if is_outage && card.kind != "packets" && card.kind != "clock" {
             interval.min(3.0) * rng.random_range(1.0..1.6)

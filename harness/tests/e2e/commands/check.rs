@@ -38,7 +38,7 @@ fn a_witness_never_overwrites_the_history() {
     let input = std::fs::File::open(folder.path().join("bad.jsonl")).unwrap();
     let mut command = folder.command(SQUALL);
     let said = ended(command.args(["check", "-", "--witness", "hard"]).stdin(input)).code(254);
-    assert!(said.stderr.contains("the file of standard input"), "{said:#?}");
+    assert!(said.stderr.contains("would overwrite standard input"), "{said:#?}");
     assert_eq!(read(&folder, "bad.jsonl"), before);
 }
 
@@ -320,7 +320,7 @@ fn another_reading_of_the_history_is_named() {
         ("[0 :invoke :write 1] [0 :ok :write 1] [0 :invoke :read] [0 :ok :read]", 1, "Knossos"),
         (&pairs.replace('K', "1"), 0, "--key yes"),
         (&pairs.replace('K', ":a"), 0, "--key no"),
-        (tie, 1, "the order of the lines decided"),
+        (tie, 1, "line order decided which came first"),
     ] {
         folder.write("history", text);
         let said = folder.squall("check history").code(code);
@@ -386,6 +386,6 @@ fn a_folder_of_maelstrom_is_judged_by_the_workload_that_it_names() {
         folder.write(&format!("{run}/history.edn"), history);
     }
     let said = folder.squall("check store/g-counter/latest").code(0);
-    assert!(said.stdout.contains("workload g-counter, which the folder names"), "{said:#?}");
+    assert!(said.stdout.contains("workload g-counter, from the folder's name"), "{said:#?}");
     folder.squall("check store/other/latest").code(1);
 }

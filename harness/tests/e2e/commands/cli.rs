@@ -93,7 +93,7 @@ fn a_run_that_is_not_there_is_answered_with_those_that_are() {
     refused(&folder, "heal --results reslts/runs", &["--results reslts/runs", "no such directory"]);
     std::fs::create_dir(folder.path().join("runs")).unwrap();
     assert_eq!(folder.squall("heal --results runs").code(0).stdout, "nothing to heal\n");
-    refused(&folder, "doctor -o port=1", &["name that with -t"]);
+    refused(&folder, "doctor -o port=1", &["choose the target with -t"]);
     refused(&folder, "doctor -n kill,,pause", &["a nemesis is missing", "partition,kill"]);
 
     let id = "20261121-083012-refkv-register-7f3a";
@@ -104,7 +104,7 @@ fn a_run_that_is_not_there_is_answered_with_those_that_are() {
     }
     assert!(folder.squall("check 083012").code(4).stderr.contains("has no history"));
     std::fs::write(folder.results().join(id).join("history.jsonl.zst"), []).unwrap();
-    refused(&folder, "check 083012", &["names no workload", "-c"]);
+    refused(&folder, "check 083012", &["workload is not available", "-c"]);
     folder.squall("check 083012 -c stats").code(2);
     assert!(folder.squall("runs list").code(0).stdout.contains("incomplete"));
     assert_eq!(
@@ -183,7 +183,7 @@ fn several_histories_are_judged_at_once_and_the_worst_decides() {
     refused(&folder, "check bad.jsonl --format jsnl", &["`jsonl`"]);
     refused(&folder, "check bad.jsonl --memory-cap 5", &["512MiB"]);
     assert!(
-        folder.squall("check bad.jsonl -c append").code(2).stdout.contains("judged none of the operations")
+        folder.squall("check bad.jsonl -c append").code(2).stdout.contains("supports none of the operations")
     );
 }
 

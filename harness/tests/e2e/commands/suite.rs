@@ -93,7 +93,7 @@ fn a_suite_that_was_interrupted_goes_on_where_it_was() {
     });
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
     let stopped = said(child).code(130);
-    assert!(stopped.stderr.contains("--resume goes on from here"), "{stopped:#?}");
+    assert!(stopped.stderr.contains("--resume continues from here"), "{stopped:#?}");
     let lines = std::fs::read_to_string(&log).unwrap();
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     super::files::fits("suite.jsonl", &lines);

@@ -28,7 +28,7 @@ fn works_at_once(language: &str, program: &str) {
         }
     }
     let again = folder.squall(&format!("new client --lang {language}")).code(254);
-    assert!(again.stderr.contains("is there already"), "{again:#?}");
+    assert!(again.stderr.contains("already exists"), "{again:#?}");
 }
 
 #[test]

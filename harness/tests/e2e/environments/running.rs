@@ -296,7 +296,7 @@ fn servers_on_one_machine_are_killed_and_paused_one_by_one() {
         // A partition is impossible here, so it is rejected, even with `--dry-run`.
         for dry in ["", " --dry-run"] {
             let said = folder.squall(&format!("{run} -n partition{dry}")).code(254);
-            assert!(said.stderr.contains("they can have clock, pause"), "{said:#?}");
+            assert!(said.stderr.contains("they support clock, pause"), "{said:#?}");
         }
         let said = folder.squall(&format!("{run} --schedule schedule.toml")).code(0);
         assert!(

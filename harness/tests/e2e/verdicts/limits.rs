@@ -11,7 +11,7 @@ use crate::squall::{Folder, SQUALL, Said, ended, said, until};
 fn a_log_that_grows_too_large_keeps_its_head_and_tail() {
     if has(&["python3"]) {
         let folder = misbehaving("");
-        let is_warned = |said: &Said| said.stdout.contains("n1/db.log kept only head and tail");
+        let is_warned = |said: &Said| said.stdout.contains("only the start and end were kept for n1/db.log");
         assert!(is_warned(&folder.squall_until(&format!("{RUN} -o mode=flood"), is_warned)));
         let log = folder.run().text("nodes/n1/db.log");
         assert!(

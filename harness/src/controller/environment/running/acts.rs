@@ -10,7 +10,7 @@ use super::Running;
 
 /// The description of one kind of fault on a running cluster.
 #[derive(Debug)]
-pub(super) struct Act {
+pub(super) struct FaultMethod {
     /// The name of the fault.
     pub(super) kind: &'static str,
     /// A summary in a few words.
@@ -31,8 +31,8 @@ const fn on_network(
     brief: &'static str,
     done: &'static str,
     undone: &'static str,
-) -> Act {
-    Act { kind, brief, on_processes: false, ends: false, by_mesh: false, done, undone }
+) -> FaultMethod {
+    FaultMethod { kind, brief, on_processes: false, ends: false, by_mesh: false, done, undone }
 }
 
 const fn on_processes(
@@ -40,16 +40,16 @@ const fn on_processes(
     brief: &'static str,
     done: &'static str,
     undone: &'static str,
-) -> Act {
-    Act { on_processes: true, ..on_network(kind, brief, done, undone) }
+) -> FaultMethod {
+    FaultMethod { on_processes: true, ..on_network(kind, brief, done, undone) }
 }
 
-const fn by_mesh_too(act: Act) -> Act {
-    Act { by_mesh: true, ..act }
+const fn by_mesh_too(act: FaultMethod) -> FaultMethod {
+    FaultMethod { by_mesh: true, ..act }
 }
 
-const fn ending(kind: &'static str, brief: &'static str) -> Act {
-    Act {
+const fn ending(kind: &'static str, brief: &'static str) -> FaultMethod {
+    FaultMethod {
         ends: true,
         ..on_processes(kind, brief, "kill -KILL $({pids}) and their children; {stop}", "{start}")
     }
@@ -59,7 +59,7 @@ const QUEUED: &str =
     "tc qdisc add … netem for what comes from other nodes (iptables -j NFQUEUE where there is no netem)";
 const PASSED: &str = "the qdisc or the rule is deleted";
 
-const ACTS: [Act; 12] = [
+const ACTS: [FaultMethod; 12] = [
     by_mesh_too(on_network(
         "partition",
         "cut nodes off from each other",
@@ -72,7 +72,7 @@ const ACTS: [Act; 12] = [
         "clock",
         "skew the clocks that the system sees",
         "the functions that read the clock are replaced in the memory of $({pids}) (ptrace)",
-        "they are put back; without an agent they are right again after 10 s",
+        "the functions are restored; if the agent dies, the clocks are correct after 10 s",
     ),
     on_processes("pause", "pause the system", STOPPED, CONTINUED),
     on_processes("slow", "slow the system down", STOPPED, CONTINUED),
@@ -81,13 +81,13 @@ const ACTS: [Act; 12] = [
     ending("restart", "kill the system and start it again"),
     ending("rolling", "restart one node after the other"),
     ending("crash-loop", "kill the system several times in a row"),
-    Act { done: "{stop}", ..ending("term", "stop the system and start it again") },
+    FaultMethod { done: "{stop}", ..ending("term", "stop the system and start it again") },
 ];
 
 const STOPPED: &str = "kill -STOP $({pids}) and their children";
 const CONTINUED: &str = "kill -CONT $({pids}) and their children";
 
-pub(super) fn find(kind: &str) -> Option<&'static Act> {
+pub(super) fn find(kind: &str) -> Option<&'static FaultMethod> {
     ACTS.iter().find(|act| act.kind == kind)
 }
 
@@ -101,7 +101,7 @@ pub(super) fn names_on_processes() -> Vec<&'static str> {
 }
 
 /// The actions that a run will perform on an already running cluster.
-pub(crate) struct Acts<'a> {
+pub(crate) struct PlannedActions<'a> {
     pub(super) running: &'a Running,
     pub(super) service: Service,
 }
@@ -114,7 +114,7 @@ pub(crate) struct OnNode {
     does: Vec<[String; 3]>,
 }
 
-impl Acts<'_> {
+impl PlannedActions<'_> {
     /// The display name of a node.
     fn node(&self, at: usize) -> String {
         let Running { spec, access, shares_network, .. } = self.running;
@@ -149,7 +149,7 @@ impl Acts<'_> {
     }
 
     /// The name of a fault, and the commands that inject and heal it on one node.
-    fn fault(&self, act: &Act, at: usize) -> [String; 3] {
+    fn fault(&self, act: &FaultMethod, at: usize) -> [String; 3] {
         let name = self.running.access().map_or("", |access| &access.nodes[at].destination);
         let filled = |text: &str| {
             let Service { pids, start, stop, .. } = &self.service;
@@ -187,12 +187,12 @@ fn agent(access: &Access, at: usize) -> [String; 3] {
     [
         "agent".to_owned(),
         format!("{by} … : squall is copied to {}/squall-UID and runs there", access.dir.display()),
-        "it heals everything and removes itself, also when squall is killed here".to_owned(),
+        "it heals everything and removes itself, even if squall is killed here".to_owned(),
     ]
 }
 
 /// A one-line summary, printed at the start of a run.
-impl fmt::Display for Acts<'_> {
+impl fmt::Display for PlannedActions<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut briefs: Vec<&str> = self.running.acts.iter().map(|act| act.brief).collect();
         briefs.dedup();

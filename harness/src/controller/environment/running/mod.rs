@@ -16,7 +16,7 @@ use squall_targets::systems::running::{self, Containers, Roles, Spec};
 use squall_targets::target::{Target, TargetOptions};
 use squall_workloads::Node;
 
-use self::acts::{Act, Acts};
+use self::acts::{FaultMethod, PlannedActions};
 use self::chaos_mesh::ChaosMesh;
 use crate::exit::BadArgument;
 use crate::spec::{EnvironmentSpec, TestSpec};
@@ -47,7 +47,7 @@ pub(crate) struct Running {
     /// Whether `-t` must name the system, because no file does.
     needs_target: bool,
     /// The faults that the run injects into the cluster.
-    acts: Vec<&'static Act>,
+    acts: Vec<&'static FaultMethod>,
     roles: Roles,
     containers: Containers,
 }
@@ -192,7 +192,7 @@ impl Running {
     }
 
     /// Whether Chaos Mesh injects this fault.
-    fn is_by_mesh(&self, act: &Act) -> bool {
+    fn is_by_mesh(&self, act: &FaultMethod) -> bool {
         act.by_mesh && self.spec.chaos_mesh.is_some()
     }
 
@@ -234,17 +234,17 @@ impl Running {
         Ok(Running { acts, ..self.clone() })
     }
 
-    fn act(&self, kind: &str) -> Result<&'static Act, String> {
+    fn act(&self, kind: &str) -> Result<&'static FaultMethod, String> {
         let Some(act) = acts::find(kind) else {
             return Err(format!(
-                "{kind} needs a system that squall has started; a cluster that runs already can have {}",
+                "{kind} needs a system that squall has started; an already running cluster supports {}",
                 acts::names().join(", ")
             ));
         };
         if self.shares_network && !act.on_processes {
             return Err(format!(
-                "{kind} needs nodes with networks of their own, such as containers, and these share that of this \
-                 machine: they can have {}",
+                "{kind} needs nodes with networks of their own, such as containers, but these share this machine's \
+                 network: they support {}",
                 acts::names_on_processes().join(", ")
             ));
         }
@@ -274,7 +274,7 @@ impl Running {
         }
         if act.on_processes && pids.is_empty() {
             return Err(format!(
-                "{kind} needs to know the processes of the system: add service = \"NAME.service\", container \
+                "{kind} needs to find the processes of the system: add service = \"NAME.service\", container \
                  = \"NAME\" or pids = \"pidof NAME\" to [running] in a file"
             ));
         }
@@ -287,8 +287,8 @@ impl Running {
     }
 
     /// Describes what the run will do to the cluster: as a one-line summary, and per node with the commands.
-    pub(crate) fn acts(&self) -> Acts<'_> {
-        Acts { running: self, service: self.spec.service() }
+    pub(crate) fn acts(&self) -> PlannedActions<'_> {
+        PlannedActions { running: self, service: self.spec.service() }
     }
 
     /// Starts agents on the nodes, if the run injects faults. Logs go to `<logs>/<node>`.

@@ -100,7 +100,7 @@ fn nodes_that_share_a_network_have_faults_of_their_processes() {
     };
     let error = |text: &str, kind: &str| here(text, kind).unwrap_err().to_string();
     let commands = "pids = \"cat {id}.pid\"\nstart = \"db {id}\"";
-    assert!(error(commands, "partition").contains("they can have clock, pause, slow, cpu, kill"));
+    assert!(error(commands, "partition").contains("they support clock, pause, slow, cpu, kill"));
     for text in ["", "pids = \"pidof db\"\nstart = \"db {id}\"", "pids = \"cat {id}.pid\"\nstart = \"db\""] {
         assert!(error(text, "kill").contains("tell the nodes on this machine apart"), "{text}");
     }

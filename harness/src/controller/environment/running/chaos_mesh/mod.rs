@@ -118,8 +118,8 @@ fn netem(profile: &Profile) -> Result<Value, Unavailable> {
         ..Profile::default()
     };
     if known != *profile {
-        let what = format!("Chaos Mesh does not do {profile} in one resource");
-        return Err(Unavailable::new(what, "take delay, jitter, loss, duplicate or corrupt"));
+        let what = format!("Chaos Mesh cannot combine {profile} in one resource");
+        return Err(Unavailable::new(what, "use delay, jitter, loss, duplicate or corrupt"));
     }
     let percent = |share: f64| ((share * 1e5).round() / 1e3).to_string();
     let mut spec = json!({ "action": "netem" });
@@ -211,8 +211,7 @@ impl Mesh {
         // `can-i` says yes to an administrator even if the resource type does not exist; listing it then fails.
         let listed = ["get", "networkchaos.chaos-mesh.org", "-o", "name", "-n", &self.pods.namespace];
         if let Err(error) = kubectl(&asked).await.and(kubectl(&listed).await) {
-            let what =
-                format!("resources of Chaos Mesh cannot be made in {}: {error:#}", self.pods.namespace);
+            let what = format!("cannot create Chaos Mesh resources in {}: {error:#}", self.pods.namespace);
             let remedy = "install Chaos Mesh there, and let `kubectl` create and list networkchaos";
             return Err(Unavailable::new(what, remedy).into());
         }
@@ -244,7 +243,7 @@ impl Mesh {
             )));
         }
         note(true);
-        Ok(Receipt::confirmed(format!("Chaos Mesh says AllInjected of {directions} directions"))
+        Ok(Receipt::confirmed(format!("Chaos Mesh reports AllInjected for {directions} directions"))
             .with("directions", directions))
     }
 
@@ -280,7 +279,7 @@ impl Mesh {
             let CutArgs { pairs: cut, how, .. } = CutArgs::deserialize(args)?;
             if !how.is_plain() {
                 let what =
-                    format!("Chaos Mesh cuts off pods for all packets, all the time, and not by {how}");
+                    format!("Chaos Mesh can only drop all packets, all the time: it does not support {how}");
                 return Err(Unavailable::new(what, "leave that out").into());
             }
             for (from, to) in cut {
