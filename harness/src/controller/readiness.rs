@@ -431,7 +431,7 @@ impl Client for NemesisClient {
         } else if settles
             && timeout(within.saturating_sub(began.elapsed()), self.until_settled()).await.is_err()
         {
-            error = Some("the cluster did not accept a write and stabilise".to_owned());
+            error = Some("the cluster did not accept a write and then settle".to_owned());
         }
         let error = error.map(|error| if left.is_some() { error + " before the time limit" } else { error });
         Ok(Completion { kind: Type::Info, value: Some(serde_json::to_value(&recovery)?), error })

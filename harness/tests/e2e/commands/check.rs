@@ -32,7 +32,7 @@ fn a_witness_never_overwrites_the_history() {
     std::fs::hard_link(folder.path().join("bad.jsonl"), folder.path().join("hard")).unwrap();
     for path in ["bad.jsonl", "./bad.jsonl", "symbolic", "hard"] {
         for args in ["check bad.jsonl", "check good.jsonl symbolic", "check hard --json"] {
-            refused(&folder, &format!("{args} --witness {path}"), &["overwritten"]);
+            refused(&folder, &format!("{args} --witness {path}"), &["would overwrite"]);
         }
     }
     let input = std::fs::File::open(folder.path().join("bad.jsonl")).unwrap();
@@ -135,7 +135,7 @@ fn a_folder_is_that_of_a_run_or_its_files_are_to_be_named() {
         folder.squall(&format!("check {args} -c linearizable-register")).code(1);
     }
     let witness = format!("check {name} -c stats --witness {name}/history.jsonl.zst");
-    refused(&folder, &witness, &["overwritten"]);
+    refused(&folder, &witness, &["would overwrite"]);
 }
 
 /// Regression: invalid JSON such as `--initial foo` or `--initial [1,` was taken as a string, and a counter with only

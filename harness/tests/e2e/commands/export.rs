@@ -103,7 +103,7 @@ fn an_export_destroys_nothing() {
     folder.write("h.jsonl", HISTORY);
     std::os::unix::fs::symlink("h.jsonl", folder.path().join("link")).unwrap();
     for output in ["h.jsonl", "link"] {
-        refused(&folder, &format!("export h.jsonl --to perfetto -o {output}"), &["overwritten"]);
+        refused(&folder, &format!("export h.jsonl --to perfetto -o {output}"), &["would overwrite"]);
     }
     assert_eq!(std::fs::read_to_string(folder.path().join("h.jsonl")).unwrap(), HISTORY);
     folder.write("key_007.log", "old");
