@@ -38,7 +38,8 @@ impl Checker for Recovered {
             .map(|(node, said)| (node.as_str(), silence(node, said, &expected)))
             .collect();
         failures.sort_by_key(|(node, _)| node_names::order(node));
-        let mut summary = node_names::first_texts(failures.clone(), |rest| format!("also not back: {rest}"));
+        let mut summary =
+            node_names::first_texts(failures.clone(), |rest| format!("also not recovered: {rest}"));
         let mut failures: Vec<String> = failures.into_iter().map(|(_, failure)| failure).collect();
         if let Some(error) = &expected.write_error {
             let within_s = expected.within_s;
@@ -82,7 +83,7 @@ fn silence(node: &str, said: &str, expected: &Expected) -> String {
             format!("the cluster has not settled within {within_s} s after {since}: {why}")
         }
         Silence::Error(said) => {
-            format!("{node} has not answered clients for {within_s} s since {since}; it said: {said}")
+            format!("{node} has not answered clients for {within_s} s since {since}; last error: {said}")
         }
     }
 }
@@ -111,7 +112,8 @@ mod tests {
         assert_eq!(verdict.valid, Valid::False);
         assert_eq!(
             verdict.anomalies[0].sentence,
-            "not recovered: n3 has not answered clients for 30 s since it rejoined; it said: 503: no leader"
+            "not recovered: n3 has not answered clients for 30 s since it rejoined; last error: 503: no \
+             leader"
         );
         let unsettled = json!({"n1": format!("{}n1, n3 believe to lead", Recovery::UNSETTLED)});
         let verdict = check([recovery(unsettled, json!({"within_s": 30.0}))]);

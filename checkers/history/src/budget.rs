@@ -151,7 +151,7 @@ impl fmt::Display for Spent {
             Spent::Time(cap) => write!(f, "the time cap of {cap:?} was reached: raise it with --time-cap"),
             Spent::Memory { wanted, cap } => write!(
                 f,
-                "it would take {} MiB and the memory cap is {}: raise it with --memory-cap",
+                "the check needs {} MiB and the memory cap is {}: raise it with --memory-cap",
                 wanted.div_ceil(1 << 20),
                 if *cap < 1 << 20 {
                     format!("{} KiB", cap.div_ceil(1 << 10))

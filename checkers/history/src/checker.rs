@@ -117,7 +117,8 @@ fn judged(verdict: Verdict, history: &History) -> Verdict {
         return verdict;
     }
     let reason = format!(
-        "it judged none of the operations, which are {}: name another checker with -c, or a model with --model",
+        "the checker supports none of the operations in the history ({}): name another checker with -c, or \
+         a model with --model",
         fs.join(", ")
     );
     Verdict::unknown(verdict.checker, reason)
@@ -131,7 +132,7 @@ fn seen(verdict: Verdict, history: &History) -> Verdict {
     if verdict.valid != Valid::True || verdict.stats.is_empty() || !nothing {
         return verdict;
     }
-    let reason = "no operation was acknowledged (type ok), so that nothing is known of what they did";
+    let reason = "no operation was acknowledged (type ok), so the effect of every operation is unknown";
     Verdict::unknown(verdict.checker, reason)
 }
 

@@ -67,7 +67,10 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         for &at in &refused {
             found.add(KIND, None, |calls| {
                 let (did, none, all) = (calls.did(at), refused.len(), last.len());
-                (format!("{did} had no answer{Detail}{none} of the last {all} operations had none"), vec![at])
+                (
+                    format!("{did} had no answer{Detail}{none} of the last {all} operations had no answer"),
+                    vec![at],
+                )
             });
         }
     }

@@ -307,7 +307,7 @@ impl Judge<'_, '_> {
                 return (format!("{adds_up}, not to {total}"), vec![read.at]);
             }
             let (by, end) = (calls.by(reference), calls.end(reference));
-            (format!("{adds_up}, that by {by} at {end} to {total}"), vec![read.at, reference])
+            (format!("{adds_up}, but the read by {by} at {end} to {total}"), vec![read.at, reference])
         });
     }
 }

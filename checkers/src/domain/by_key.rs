@@ -42,7 +42,7 @@ impl<C: Checker> Checker for ByKey<C> {
         }
         if let Some((event, _)) = inputs().find(|(_, (key, _))| key.is_none()) {
             let reason = format!(
-                "{}: {} names no key, as other operations do; for one object: --key no",
+                "{}: {} has no key, but other operations have one; for a single object, use --key no",
                 event.name(),
                 event.f()
             );

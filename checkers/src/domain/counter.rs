@@ -77,7 +77,7 @@ impl Counter {
         // As in Jepsen, adds alone are valid: nothing contradicts them.
         let undecided = (bounds.reads + bounds.adds == 0).then(|| "nothing was added or read".to_owned());
         let wrong = bounds.found.count(KINDS[0]) + bounds.found.count(KINDS[1]);
-        let summary = format!("{} reads beside {} adds, {wrong} out of bounds", bounds.reads, bounds.adds);
+        let summary = format!("{} reads and {} adds, {wrong} out of bounds", bounds.reads, bounds.adds);
         let max_error = i64::try_from(bounds.max_error).unwrap_or(i64::MAX);
         let verdict = bounds.found.verdict(summary, undecided);
         Ok(verdict.stat("reads", bounds.reads).stat("adds", bounds.adds).stat("max_error", max_error))
@@ -221,8 +221,9 @@ fn amount(call: Call<'_>, value: Raw<'_>) -> Result<i64, Stop> {
 }
 
 fn sentence(calls: &Calls<'_>, read: Call<'_>, value: i64, bound: &str, n: i128, saved: bool) -> String {
-    let advice =
-        saved.then(|| format!("; adds that failed would explain it{Detail}are they of unknown outcome?"));
+    let advice = saved.then(|| {
+        format!("; adds that failed would explain it{Detail}if their outcome is unknown, record them as info")
+    });
     let advice = advice.unwrap_or_default();
     format!("{} returned {value}, but {bound} {n} had been added{advice}", calls.did(read.at()))
 }

@@ -192,7 +192,7 @@ impl<'a> Works<'a> {
         self.found.add(kind, None, |calls| {
             let (did, id) = (calls.did(at), brief(id));
             if work.failed == NONE {
-                return (format!("{did} has {id}, which nobody had submitted"), vec![at]);
+                return (format!("{did} has {id}, which no client had submitted"), vec![at]);
             }
             let advice = "if that may have taken effect, record it as info";
             let by = calls.by(work.failed);

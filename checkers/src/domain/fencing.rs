@@ -246,7 +246,7 @@ impl<'a> Locks<'a, '_> {
             self.found.add("overlapping-holders", None, |calls| {
                 let (did, earlier) = (calls.did(at), calls.did(holder));
                 let sentence =
-                    format!("{did} got the lock, though {earlier} had got it and not given it back");
+                    format!("{did} got the lock, though {earlier} had acquired it and not released it");
                 (sentence, vec![holder, at])
             });
         }

@@ -164,7 +164,7 @@ fn impossible_sums(calls: &Calls<'_>, reads: &[usize]) -> Option<Verdict> {
         if !sums.contains(&(value - sure)) {
             found.add("impossible-sum", None, |calls| {
                 let did = calls.did(read.at());
-                let why = "and no choice among the adds of unknown outcome makes up the difference";
+                let why = "and no subset of the adds of unknown outcome makes up the difference";
                 let sentence =
                     format!("{did} returned {value}, but the acknowledged adds give {sure}, {why}");
                 (sentence, adds().map(|add| add.at()).chain([read.at()]).collect())

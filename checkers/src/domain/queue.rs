@@ -298,7 +298,7 @@ impl<'a> Items<'a> {
                 (
                     format!(
                         "{element} was enqueued by {by} at {end} and never dequeued, though {emptied} \
-                        left nothing"
+                         emptied the queue"
                     ),
                     witness,
                 )
@@ -327,7 +327,7 @@ fn drained(call: Call<'_>) -> impl Iterator<Item = Raw<'_>> {
 fn phantom(calls: &Calls<'_>, element: Raw<'_>, at: u32, failed: u32) -> (String, Vec<u32>) {
     let (did, element) = (calls.did(at), brief(element));
     if failed == NONE {
-        return (format!("{did} returned {element}, which nobody had tried to enqueue"), vec![at]);
+        return (format!("{did} returned {element}, which no client had tried to enqueue"), vec![at]);
     }
     let advice = "if that may have taken effect, record it as info";
     let by = calls.by(failed);

@@ -166,7 +166,7 @@ impl<'a> Pass<'a> for Registers {
                 } else if version.write != NONE || version.initial {
                     let value = brief(call.input());
                     self.twice.get_or_insert_with(|| {
-                        format!("{value} was written twice: which one is read is not known")
+                        format!("{value} was written twice: a read cannot be matched to its write")
                     });
                 } else {
                     version.write = call.at();
@@ -295,7 +295,7 @@ impl Judge<'_, '_> {
             self.found.add(kind, None, |calls| {
                 let (did, value) = (calls.did(read.at), value());
                 if kind == "phantom-read" {
-                    return (format!("{did} returned {value}, which nobody had written"), vec![read.at]);
+                    return (format!("{did} returned {value}, which no client had written"), vec![read.at]);
                 }
                 let advice = "if that may have taken effect, record it as info";
                 let by = calls.by(failed);

@@ -65,7 +65,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut ids = Ids::new(calls);
     let _held = calls.run(&mut ids)?;
     ids.compare_integers();
-    let summary = format!("{} ids, {} of them again", ids.acknowledged, ids.found.count("duplicate-id"));
+    let summary = format!("{} ids, {} of them duplicates", ids.acknowledged, ids.found.count("duplicate-id"));
     let nothing = (ids.acknowledged == 0).then(|| "no `generate` was acknowledged".to_owned());
     let verdict = ids.found.verdict(summary, nothing);
     let range = ids.range.map_or(json!(null), |(low, high)| json!([low, high]));

@@ -25,26 +25,26 @@ macro_rules! levels {
                 "PL-2, and no transaction reads from one that began after it ended"
                 implies [StrongSessionReadCommitted StrongReadUncommitted] forbids [G1cRealtime];
             MonotonicView ["monotonic-view" "PL-2L"]
-                "Adya's PL-2L; checked as far as monotonic-atomic-view goes"
+                "Adya's PL-2L; checked only as monotonic-atomic-view"
                 implies [ReadCommitted] forbids [];
             CursorStability ["cursor-stability" "PL-CS"]
                 "Adya's PL-CS: PL-2 without lost updates"
                 implies [ReadCommitted] forbids [LostUpdate];
             MonotonicSnapshotRead ["monotonic-snapshot-read" "PL-MSR"]
-                "Adya's PL-MSR; checked as far as read-committed goes, as in Elle"
+                "Adya's PL-MSR; checked only as read-committed, as in Elle"
                 implies [ReadCommitted] forbids [];
             MonotonicAtomicView ["monotonic-atomic-view" "MAV"]
-                "Bailis: after a read has seen one write of a transaction, later reads see its others; of registers, \
-                 own writes too. Elle checks only PL-2"
+                "Bailis: after a read has seen one write of a transaction, later reads see its other \
+         writes; with registers, a transaction also sees its own writes. Elle checks only PL-2"
                 implies [ReadCommitted] forbids [];
             ConsistentView ["consistent-view" "PL-2+"]
                 "Adya's PL-2+: no cycle with a single anti-dependency"
                 implies [CursorStability MonotonicView] forbids [Single Internal];
             ForwardConsistentView ["forward-consistent-view" "PL-FCV"]
-                "Adya's PL-FCV; checked as far as consistent-view goes"
+                "Adya's PL-FCV; checked only as consistent-view"
                 implies [ConsistentView] forbids [];
             UpdateSerializable ["update-serializable" "PL-3U"]
-                "Adya's PL-3U; checked as far as consistent-view goes"
+                "Adya's PL-3U; checked only as consistent-view"
                 implies [ForwardConsistentView] forbids [];
             ReadAtomic ["read-atomic" "RA"]
                 "Cerone: all writes of a transaction are seen together"
@@ -69,10 +69,10 @@ macro_rules! levels {
                 implies [ForwardConsistentView MonotonicAtomicView MonotonicSnapshotRead
                     ParallelSnapshotIsolation Prefix] forbids [Nonadjacent];
             StrongSessionSnapshotIsolation ["strong-session-snapshot-isolation"]
-                "snapshots hold all that the process did before"
+                "snapshots include the process's earlier transactions"
                 implies [SnapshotIsolation StrongSessionReadCommitted] forbids [NonadjacentProcess];
             StrongSnapshotIsolation ["strong-snapshot-isolation"]
-                "snapshots hold all that had completed before"
+                "snapshots include all transactions that completed earlier"
                 implies [StrongSessionSnapshotIsolation StrongReadCommitted] forbids [NonadjacentRealtime];
             Serializable ["serializable" "PL-3" "conflict-serializable" "view-serializable"]
                 "Adya's PL-3: one serial order explains all transactions"

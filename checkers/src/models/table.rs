@@ -66,7 +66,7 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "priority-queue",
         &["heap"],
-        "a priority queue with insert and poll of the smallest, linearizable; of the largest: \
+        "a priority queue with insert and poll of the smallest, linearizable; for the largest, use \
          max-priority-queue",
         &["linearizable-priority-queue"],
     )
@@ -83,8 +83,8 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "set",
         &["set-full"],
-        "a set: with contains or remove linearizable, else no added element is lost, and reads may be \
-         stale (else: linearizable)",
+        "a set: linearizable if the history has contains or remove; otherwise no added element is lost, and \
+         reads may be stale (stricter: linearizable)",
         &["linearizable-set", "set-full"],
     )
     .also(&["broadcast", "g-set"])
@@ -128,7 +128,7 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "serializable",
         &["serializability", "ser", "1sr", "pl-3"],
-        "transactions seem to run one after the other, those of a session in any order (else: \
+        "transactions seem to run one after the other, those of a session in any order (stricter: \
          strong-session-serializable)",
         &["append-serializable", "rw-register-serializable"],
     )
@@ -136,7 +136,7 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "repeatable-read",
         &["rr", "pl-2.99"],
-        "serializable but for predicates: no cycle of item dependencies",
+        "serializable except for predicates: no cycle of item dependencies",
         &["append-repeatable-read", "rw-register-repeatable-read"],
     )
     .places(&[place(Transactions, &["read-uncommitted"])]),
@@ -150,7 +150,7 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "snapshot-isolation",
         &["si", "pl-si"],
-        "transactions read a snapshot, perhaps older than their session's last write (else: \
+        "transactions read a snapshot, perhaps older than their session's last write (stricter: \
          strong-session-snapshot-isolation), and no two that overlap write the same key",
         &["append-snapshot-isolation", "rw-register-snapshot-isolation"],
     )
@@ -165,7 +165,7 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "prefix",
         &["prefix-consistency"],
-        "transactions read a prefix of one order of all, those of a session any prefix",
+        "each transaction reads a prefix of one total order; session order is ignored",
         &["append-prefix", "rw-register-prefix"],
     )
     .places(&[place(Transactions, &["read-uncommitted"])]),
@@ -213,15 +213,16 @@ pub(super) const TABLE: &[Row] = &[
     model(
         "read-atomic",
         &["ra", "atomic-read"],
-        "all of a transaction's writes are seen, or none; of registers, those of its session too",
+        "all of a transaction's writes are seen, or none; with registers, a session's earlier writes are \
+         seen too",
         &["append-read-atomic", "txn-read-atomic"],
     )
     .places(&[place(Transactions, &["read-committed"])]),
     model(
         "read-committed",
         &["rc"],
-        "only committed values are read, and none that its transaction overwrote; of registers, own \
-         writes too, and no older after newer ones",
+        "only committed values are read, and none that its transaction overwrote; with registers, a \
+         transaction also sees its own writes, and no older value after a newer one",
         &["append-read-committed", "txn-read-committed"],
     )
     .places(&[place(Transactions, &["read-uncommitted"])]),
@@ -277,7 +278,7 @@ pub(super) const TABLE: &[Row] = &[
         .alone(),
     model("long-fork", &[], "no two readers see two writes in opposite orders", &["long-fork"])
         .implied_by("prefix"),
-    model("unique-ids", &[], "no id is given twice", &["unique-ids"]).applies(Always).alone(),
+    model("unique-ids", &[], "no id is issued twice", &["unique-ids"]).applies(Always).alone(),
     model(
         "kafka",
         &["log", "partitioned-log"],
@@ -287,7 +288,7 @@ pub(super) const TABLE: &[Row] = &[
     .applies(Always)
     .final_reads()
     .alone(),
-    model("watch", &[], "all who watch a value see the same changes in the same order", &["watch"])
+    model("watch", &[], "all watchers of a value see the same changes in the same order", &["watch"])
         .applies(Always)
         .final_reads()
         .alone(),

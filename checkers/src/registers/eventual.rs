@@ -169,7 +169,7 @@ fn unwritten(kv: &Kv, read: u32) -> Anomaly {
         Source::Aborted(_) => ("aborted-read", "only a failed operation wrote"),
         _ => ("thin-air-read", "was never written"),
     };
-    let sentence = format!("{} when all writes had ended, which {who}", describer.did_read(read));
+    let sentence = format!("{} after all writes had ended, a value that {who}", describer.did_read(read));
     let mut anomaly = describer.anomaly(kind, read, sentence, &[read]);
     if let Source::Aborted(event) = kv.ops[read as usize].source {
         anomaly.witness.insert(0, event as usize);
@@ -180,7 +180,7 @@ fn unwritten(kv: &Kv, read: u32) -> Anomaly {
 fn disagreement(kv: &Kv, one: u32, other: u32) -> Anomaly {
     let describer = Describer { kv, within: None };
     let sentence = format!(
-        "{} and {}, the last of each, after all writes had ended",
+        "{} and {} as their final reads, after all writes had ended",
         describer.did_read(one),
         describer.did_read(other)
     );
@@ -285,8 +285,8 @@ mod tests {
         let verdict = EventualConsistency.check(&history);
         assert_eq!(
             verdict.summary,
-            "process 0 read 1 from key \"x\" at event 3 and process 1 read the initial value from key \
-             \"x\" at event 5, the last of each, after all writes had ended"
+            "process 0 read 1 from key \"x\" at event 3 and process 1 read the initial value from key \"x\" \
+             at event 5 as their final reads, after all writes had ended"
         );
         assert_eq!(verdict.anomalies[0].witness, [1, 3, 5]);
     }

@@ -192,7 +192,7 @@ impl Registers<'_> {
         let key = match key {
             Some(key) => self.keys.intern_raw(key),
             None if self.keyed => {
-                let why = "names no key, as other operations do";
+                let why = "has no key, but other operations have one";
                 return Err(Stop::Unfit(format!("{}: {} {why}", invocation.name(), call.f)));
             }
             None => self.keys.intern_raw(Raw::Int(0)),

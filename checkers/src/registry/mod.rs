@@ -82,7 +82,8 @@ pub fn unless_empty(verdict: Verdict, facts: &Facts) -> Verdict {
     }
     let fs: Vec<&str> = facts.fs.iter().map(String::as_str).collect();
     let reason = format!(
-        "it judged none of the operations, which are {}: name another checker with -c, or a model with --model",
+        "the checker supports none of the operations in the history ({}): name another checker with -c, or \
+         a model with --model",
         fs.join(", ")
     );
     Verdict::unknown(verdict.checker, reason)

@@ -321,8 +321,8 @@ fn a_contradiction_that_has_a_name_is_told_by_it() {
     };
     assert_eq!(
         said(&[write(0, 42), cas(1, 42, 5, Type::Ok, true), cas(2, 42, 6, Type::Ok, false)]),
-        "two cas from 42 both succeeded: that to 5 by process 1 at 3.000 s, and that to 6 by process 2 at 3.500 s; \
-         nothing wrote 42 again"
+        "two cas from 42 both succeeded: one to 5 by process 1 at 3.000 s, and one to 6 by process 2 at \
+         3.500 s; nothing wrote 42 again"
     );
     // Two writes at once, and then two readers at once that disagree on which was the last.
     let with_next = |op: (u32, &'static str, Value, Value, Type, bool)| (op.0, op.1, op.2, op.3, op.4, true);
@@ -342,8 +342,9 @@ fn a_contradiction_that_has_a_name_is_told_by_it() {
     // client.
     assert_eq!(
         said(&[cas(1, 42, 5, Type::Fail, true), write(0, 42), read(2, 5)]),
-        "process 2 read 5 at 3.500 s, though the cas to it by process 1 was refused with cas-mismatch at \
-         2.000 s; it was compared twice, with different results: on two replicas, or because it was sent again"
+        "process 2 read 5 at 3.500 s, though the cas to that value by process 1 was refused with \
+         cas-mismatch at 2.000 s; it was compared twice, with different results: on two replicas, or \
+         because it was sent again"
     );
 }
 
@@ -375,7 +376,7 @@ fn what_a_register_does_not_have_is_unknown_and_says_where() {
     let reason = "event 0: a register has no `pop`: it has read, write and cas";
     assert_eq!(verdict.reason.as_deref(), Some(reason));
     let orphan = check(&[Op::new("read").kind(Type::Ok)]);
-    assert_eq!(orphan.reason.as_deref(), Some("event 0 completes what was never invoked"));
+    assert_eq!(orphan.reason.as_deref(), Some("event 0 completes an operation that was never invoked"));
     assert_eq!(check(&[]).valid, Valid::True);
 }
 

@@ -87,8 +87,8 @@ impl History {
             true => format!(
                 "the cas was refused with {CAS_MISMATCH} and took effect all the same; {COMPARED_TWICE}"
             ),
-            false => "recorded as info instead of fail, the history would be valid: does the client know \
-                that it failed?"
+            false => "recorded as info instead of fail, the history would be valid: check that the client \
+                 reports fail only for operations that cannot have taken effect"
                 .to_owned(),
         }
     }

@@ -396,7 +396,7 @@ impl Loader {
         let misread = |expected: String, got: String| Err(Misread::new(fields.at, expected, got));
         match problem {
             Problem::NotInvoked { .. } | Problem::StillOpen { .. } if self.anonymous.unnamed > 0 => misread(
-                format!("an operation with {}, since several run at once", self.key("process")),
+                format!("an operation with {}, since several are concurrent", self.key("process")),
                 "one without".into(),
             ),
             Problem::NotInvoked { process, .. } => misread(
@@ -509,7 +509,7 @@ impl Loader {
                 false => "operations".to_owned(),
             };
             self.warnings
-                .push(format!("{which} have no invocations, so that it is not known which ran at once"));
+                .push(format!("{which} have no invocations, so it is not known which were concurrent"));
         }
         let is_indexed = self.last_index.is_some() || self.history.about.is_excerpt;
         self.warnings.extend(self.times.finish(is_indexed, &mut self.history));

@@ -223,7 +223,7 @@ impl<'b> Judge<'_, 'b> {
             let offset = |slot: u32| log.slots[slot as usize].offset;
             let further = log.slots[end.first as usize].message;
             let sentence = format!(
-                "{} put {} at offset {} and nobody polled it, though {} has {} at offset {}",
+                "{} put {} at offset {} and no poll returned it, though {} has {} at offset {}",
                 calls.did(lost.committed),
                 log.value(id),
                 offset(lost.last),
@@ -242,8 +242,9 @@ impl<'b> Judge<'_, 'b> {
         self.unseen += usize::from(message.committed != NONE && message.polled == NONE);
         if message.twice {
             let (key, value) = (self.ops.keys.value(key), self.ops.log(key).value(id));
-            let why =
-                || format!("{value} was sent to key {key} several times: which one is polled is not known");
+            let why = || {
+                format!("{value} was sent to key {key} several times: a poll cannot be matched to its send")
+            };
             self.undecided.get_or_insert_with(why);
         } else if message.is_duplicate() {
             self.add("duplicate", key, |log, calls| {
@@ -280,7 +281,7 @@ impl<'b> Judge<'_, 'b> {
             });
         } else {
             self.add("phantom-read", key, |log, calls| {
-                (format!("{} has {}, which nobody had sent", calls.did(read), log.value(id)), vec![read])
+                (format!("{} has {}, which no client had sent", calls.did(read), log.value(id)), vec![read])
             });
         }
     }

@@ -247,7 +247,7 @@ impl Tally<'_> {
             out_of_order = false;
             let value = set.ids.value(id);
             self.found.add("duplicate", set.key.as_ref(), |calls| {
-                (format!("{value} is there {times} times{Detail}{} has it so", calls.did(read)), vec![read])
+                (format!("{value} is there {times} times{Detail}seen in {}", calls.did(read)), vec![read])
             });
         }
         set.may_be_out_of_order = out_of_order;

@@ -375,7 +375,7 @@ impl<'a> Judge<'a> {
                 self.add("phantom-event", &[id], |_, calls| {
                     let seen_by = event.seen_by(calls);
                     let did = calls.did(seen_by);
-                    (format!("{did} has {value}, which nobody had written"), vec![seen_by])
+                    (format!("{did} has {value}, which no client had written"), vec![seen_by])
                 });
             }
         }
@@ -442,7 +442,7 @@ impl<'a> Judge<'a> {
                     let (did, seen) = (calls.did(event.write), calls.did(seen_by));
                     let but = format!("though {seen} has {value}, which was written later");
                     (
-                        format!("{did} wrote {lost} and nobody saw it, {but}"),
+                        format!("{did} wrote {lost} and no watcher saw it, {but}"),
                         vec![event.write, later.write, seen_by],
                     )
                 });

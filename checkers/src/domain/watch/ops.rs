@@ -140,7 +140,8 @@ impl Watches {
         event.write = event.write.min(call.at());
         if event.twice {
             let value = self.ids.value(id);
-            let why = || format!("{value} was written several times: which change is seen is not known");
+            let why =
+                || format!("{value} was written several times: a change cannot be matched to its write");
             self.twice.get_or_insert_with(why);
         }
         let Some(completion) = call.ok() else { return };

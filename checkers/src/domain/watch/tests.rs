@@ -304,8 +304,8 @@ fn a_write_that_was_overtaken_is_lost_and_one_at_the_end_may_still_come() {
     };
     assert_eq!(
         check(json!(["b"])).anomalies[0].sentence,
-        "write by process 0 at event 1 wrote \"a\" and nobody saw it, though watch by process 1 at event 5 has \
-         \"b\", which was written later"
+        "write by process 0 at event 1 wrote \"a\" and no watcher saw it, though watch by process 1 at \
+         event 5 has \"b\", which was written later"
     );
     let behind = check(json!(["a"]));
     assert_eq!((behind.valid, behind.stats["unseen"].as_u64()), (Valid::Unknown, Some(1)));

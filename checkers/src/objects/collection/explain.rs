@@ -90,7 +90,7 @@ impl Explainer<'_> {
         let of = |op: &&Op| self.says(object, op);
         let (kind, sentence) = if let Some(empty) = object.ops.iter().find(|op| op.act == Act::Empty) {
             let one = if inserts.len() == 1 { "" } else { "one of " };
-            let sentence = format!("{}, but {one}{values} was in it all that time", of(&empty));
+            let sentence = format!("{}, but {one}{values} was in the collection the whole time", of(&empty));
             ("false-empty".to_owned(), sentence)
         } else if let (Kind::PriorityQueue { .. }, Some(peek)) =
             (self.kind, object.ops.iter().find(|op| op.act == Act::Peek))
@@ -102,8 +102,8 @@ impl Explainer<'_> {
         } else if let Some(lost) = lost {
             let inserted = inserts.iter().find(|op| op.value == lost).map(of).unwrap_or_default();
             let sentence = format!(
-                "{inserted} was never followed by a {remove} that returned it, though others did that were \
-                 to come later"
+                "{inserted} was never followed by a {remove} that returned it, though elements due after it \
+                 were returned"
             );
             ("lost-element".to_owned(), sentence)
         } else {
@@ -111,7 +111,7 @@ impl Explainer<'_> {
                 Kind::Queue => ("fifo-violation", "first in, first out"),
                 Kind::Stack => ("lifo-violation", "last in, first out"),
                 Kind::PriorityQueue { .. } => ("priority-violation", "in the order of priority"),
-                Kind::Set => ("nonlinearizable", "as a set gives them"),
+                Kind::Set => ("nonlinearizable", "in a way that a set allows"),
             };
             (kind.to_owned(), format!("{values} were not taken {what}{Detail}{}", self.order(object)))
         };
@@ -135,7 +135,7 @@ impl Explainer<'_> {
         let of = last.map_or_else(String::new, |op| self.says(object, op));
         let sentence = match kind {
             "element-from-nowhere" => format!("{of}, but it had not been added"),
-            "lost-element" => format!("{of}, but no removal can have made that so"),
+            "lost-element" => format!("{of}, but no removal can explain that"),
             _ => format!("{of}, but it had been removed"),
         };
         self.anomaly(object, kind.to_owned(), &sentence, &ops, true)

@@ -135,7 +135,10 @@ pub(crate) fn objects(
         match (event.kind(), completion) {
             (Type::Invoke, _) => {}
             (Type::Ok, None) => {
-                return Err(Stop::Unfit(format!("{} completes what was never invoked", event.name())));
+                return Err(Stop::Unfit(format!(
+                    "{} completes an operation that was never invoked",
+                    event.name()
+                )));
             }
             _ => continue,
         }

@@ -199,7 +199,7 @@ impl Explainer<'_> {
                     format!("the value is {} then", self.values.value(set.unwrap_or(Symbol::NIL)))
                 }
                 (None, Some(last)) => format!("it is not possible after {last}"),
-                (None, None) => "it is not possible at first".to_owned(),
+                (None, None) => "it is not possible in the initial state".to_owned(),
             };
             format!("In real time {} could come next, but {why}.", self.named(entry))
         };

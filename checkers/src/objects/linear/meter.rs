@@ -32,7 +32,9 @@ impl fmt::Display for Limit {
         match self {
             Limit::Steps => f.write_str("no answer within the limit on configurations: raise it"),
             Limit::Spent(spent) => spent.fmt(f),
-            Limit::States => f.write_str("its first operations may have left it in too many states"),
+            Limit::States => {
+                f.write_str("the earlier operations may have left the object in too many possible states")
+            }
             Limit::Width => write!(f, "more than {WIDTH_MAX} operations pending at once: use fewer clients"),
         }
     }

@@ -85,7 +85,7 @@ impl Explainer<'_> {
                     let entry = entry(cas);
                     let new = problem.register(entry).and_then(RegisterOp::sets);
                     let new = new.map_or_else(String::new, |new| self.text(new));
-                    format!("that to {new} by {} at {}", self.who(entry), at(entry))
+                    format!("one to {new} by {} at {}", self.who(entry), at(entry))
                 });
                 let old = value(both[0]);
                 format!("two cas from {old} both succeeded: {one}, and {other}; nothing wrote {old} again")
@@ -189,7 +189,8 @@ impl Explainer<'_> {
         match event.refusal() {
             Some(Refusal::Mismatch) => {
                 format!(
-                    "though the cas to it by {by} was refused with {CAS_MISMATCH} at {at}; {COMPARED_TWICE}"
+                    "though the cas to that value by {by} was refused with {CAS_MISMATCH} at {at}; \
+                     {COMPARED_TWICE}"
                 )
             }
             _ => format!(

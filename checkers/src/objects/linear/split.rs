@@ -109,7 +109,7 @@ fn completion<'h>(
 ) -> Result<Option<Option<OpRef<'h>>>, String> {
     match (event.kind(), pairs.of(event.index())) {
         (Type::Invoke, completion) => Ok(Some(completion.map(|at| history.get(at)))),
-        (Type::Ok, None) => Err(format!("{} completes what was never invoked", event.name())),
+        (Type::Ok, None) => Err(format!("{} completes an operation that was never invoked", event.name())),
         _ => Ok(None),
     }
 }

@@ -35,12 +35,15 @@ pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
         Pattern::CyclicCf(ref steps) => cycle(
             describer,
             "cyclic-cf",
-            "no one order of the conflicting writes fits all that was read",
+            "no single order of the conflicting writes explains all reads",
             steps,
         ),
-        Pattern::CyclicHb(ref steps) => {
-            cycle(describer, "cyclic-hb", "no one order of the writes fits all that the session read", steps)
-        }
+        Pattern::CyclicHb(ref steps) => cycle(
+            describer,
+            "cyclic-hb",
+            "no single order of the writes explains all reads of the session",
+            steps,
+        ),
     }
 }
 

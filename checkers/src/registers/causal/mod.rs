@@ -241,7 +241,8 @@ impl Causal {
             anomaly.witness.dedup();
             if !self.stands_alone(kv, &anomaly, budget) {
                 anomaly.steps.push(
-                    "these operations alone do not show it: other operations are needed too".to_owned(),
+                    "these operations alone do not show the anomaly: other operations are needed too"
+                        .to_owned(),
                 );
             }
             anomaly

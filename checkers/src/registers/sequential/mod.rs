@@ -40,7 +40,7 @@ const STRETCHES: [usize; 2] = [512, 8192];
 /// The built-in checkers of this family.
 pub(crate) const CHECKERS: &[CheckerEntry] = &[CheckerEntry {
     name: "sequential",
-    about: "registers fit one order of all operations that respects that of each process",
+    about: "registers are sequentially consistent: one order of all operations respects each process's order",
     order: entry::Order::Sessions,
     on: entry::Object::Single,
     build: |_| Box::new(Sequential::default()),
@@ -155,9 +155,9 @@ impl Sequential {
         ops = kv.with_sources(&cut.unwrap_or(ops));
         let names: Vec<String> = ops.iter().take(20).map(|&op| describer.name(op)).collect();
         let sentence = if small {
-            format!("no one order that respects each process fits {}", names.join("; "))
+            format!("no single order that respects each process fits {}", names.join("; "))
         } else {
-            format!("no one order that respects each process fits the {} operations", ops.len())
+            format!("no single order that respects each process fits the {} operations", ops.len())
         };
         let mut anomaly = describer.anomaly("not-sequential", ops[0], sentence, &ops);
         if small {
@@ -167,7 +167,7 @@ impl Sequential {
                 }
             }
         } else {
-            anomaly.steps.push("the history is too large for a smaller witness to be cut from it".to_owned());
+            anomaly.steps.push("the history is too large to minimize the witness".to_owned());
         }
         anomaly
     }

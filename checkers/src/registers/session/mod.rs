@@ -283,10 +283,7 @@ fn circular(describer: &Describer, violation: &Violation, circle: &[(u32, u32)])
         edges.extend((next != write).then_some((next, write, Relation::Session)));
     }
     let names: Vec<String> = edges.iter().map(|&(_, to, _)| describer.name(to)).collect();
-    let sentence = format!(
-        "versions of one key were each written after the next in a circle{Detail}{}",
-        names.join("; ")
-    );
+    let sentence = format!("versions of one key were written in a cyclic order{Detail}{}", names.join("; "));
     let witness: Vec<u32> = edges.iter().flat_map(|&(from, to, _)| [from, to]).collect();
     let mut anomaly = describer.anomaly(violation.guarantee.name(), violation.read, sentence, &witness);
     add(describer, &mut anomaly, &edges);

@@ -187,8 +187,8 @@ fn each_guarantee_is_told_in_a_sentence() {
         (
             &[read(0, 0, 2), write(0, 0, 1), read(1, 0, 1), write(1, 0, 2)],
             "writes-follow-reads",
-            "versions of one key were each written after the next in a circle: read of 2 from key 0 by process 0 at \
-             event 1; write of 2 to key 0 by process 1 at event 7; read of 1 from key 0 by process 1 at event 5; \
+            "versions of one key were written in a cyclic order: read of 2 from key 0 by process 0 at event \
+             1; write of 2 to key 0 by process 1 at event 7; read of 1 from key 0 by process 1 at event 5; \
              write of 1 to key 0 by process 0 at event 3",
             &[1, 3, 5, 7],
         ),

@@ -41,7 +41,7 @@ macro_rules! entries {
             },)*
             CheckerEntry {
                 name: "rw-register-open",
-                about: "the same as rw-register, where others may have written too, or before the history began",
+                about: "like rw-register, but values may also come from writes outside the history",
                 order: Order::RealTime,
                 on: Object::Registers,
                 build: |_| Box::new(RwRegister::default().open()),

@@ -107,7 +107,7 @@ impl Describer<'_> {
             Fault::DirtyUpdate { aborted, committed, reader } => {
                 let (failed, writer) = (self.txns.elements[aborted as usize].aborted, self.writer(committed));
                 let sentence = format!(
-                    "{} built upon {}, which {} had appended, and that failed",
+                    "{} appended after {}, which the failed {} had appended",
                     self.name(writer),
                     self.element(aborted),
                     self.name(failed)
@@ -201,11 +201,8 @@ impl Describer<'_> {
             format!("{before} came before {after} for {}", self.name(because))
         };
         let steps: Vec<String> = versions.iter().enumerate().map(step).collect();
-        let sentence = format!(
-            "the values of {} come before themselves{Detail}{}",
-            self.txns.object(key),
-            steps.join("; ")
-        );
+        let sentence =
+            format!("the version order of {} has a cycle{Detail}{}", self.txns.object(key), steps.join("; "));
         let writers = versions.iter().map(|(element, _)| self.writer(*element));
         let txns: Vec<u32> = versions.iter().map(|(_, because)| *because).chain(writers).collect();
         Anomaly { steps, ..self.anomaly("cyclic-versions", key, sentence, &txns) }

@@ -108,7 +108,7 @@ impl Judge<'_> {
         let mut single = Phenomena::default();
         single.insert(Phenomenon::Fractured);
         if open && self.model.forbids(single) {
-            let reason = "the search for cycles with one anti-dependency was given up: raise the work cap";
+            let reason = "the search for cycles with one anti-dependency was abandoned: raise the work cap";
             return Verdict::unknown(self.name, reason);
         }
         let mut summary = format!("{model}: {} transactions on {} keys", txns.list.len(), txns.keys.len());

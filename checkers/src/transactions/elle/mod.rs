@@ -166,9 +166,9 @@ impl Append {
             Some(key) => verdict.stat(
                 "not complete",
                 format!(
-                    "nobody read what several transactions appended to {}, so that their order is not known: nothing \
-                     was found that is wrong in every possible order",
-plain(txns.object(key))
+                    "no read shows what several transactions appended to {}, so their order is unknown: no \
+                     anomaly was found that occurs in every possible order",
+                    plain(txns.object(key))
                 ),
             ),
             None => verdict,

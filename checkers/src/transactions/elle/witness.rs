@@ -45,7 +45,7 @@ pub(super) fn stand_alone(
                     Ok(()) => "the version order follows from other transactions' reads".to_owned(),
                     Err(spent) => format!("the search for the others stopped: {spent}"),
                 };
-                anomaly.steps.push(format!("these transactions alone do not show it; {why}"));
+                anomaly.steps.push(format!("these transactions alone do not show the anomaly; {why}"));
             }
         }
     }
@@ -72,7 +72,7 @@ impl Trial<'_> {
             }
             if let Some(found) = self.found(&told) {
                 if told.len() > MINIMISED_MAX {
-                    let large = "the witness was not made smaller, since it is large".to_owned();
+                    let large = "the witness is too large to minimize".to_owned();
                     return Some(Anomaly { steps: [found.steps, vec![large]].concat(), ..found });
                 }
                 return self.found(&self.fewest(&told));

@@ -224,7 +224,7 @@ impl Isolation {
         if let Some((txn, element)) = drawn.ambiguous {
             let element = &txns.elements[element as usize];
             let reason = format!(
-                "{} read {} of {}, which was written twice, so that nobody knows whose it is, and nothing else is \
+                "{} read {} of {}, which was written twice, so its writer is ambiguous; nothing else is \
                  wrong; write each value to a key once",
                 txns.history.event_name(txns.list[txn as usize].event()),
                 txns.values.value(element.value),

@@ -60,7 +60,7 @@ fn anomaly(
     }
     let mut anomaly = explainer.proof(&small, kind(&small, level, &proof, budget)?, &proof);
     if !minimised {
-        anomaly.steps.push("the witness was not made smaller, since it is large".to_owned());
+        anomaly.steps.push("the witness is too large to minimize".to_owned());
     }
     Ok(anomaly)
 }

@@ -48,9 +48,7 @@ pub(super) fn disorder(
     let mut anomaly = describer.anomaly(&kind, name, sentence, &ids);
     anomaly.steps = steps;
     if !witness.minimal {
-        anomaly
-            .steps
-            .push("the budget did not suffice to take away every transaction that is not needed".to_owned());
+        anomaly.steps.push("the budget ran out before the witness was fully minimized".to_owned());
     }
     let event = |txn: u32| describer.event(part.entries[txn as usize].id);
     let edge = |arrow: &Arrow| arrow.kind.edge(event(arrow.from), event(arrow.to));
@@ -158,7 +156,7 @@ impl Proof<'_> {
             steps.push(format!("if {}: {}", assumed.join(" and "), texts.join("; ")));
         }
         if cycles.len() > CASES {
-            steps.push(format!("and so for {} more cases", cycles.len() - CASES));
+            steps.push(format!("and likewise for {} more cases", cycles.len() - CASES));
         }
         let first = cycles.first().map(|cycle| self.arrows(known, cycle, &pair)).unwrap_or_default();
         steps.extend(self.reasons(known, cycles.iter().take(CASES).flatten().copied().collect()));

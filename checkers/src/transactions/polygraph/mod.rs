@@ -284,8 +284,8 @@ impl Polygraph {
             Answer::Capped => Verdict::unknown(
                 self.name(),
                 format!(
-                    "what is known of {} transactions has no cycle, but with {} assumptions about the order of \
-                     versions the cap of {} steps was reached",
+                    "the known dependencies of {} transactions have no cycle, but with {} assumptions about \
+                     the order of versions the cap of {} steps was reached",
                     problem.len() - 1,
                     decision.decisions,
                     self.work_cap

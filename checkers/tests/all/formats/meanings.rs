@@ -56,7 +56,7 @@ fn the_crash_of_a_client_need_not_be_ok() {
 #[test]
 fn sentences_name_an_element_and_a_model_once() {
     let empty = check(&parsed(&ops("enqueue|2;dequeue|nil|nil")).history);
-    assert!(empty.summary.ends_with("but 2 was in it all that time"), "{empty}");
+    assert!(empty.summary.ends_with("but 2 was in the collection the whole time"), "{empty}");
     let lost = parsed(&at_once("[[:r :x nil] [:w :x 1]];[[:r :x nil] [:w :x 2]]")).history;
     let summary = check_model(&lost, "update-atomic").unwrap().summary;
     assert!(summary.starts_with("not ROLA (nor cursor-stability):"), "{summary}");

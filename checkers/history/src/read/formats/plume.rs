@@ -92,7 +92,7 @@ impl Lines for PlumeText<'_> {
         } else {
             let Some(slot) = self.enter(session, id, at)? else {
                 c.at = starts[3];
-                return Err(c.misread("the lines of a transaction in one piece"));
+                return Err(c.misread("the lines of a transaction to be consecutive"));
             };
             self.sessions.mop(&mut self.open[slot].txn, writes, key, value);
         }
@@ -129,6 +129,9 @@ mod tests {
             ]
         );
         let error = read(b"w(1,5,3,0)\nw(1,6,3,1)\nw(1,7,3,0)\n", "h.txt").unwrap_err();
-        assert_eq!(error.to_string(), "h.txt:3:9: expected the lines of a transaction in one piece, got `0`");
+        assert_eq!(
+            error.to_string(),
+            "h.txt:3:9: expected the lines of a transaction to be consecutive, got `0`"
+        );
     }
 }

@@ -141,7 +141,7 @@ fn a_verdict_that_is_not_complete_says_so() {
         verdict.stats.get("not complete").map(|told| told.as_str().unwrap().to_owned())
     };
     let told = says(Consistency::SnapshotIsolation, &txns).unwrap();
-    assert!(told.starts_with("nobody read what several transactions appended to key \"b\""), "{told}");
+    assert!(told.starts_with("no read shows what several transactions appended to key \"b\""), "{told}");
     assert!(says(Consistency::ParallelSnapshotIsolation, &txns).is_some());
     assert_eq!(says(Consistency::SnapshotIsolation, &txns[..2]), None, "one unread append for each key");
     let blind = [json!([["append", "a", 1]]), json!([["append", "a", 2]])];

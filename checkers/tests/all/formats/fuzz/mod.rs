@@ -215,7 +215,7 @@ fn check(
             *witnesses += 1;
             let (witness, again) = alone(entry, &facts, &history.witness(&anomaly.witness));
             // If the time limit was reached before a self-contained witness was found, the anomaly says so.
-            let said = anomaly.steps.iter().any(|step| step.contains("alone do not show it"));
+            let said = anomaly.steps.iter().any(|step| step.contains("alone do not show the anomaly"));
             *unfinished += u64::from(said);
             assert!(
                 again != Valid::True || said,
