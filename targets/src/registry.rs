@@ -55,7 +55,7 @@ pub static ALL: &[Entry] = &[
             ("isolation", ISOLATION),
             PROGRAMS,
             ("provider", "absolute path of Galera's library, libgalera_smm.so"),
-            ("sync-wait", "0, 1 or 7: reads wait for what other nodes did before"),
+            ("sync-wait", "0, 1 or 7: whether reads wait for earlier writes on other nodes"),
         ]
     ),
     Entry {
@@ -76,15 +76,15 @@ pub static ALL: &[Entry] = &[
             ("write-concern", "majority or 1"),
         ]
     ),
-    shipped!("mosquitto", "Mosquitto, a single broker of MQTT", &[PROGRAMS]),
+    shipped!("mosquitto", "Mosquitto, a single MQTT broker", &[PROGRAMS]),
     shipped!("mysql", "MySQL, a single server", INNODB),
     shipped!(
         "nats",
         "NATS with JetStream, three servers",
         &[
-            ("jetstream", "more settings of that name"),
+            ("jetstream", "extra settings for the jetstream block"),
             PROGRAMS,
-            ("replicas", "of each stream: 3, or 1 to 5, at most one a server"),
+            ("replicas", "replicas per stream: 1 to 5 (default 3), at most one per server"),
         ]
     ),
     shipped!(
@@ -102,7 +102,7 @@ pub static ALL: &[Entry] = &[
         "rabbitmq",
         "RabbitMQ, three servers",
         &[
-            ("partitions", "what a server does that sees no majority: pause_minority, autoheal or ignore"),
+            ("partitions", "what a server in a minority does: pause_minority, autoheal or ignore"),
             PROGRAMS,
             ("queue", "quorum or mirrored"),
             ("segment-entries", "Raft entries in one segment file"),

@@ -360,7 +360,7 @@ pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
 }
 
 /// Makes the child of `command` issue a test system call. The spawn fails unless that call fails with `answer`.
-pub(crate) fn rehearse_call(command: &mut Command, answer: Errno) {
+pub(crate) fn issue_test_call(command: &mut Command, answer: Errno) {
     // SAFETY: the closure makes one system call, on an invalid descriptor, and touches no memory.
     unsafe {
         command.pre_exec(move || match Errno::result(libc::fsync(-1)) {

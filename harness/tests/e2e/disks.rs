@@ -124,8 +124,9 @@ fn doctor_and_a_run_agree_about_every_disk_fault() {
         if code == 3 {
             let (what, remedy) = (check["detail"].as_str().unwrap(), check["remedy"].as_str().unwrap());
             assert!(what.contains("only fsyncs can fail or be slow"), "{checks:#}");
-            let why =
-                format!("the nemesis disk:{profile} cannot run here: n1 cannot do it: {what}; {remedy}");
+            let why = format!(
+                "the nemesis disk:{profile} cannot run here: n1 cannot carry out the request: {what}; {remedy}"
+            );
             assert!(said.stderr.contains(&why), "{why}: {said:#?}");
         }
     }

@@ -34,30 +34,31 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    BAD_REQUEST        = 400 "bad-request"        true  "The request cannot be understood.";
-    NOT_FOUND          = 404 "not-found"          true  "The key is absent.";
+    BAD_REQUEST        = 400 "bad-request"        true  "The request is malformed.";
+    NOT_FOUND          = 404 "not-found"          true  "The key does not exist.";
     NO_SUCH_ROUTE      = 404 "no-such-route"      true  "There is nothing at this path.";
-    METHOD_NOT_ALLOWED = 405 "method-not-allowed" true  "The path does not take this method.";
+    METHOD_NOT_ALLOWED = 405 "method-not-allowed" true  "The path does not support this method.";
     CAS_MISMATCH       = 409 "cas-mismatch"       true  "The key does not have the value `old`.";
-    NOT_A_LIST         = 409 "not-a-list"         true  "An append met a value that is not a list.";
+    NOT_A_LIST         = 409 "not-a-list"         true  "Cannot append to a value that is not a list.";
     CHANGE_IN_PROGRESS = 409 "change-in-progress" true  "Another membership change is not committed, or the \
         leader is too new.";
     LAST_MEMBER        = 409 "last-member"        true  "The change would leave no member.";
-    NO_TRANSFER        = 409 "no-transfer"        true  "Leadership cannot go there: that node leads, or is no \
-        member, or a transfer is under way.";
-    REFUSED            = 409 "refused"            true  "The present state does not allow the operation.";
-    SESSION_EXPIRED    = 409 "session-expired"    false "The session has moved past this number and its reply \
-        is forgotten.";
+    NO_TRANSFER        = 409 "no-transfer"        true  "Cannot transfer leadership: that node is already \
+        the leader or is not a member, or a transfer is in progress.";
+    REFUSED            = 409 "refused"            true  "The current state does not allow the operation.";
+    SESSION_EXPIRED    = 409 "session-expired"    false "The session has moved past this sequence number, \
+        and its reply is no longer stored.";
     TOO_LARGE          = 413 "too-large"          true  "The body is too large.";
-    INTERNAL           = 500 "internal"           false "The node failed while it worked on the request.";
-    NOT_SERVED         = 501 "not-served"         true  "This design does not serve the operation.";
+    INTERNAL           = 500 "internal"           false "The node failed while processing the request.";
+    NOT_SERVED         = 501 "not-served"         true  "This design does not support the operation.";
     NO_LEADER          = 503 "no-leader"          true  "No leader is known; nothing was proposed.";
-    OVERLOADED         = 503 "overloaded"         true  "Too many requests wait; nothing was proposed.";
-    UNREACHABLE        = 503 "unreachable"        true  "The node that has the key has been silent for a while, and \
-        was not asked.";
-    BEHIND             = 503 "behind"             true  "This node has not seen all that the client has, and \
-        did nothing.";
-    TIMEOUT            = 504 "timeout"            false "Time is up; the operation may have taken effect, or may yet.";
+    OVERLOADED         = 503 "overloaded"         true  "Too many pending requests; nothing was proposed.";
+    UNREACHABLE        = 503 "unreachable"        true  "The key's owner is unresponsive, so the request \
+        was not forwarded.";
+    BEHIND             = 503 "behind"             true  "This node is behind the client's causal token; \
+        nothing was done.";
+    TIMEOUT            = 504 "timeout"            false "Timed out; the operation may have taken effect, or \
+        may still do so.";
 }
 
 /// An error response for a client.

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The advice in error messages about a write-ahead log that cannot be recovered.
-pub(crate) const REMEDY: &str =
+pub(crate) const RECOVERY_ADVICE: &str =
     "Restore the file, or remove this node from the cluster and add a new one under another name";
 
 /// The name of a node.

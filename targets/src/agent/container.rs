@@ -92,7 +92,7 @@ impl Root {
             let is_below = |folder: &str| in_image.starts_with(path.join(&folder[1..]));
             ensure!(
                 is_below("/dev/shm") || !SHARED.into_iter().any(is_below),
-                "a volume cannot be at {}: that folder is the machine's",
+                "a volume cannot be at {}: that folder belongs to the host",
                 volume.target.display()
             );
             let name =
@@ -173,7 +173,7 @@ impl Root {
 
 /// Creates a volume as a copy of `source`, or empty if that is missing. It is synced, so it survives a power failure.
 fn fill(place: &Path, source: &Path) -> Result<()> {
-    let folder = place.parent().context("it has no name")?;
+    let folder = place.parent().context("the volume's path has no parent")?;
     fs::create_dir_all(folder)?;
     if source.exists() {
         copy(&source.canonicalize()?, place)?

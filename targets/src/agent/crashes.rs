@@ -44,7 +44,7 @@ const FATAL: [Signal; 6] =
 
 /// The reply to `crashes`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Noticed {
+pub(crate) struct CrashReport {
     /// The crashes since the last request, each with its age in milliseconds.
     pub(crate) crashes: Vec<(u64, Crash)>,
     /// Named processes that exited with an exit code, each with the exit's age in milliseconds. They are listed
@@ -64,7 +64,7 @@ pub(super) struct Crashes {
     /// Substrings of the log lines with which a process announces an intentional exit.
     pub(super) exit_messages: Vec<String>,
     logs: BTreeMap<String, Log>,
-    /// Crashes not fetched yet. The flag says whether the entry belongs in [`Noticed::exits`].
+    /// Crashes not fetched yet. The flag says whether the entry belongs in [`CrashReport::exits`].
     waiting: Vec<(Instant, Crash, bool)>,
     /// Whether the end of a process was recorded since the last start.
     has_ended: bool,
@@ -112,7 +112,7 @@ pub(super) fn is_fatal(status: ExitStatus) -> bool {
 impl Crashes {
     /// Registers the log of a process that is about to start.
     pub(super) fn starts(&mut self, name: &str, file: File) {
-        self.tend();
+        self.scan_logs();
         let start = file.metadata().map_or(0, |metadata| metadata.len());
         let is_trimmed = self.logs.get(name).is_some_and(|log| log.is_trimmed);
         let (session, last_match, exit_message) = Default::default();
@@ -135,13 +135,13 @@ impl Crashes {
         self.logs.get_mut(name).into_iter().for_each(|log| log.session = session);
     }
 
-    /// Whether there are logs to [`tend`](Crashes::tend).
+    /// Whether there are logs for [`scan_logs`](Crashes::scan_logs).
     pub(super) fn has_logs(&self) -> bool {
         !self.logs.is_empty()
     }
 
     /// Searches the new lines of each log, and keeps the logs within their limit.
-    pub(super) fn tend(&mut self) {
+    pub(super) fn scan_logs(&mut self) {
         for (name, log) in &mut self.logs {
             let Ok(length) = log.file.metadata().map(|metadata| metadata.len()) else { continue };
             // The target may have emptied its log.
@@ -176,7 +176,7 @@ impl Crashes {
         if exit.name.is_none() && !is_fatal(status) && (!is_last || self.has_ended) {
             return;
         }
-        self.tend();
+        self.scan_logs();
         // Find the process's log. For an orphan, that is its session's log or, if it has left the session, probably the
         // most recently modified log.
         let likelihood = |(name, log): &(&String, &Log)| {
@@ -200,17 +200,17 @@ impl Crashes {
             log.exit_message.as_ref().filter(|(at, _)| may_be_meant && at.elapsed() < MESSAGE_WITHIN);
         crash.excused = message.map(|(_, line)| format!("after: {line}"));
         if status.success() && !is_last {
-            crash.excused = Some("while other processes ran on".to_owned());
+            crash.excused = Some("while other processes kept running".to_owned());
         }
         self.has_ended |= !status.success() || is_last;
         self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
     }
 
     /// Returns the crashes detected since the last call.
-    pub(super) fn take(&mut self) -> Noticed {
-        self.tend();
+    pub(super) fn take(&mut self) -> CrashReport {
+        self.scan_logs();
         let trimmed = self.logs.iter().filter(|(_, log)| log.is_trimmed).map(|(name, _)| name.clone());
-        let mut noticed = Noticed { trimmed: trimmed.collect(), ..Noticed::default() };
+        let mut noticed = CrashReport { trimmed: trimmed.collect(), ..CrashReport::default() };
         for (at, crash, is_exit) in self.waiting.drain(..) {
             let list = if is_exit { &mut noticed.exits } else { &mut noticed.crashes };
             list.push((at.elapsed().as_millis() as u64, crash));

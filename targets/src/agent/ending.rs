@@ -107,13 +107,13 @@ impl Node {
             .collect();
         if adopted::is_there() && late.len() < asked.len() {
             let ended: Vec<i32> = asked.iter().copied().filter(|pid| !late.contains(pid)).collect();
-            phrases.push(format!("{} ended within {took_ms} ms of being asked to", text::pids(&ended)));
+            phrases.push(format!("{} ended within {took_ms} ms of the stop request", text::pids(&ended)));
         }
         let killed = self.kill_live()?;
         let left: Vec<i32> = killed.iter().copied().filter(|pid| !late.contains(pid)).collect();
         if !late.is_empty() {
             let grace_s = grace.as_secs_f64();
-            phrases.push(format!("{} still there {grace_s} s after SIGTERM and killed", text::pids(&late)));
+            phrases.push(format!("{} still running {grace_s} s after SIGTERM and killed", text::pids(&late)));
         }
         if !left.is_empty() {
             phrases.push(format!("{} left over and killed", text::pids(&left)));
@@ -158,7 +158,7 @@ impl Node {
             }
             if Instant::now() > deadline {
                 let pids: Vec<i32> = remaining.iter().map(|entry: &Entry| entry.pid).collect();
-                bail!("{} still there {} s after SIGKILL", text::pids(&pids), KILL_TIMEOUT.as_secs());
+                bail!("{} still running {} s after SIGKILL", text::pids(&pids), KILL_TIMEOUT.as_secs());
             }
             sleep(POLL);
             self.reap(Cause::Killed);

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use super::NodeFault;
 use super::adopted::{self, Adopted};
 use super::process_table::{self, Entry};
-use crate::isolation::cell::attend;
+use crate::isolation::cell::supervise_child;
 use crate::isolation::mounts;
 use crate::sys;
 use crate::unavailable::Unavailable;
@@ -82,9 +82,9 @@ impl Guard {
         let (lifeline, guard_lives) = pipe()?;
         if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
             drop(agent_lives);
-            let code = attend(child, &awaited, Pid::from_raw(-1)).unwrap_or(255);
+            let code = supervise_child(child, &awaited, Pid::from_raw(-1)).unwrap_or(255);
             if service.is_none() {
-                end_offspring(executor);
+                kill_orphans(executor);
             }
             // An error means that the executor was already reaped with the other children.
             let _ = waitpid(executor, None);
@@ -182,7 +182,8 @@ fn claim(service: Option<&Adopted>) -> Result<UnixListener> {
             }
             Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(20)),
             Err(_) => {
-                let what = "another agent of squall is at work on this machine, and two would undo each other's faults";
+                let what =
+                    "another squall agent is running on this machine, and two would undo each other's faults";
                 return Err(Unavailable::new(what, "wait until its run has ended").into());
             }
         }
@@ -214,7 +215,7 @@ fn own_mounts() -> Result<()> {
 }
 
 /// Kills the orphans that an agent without a pid namespace has left, even stopped ones. Spares `but` and its children.
-fn end_offspring(but: Pid) {
+fn kill_orphans(but: Pid) {
     let deadline = Instant::now() + END_TIMEOUT;
     loop {
         let is_other = |entry: &Entry| entry.pid != but.as_raw() && entry.parent != but.as_raw();

@@ -20,7 +20,7 @@ use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
 use super::points::{POINTS, Points};
-use super::prepare::{Manner, check, output, prepare};
+use super::prepare::{SpawnSettings, check, output, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
@@ -40,7 +40,7 @@ pub(super) struct Node {
     pub(super) ended: BTreeMap<i32, ExitStatus>,
     pub(super) crashes: Crashes,
     /// The start settings of each prepared process, by process name.
-    manners: BTreeMap<String, Manner>,
+    manners: BTreeMap<String, SpawnSettings>,
     faults: Vec<Box<dyn NodeFault>>,
     /// System calls of the target that faults answer.
     calls: Calls,
@@ -152,7 +152,7 @@ impl Node {
                 return Ok(Reply::Observed { what: failure.into() });
             }
             Message::Output { command, limit_ms } => {
-                let (plain, limit) = (Manner::default(), Duration::from_millis(limit_ms));
+                let (plain, limit) = (SpawnSettings::default(), Duration::from_millis(limit_ms));
                 let manner = self.manners.get(&command.name).unwrap_or(&plain);
                 return Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() });
             }
@@ -189,7 +189,7 @@ impl Node {
             }
         }
         match request {
-            Request::Setup(_) => bail!("the agent is set up already"),
+            Request::Setup(_) => bail!("the agent is already set up"),
             Request::Ping => Ok(Reply::Done),
             Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn)? }),
             Request::Kill => Ok(Reply::Receipt(self.kill()?)),
@@ -262,13 +262,13 @@ impl Node {
     }
 
     fn spawn(&mut self, spawn: &Spawn) -> Result<i32> {
-        let usual = Manner::default();
+        let usual = SpawnSettings::default();
         let manner = self.manners.get(&spawn.name).unwrap_or(&usual);
         if let Some((&pid, _)) = self.spawned.iter().find(|(_, name)| **name == spawn.name) {
             if manner.spared {
                 return Ok(pid);
             }
-            bail!("{} runs already, as pid {pid}", spawn.name);
+            bail!("{} is already running as pid {pid}", spawn.name);
         }
         let data = self.data.to_string_lossy();
         let argv: Vec<String> = spawn.argv.iter().map(|arg| arg.replace(DATA_DIR, &data)).collect();

@@ -33,7 +33,7 @@ const OWN: u32 = 0o600;
 
 /// The settings for starting a process, in addition to its [`Spawn`].
 #[derive(Default)]
-pub(super) struct Manner {
+pub(super) struct SpawnSettings {
     user: Option<User>,
     path: String,
     /// Whether faults skip the process.
@@ -42,7 +42,7 @@ pub(super) struct Manner {
     pub(super) root: Option<Root>,
 }
 
-impl Manner {
+impl SpawnSettings {
     /// Builds a command for `program`, which is looked up in the process's configured search path before `PATH`.
     pub(super) fn command(&self, program: &str) -> Command {
         if let Some(root) = &self.root {
@@ -76,7 +76,7 @@ impl Manner {
 }
 
 /// Creates any missing files and initial data below `data`, and returns the settings for starting the process.
-pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Manner> {
+pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<SpawnSettings> {
     let place = data.to_string_lossy();
     for (name, text) in &wanted.files {
         make(data, name, &text.replace(DATA_DIR, &place)).with_context(|| format!("making {name}"))?;
@@ -88,7 +88,7 @@ pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Mann
             Some(known.with_context(|| format!("there is no user {name} on this machine"))?)
         }
     };
-    let manner = Manner { user, path: wanted.path.clone(), spared: wanted.spared, root: None };
+    let manner = SpawnSettings { user, path: wanted.path.clone(), spared: wanted.spared, root: None };
     let done = data.join(format!(".{}-is-set-up", wanted.name));
     if !wanted.init.is_empty() && !done.exists() {
         let argv: Vec<String> = wanted.init.iter().map(|word| word.replace(DATA_DIR, &place)).collect();
@@ -100,7 +100,13 @@ pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Mann
     Ok(manner)
 }
 
-fn set_up_data(manner: &Manner, wanted: &Prepare, argv: &[String], data: &Path, logs: &File) -> Result<()> {
+fn set_up_data(
+    manner: &SpawnSettings,
+    wanted: &Prepare,
+    argv: &[String],
+    data: &Path,
+    logs: &File,
+) -> Result<()> {
     let [program, arguments @ ..] = argv else { return Ok(()) };
     let output = log(logs, &wanted.name)?;
     let mut command = manner.command(program);
@@ -123,7 +129,7 @@ fn set_up_data(manner: &Manner, wanted: &Prepare, argv: &[String], data: &Path, 
 }
 
 /// Runs a health check. Returns why it failed, if it did.
-pub(super) fn check(manner: &Manner, argv: &[String], limit: Duration) -> Result<Option<String>> {
+pub(super) fn check(manner: &SpawnSettings, argv: &[String], limit: Duration) -> Result<Option<String>> {
     let [program, arguments @ ..] = argv else { bail!("the health check has no program") };
     let output = File::create(CHECK_OUTPUT)?;
     let mut command = manner.command(program);
@@ -145,7 +151,7 @@ pub(super) fn check(manner: &Manner, argv: &[String], limit: Duration) -> Result
 }
 
 /// Runs a short command with the settings of its process. Returns its standard output, followed by its standard error.
-pub(super) fn output(manner: &Manner, spawn: &Spawn, data: &Path, limit: Duration) -> Result<String> {
+pub(super) fn output(manner: &SpawnSettings, spawn: &Spawn, data: &Path, limit: Duration) -> Result<String> {
     let fill = |word: &String| word.replace(DATA_DIR, &data.to_string_lossy());
     let [program, arguments @ ..] = &spawn.argv[..] else { bail!("the command has no program") };
     let ((stdout, to_stdout), (stderr, to_stderr)) = (UnixStream::pair()?, UnixStream::pair()?);

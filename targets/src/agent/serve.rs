@@ -37,7 +37,7 @@ pub fn run(mut faults: Vec<Box<dyn NodeFault>>) -> Result<()> {
     let mut signals = sys::signals_as_bytes(&sys::AGENT_SIGNALS).context("handling signals")?;
     let watchdog = Watchdog::start(BUSY_MAX, |what| {
         eprintln!(
-            "the agent has hung for {} s in {what}: it ends, and all that it started with it",
+            "the agent has hung for {} s in {what}: exiting, which also ends every process that it started",
             BUSY_MAX.as_secs()
         );
         exit(1)
@@ -99,7 +99,7 @@ fn serve(
         if input {
             heard = Instant::now();
         } else if lease.is_some_and(|lease| heard.elapsed() > lease) {
-            eprintln!("nothing was heard from the controller for {:?}: ending", heard.elapsed());
+            eprintln!("no message from the controller for {:?}: exiting", heard.elapsed());
             return Ok(());
         }
         if signalled && !only_children(signals) {
@@ -108,7 +108,7 @@ fn serve(
         if signalled {
             node.reap(Cause::Itself);
         }
-        node.crashes.tend();
+        node.crashes.scan_logs();
         if input {
             let Some(whole) = lines.read()? else { return Ok(()) };
             for line in whole {
@@ -144,7 +144,8 @@ fn answer(lines: &mut Lines, node: &mut Node, watchdog: &Watchdog, line: &[u8]) 
 }
 
 fn parse(line: &[u8]) -> Result<Numbered<Message>> {
-    serde_json::from_slice(line).with_context(|| format!("not a request: {}", String::from_utf8_lossy(line)))
+    serde_json::from_slice(line)
+        .with_context(|| format!("invalid request: {}", String::from_utf8_lossy(line)))
 }
 
 fn refusal(error: &anyhow::Error) -> Reply {

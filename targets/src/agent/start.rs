@@ -16,10 +16,10 @@ use super::tracee::{Stop, Tracee};
 use crate::sys;
 
 /// How long a process may stall before its exec. It then gets SIGCONT, and is killed after twice this time.
-const STANDS_MAX: Duration = Duration::from_secs(3);
+const STALL_MAX: Duration = Duration::from_secs(3);
 
 /// How often to check whether a process was stopped before it could report its pid.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A callback that acts on a process while it is stopped before the first instruction of its program.
 pub(super) type BeforeFirst<'a> = Box<dyn FnMut(i32) + Send + 'a>;
@@ -54,7 +54,7 @@ impl Start {
         let (spawned, attended) = thread::scope(|scope| {
             let attendant = thread::Builder::new()
                 .name("start".into())
-                .spawn_scoped(scope, || attend(line, before_first));
+                .spawn_scoped(scope, || supervise_until_exec(line, before_first));
             let attendant = match attendant {
                 Ok(attendant) => attendant,
                 Err(error) => return (Err(error), Ok(())),
@@ -62,8 +62,9 @@ impl Start {
             let spawned = self.command.spawn();
             // The child will send nothing more, so unblock the supervising thread.
             let _ = line.shutdown(Shutdown::Both);
-            let attended =
-                attendant.join().unwrap_or_else(|_| Err(anyhow!("the thread that starts it panicked")));
+            let attended = attendant
+                .join()
+                .unwrap_or_else(|_| Err(anyhow!("the thread that starts the process panicked")));
             (spawned, attended)
         });
         mask.thread_set_mask()?;
@@ -73,7 +74,7 @@ impl Start {
 }
 
 /// Supervises a new process until its exec or its exit.
-fn attend(line: &UnixStream, before_first: Option<BeforeFirst<'_>>) -> Result<()> {
+fn supervise_until_exec(line: &UnixStream, before_first: Option<BeforeFirst<'_>>) -> Result<()> {
     let Some(pid) = announced(line)? else { return Ok(()) };
     // Hide the process from faults until its exec: see `Starting`.
     let _starting = process_table::Starting::new(pid);
@@ -89,7 +90,7 @@ fn attend(line: &UnixStream, before_first: Option<BeforeFirst<'_>>) -> Result<()
 
 /// Reads the pid of the new process. `None` if the process exited before sending it, or was never created.
 fn announced(mut line: &UnixStream) -> Result<Option<i32>> {
-    line.set_read_timeout(Some(LOOK))?;
+    line.set_read_timeout(Some(POLL_INTERVAL))?;
     let mut pid = [0; 4];
     loop {
         match line.read_exact(&mut pid) {
@@ -111,7 +112,7 @@ fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()
     line.write_all(&[1])?;
     let began = Instant::now();
     loop {
-        let left = STANDS_MAX.saturating_sub(began.elapsed());
+        let left = STALL_MAX.saturating_sub(began.elapsed());
         match process.wait(left).context("waiting for its program to start")? {
             Stop::Exec => break,
             Stop::Ended => return Ok(()),
@@ -126,7 +127,7 @@ fn trace(pid: i32, mut line: &UnixStream, mut act: BeforeFirst<'_>) -> Result<()
 
 /// Waits for the exec, which closes the socket. A stopped process is resumed after a while; the wait is bounded.
 fn watch(pid: i32, mut line: &UnixStream) -> Result<()> {
-    line.set_read_timeout(Some(STANDS_MAX))?;
+    line.set_read_timeout(Some(STALL_MAX))?;
     line.write_all(&[1])?;
     for _ in 0..2 {
         match line.read(&mut [0]) {
@@ -134,8 +135,8 @@ fn watch(pid: i32, mut line: &UnixStream) -> Result<()> {
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
             Err(error) => return Err(error.into()),
         }
-        eprintln!("pid {pid} stands before its program: it is told to go on");
+        eprintln!("pid {pid} stalled before exec: sending SIGCONT");
         let _ = kill(Pid::from_raw(pid), Signal::SIGCONT);
     }
-    bail!("pid {pid} did not start its program within {} s", 2 * STANDS_MAX.as_secs())
+    bail!("pid {pid} did not start its program within {} s", 2 * STALL_MAX.as_secs())
 }

@@ -12,9 +12,9 @@ use nix::unistd::Pid;
 
 use crate::sys::{self, Resume};
 
-/// Most processes stop at once, so `wait` spins for this long. After that it polls every `LOOK`.
+/// Most processes stop at once, so `wait` spins for this long. After that it polls every `POLL_INTERVAL`.
 const AT_ONCE: Duration = Duration::from_micros(500);
-const LOOK: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// The mask of synchronous signals, which a thread causes itself. If one of them is raised while it is blocked, the
 /// kernel resets its handler.
@@ -87,7 +87,7 @@ impl Tracee {
             match began.elapsed() {
                 waited if waited > within => bail!("pid {} did not stop in time", self.0),
                 waited if waited < AT_ONCE => yield_now(),
-                _ => sleep(LOOK),
+                _ => sleep(POLL_INTERVAL),
             }
         }
     }

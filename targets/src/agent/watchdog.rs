@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 
 /// The time limit is measured in this many ticks instead of by the clock, so that time during which the agent itself
 /// was stopped does not count.
-const LOOKS: u32 = 60;
+const CHECKS: u32 = 60;
 
 /// Detects an operation that takes too long. A hung agent neither reads requests nor notices that its controller is
 /// gone, so the agent and its processes would run forever.
@@ -26,12 +26,12 @@ impl Watchdog {
         let act = Arc::downgrade(&watchdog.0);
         let watch = move || {
             loop {
-                thread::sleep(limit / LOOKS);
+                thread::sleep(limit / CHECKS);
                 let Some(act) = act.upgrade() else { return };
                 let mut act = locked(&act);
                 let Some(Act { what, looks }) = act.as_mut() else { continue };
                 *looks += 1;
-                if *looks == LOOKS {
+                if *looks == CHECKS {
                     late(what);
                 }
             }

@@ -8,7 +8,7 @@ use squall_history::Crash;
 
 use super::NodeHandle;
 use crate::agent::Message;
-use crate::agent::crashes::Noticed;
+use crate::agent::crashes::CrashReport;
 
 /// Substrings of the log lines with which runtimes report panics, failed assertions and sanitizer errors.
 const PATTERNS: [&str; 26] = [
@@ -82,7 +82,7 @@ impl NodeHandle {
         rules: &CrashRules,
         now: impl Fn() -> Duration,
     ) -> Result<(Vec<Crash>, Vec<String>)> {
-        let Noticed { crashes, mut exits, trimmed } = self.observed("crashes", Message::Crashes).await?;
+        let CrashReport { crashes, mut exits, trimmed } = self.observed("crashes", Message::Crashes).await?;
         // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
         exits.retain(|(_, exit)| self.wanted().is_standing(&exit.process));
         let placed = |(age_ms, mut crash): (u64, Crash)| {

@@ -339,7 +339,8 @@ impl NodeHandle {
         match reply {
             Reply::Error { message } => bail!("{}: {message}", self.node.name),
             Reply::Unavailable(what) => {
-                Err(anyhow::Error::from(what).context(format!("{} cannot do it", self.node.name)))
+                Err(anyhow::Error::from(what)
+                    .context(format!("{} cannot carry out the request", self.node.name)))
             }
             reply => Ok(reply),
         }

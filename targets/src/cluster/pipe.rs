@@ -25,7 +25,7 @@ const HANGS: Duration = Duration::from_secs(25);
 /// otherwise wait for the full timeout.
 const HANGING_MAX: Duration = Duration::from_secs(2);
 /// The interval between checks whether a hung agent has answered.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long an agent may take to heal and end.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -40,7 +40,7 @@ pub struct PipeLink {
     /// The requests that have no reply yet; `None` once the agent is gone.
     waiting: Arc<Mutex<Option<Waiting>>>,
     /// A callback that explains why the agent is gone, for error messages.
-    epitaph: Box<dyn Fn() -> String + Send + Sync>,
+    exit_reason: Box<dyn Fn() -> String + Send + Sync>,
 }
 
 type Waiting = BTreeMap<u64, Sent>;
@@ -63,19 +63,19 @@ impl PipeLink {
             .stdout(Stdio::piped())
             .spawn()
             .with_context(|| format!("starting the agent of {node}"))?;
-        let output = BufReader::new(child.stdout.take().expect("its output is a pipe"));
+        let output = BufReader::new(child.stdout.take().expect("stdout should be piped"));
         Ok(PipeLink::over(node, child, output, || "see the node's agent.log".to_owned()))
     }
 
     /// Like `start`, for a running child whose input is a pipe and whose output has been read up to the agent's first
-    /// line. `epitaph` is called after the agent has gone, and returns the reason.
+    /// line. `exit_reason` is called after the agent has gone, and returns the reason.
     pub(super) fn over(
         node: String,
         mut child: Child,
         output: impl AsyncBufRead + Send + Unpin + 'static,
-        epitaph: impl Fn() -> String + Send + Sync + 'static,
+        exit_reason: impl Fn() -> String + Send + Sync + 'static,
     ) -> PipeLink {
-        let input = child.stdin.take().expect("its input is a pipe");
+        let input = child.stdin.take().expect("stdin should be piped");
         let waiting = Arc::new(Mutex::new(Some(Waiting::new())));
         tokio::spawn(receive(output, waiting.clone()));
         let (lines, to_write) = unbounded_channel();
@@ -86,13 +86,13 @@ impl PipeLink {
             child: child.into(),
             lines: Some(lines).into(),
             waiting,
-            epitaph: Box::new(epitaph),
+            exit_reason: Box::new(exit_reason),
         }
     }
 
     /// Waits briefly for a hung agent to recover, and fails if it does not. A request sent to a hung agent would
     /// run at an unexpected time.
-    async fn hangs_not(&self) -> Result<()> {
+    async fn ensure_responsive(&self) -> Result<()> {
         let began = Instant::now();
         loop {
             let busy = locked(&self.waiting).as_ref().and_then(|waiting| {
@@ -105,13 +105,13 @@ impl PipeLink {
             match busy {
                 None => return Ok(()),
                 Some(error) if began.elapsed() > HANGING_MAX => return Err(error),
-                Some(_) => sleep(LOOK).await,
+                Some(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }
 
     fn gone(&self) -> anyhow::Error {
-        anyhow!("{}: the agent is gone ({})", self.node, (self.epitaph)())
+        anyhow!("{}: the agent is gone ({})", self.node, (self.exit_reason)())
     }
 }
 
@@ -146,7 +146,7 @@ impl AgentLink for PipeLink {
     }
 
     async fn send_message(&self, request: Message) -> Result<Reply> {
-        self.hangs_not().await?;
+        self.ensure_responsive().await?;
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut line = serde_json::to_vec(&Numbered { id, message: &request })?;
         line.push(b'\n');

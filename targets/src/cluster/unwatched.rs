@@ -19,7 +19,7 @@ impl AgentLink for NoAgent {
             Request::Ping | Request::End => Reply::Done,
             Request::Pids => Reply::Pids { pids: vec![UNWATCHED] },
             _ => {
-                let what = "squall does nothing to the nodes of this cluster";
+                let what = "squall has no access to the nodes of this cluster";
                 Reply::Unavailable(Unavailable::new(what, "say how to reach them: --nodes for ssh, or --via"))
             }
         })

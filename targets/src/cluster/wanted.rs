@@ -14,7 +14,7 @@ pub(super) struct Wanted {
     /// The latest pid of each spawned process, by name.
     spawned: BTreeMap<String, i32>,
     /// The names of the processes that were running when the node was last known to be healthy.
-    standing: BTreeSet<String>,
+    expected_running: BTreeSet<String>,
 }
 
 impl Wanted {
@@ -57,18 +57,18 @@ impl Wanted {
     /// Records that the node is healthy with these processes.
     pub(super) fn is_well(&mut self, pids: &[i32]) {
         let lives = |(name, pid): (&String, &i32)| pids.contains(pid).then(|| name.clone());
-        self.standing = self.spawned.iter().filter_map(lives).collect();
+        self.expected_running = self.spawned.iter().filter_map(lives).collect();
     }
 
     /// Whether the process of this name was running when the node was last healthy.
     pub(super) fn is_standing(&self, name: &str) -> bool {
-        self.standing.contains(name)
+        self.expected_running.contains(name)
     }
 
     /// Whether `pids` is not empty and includes every process that was running when the node was last healthy.
     pub(super) fn is_whole(&self, pids: &[i32]) -> bool {
         let lives = |name: &String| self.spawned.get(name).is_some_and(|pid| pids.contains(pid));
-        !pids.is_empty() && self.standing.iter().all(lives)
+        !pids.is_empty() && self.expected_running.iter().all(lives)
     }
 }
 

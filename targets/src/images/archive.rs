@@ -117,7 +117,9 @@ impl Archive {
             _ if self.reader("manifest.json").is_ok() => return only(self.json("manifest.json")?),
             _ if self.reader("index.json").is_ok() => ("index.json", "blobs"),
             _ => {
-                bail!("it has neither manifest.json nor index.json: it is cut off, or not from `docker save`")
+                bail!(
+                    "it has neither manifest.json nor index.json: it is truncated, or not from `docker save`"
+                )
             }
         };
         let mut document: OciDocument = self.json(top)?;

@@ -64,7 +64,7 @@ pub fn enter() -> anyhow::Result<Place> {
     }
     let (lifeline, keeper_lives) = pipe()?;
     if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
-        let code = attend(child, &awaited, child)?;
+        let code = supervise_child(child, &awaited, child)?;
         mask.thread_set_mask()?;
         return Ok(Place::Outside { code });
     }
@@ -72,7 +72,7 @@ pub fn enter() -> anyhow::Result<Place> {
     become_init(&lifeline)?;
     drop(lifeline);
     if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
-        exit(attend(child, &awaited, Pid::from_raw(-1)).unwrap_or(255));
+        exit(supervise_child(child, &awaited, Pid::from_raw(-1)).unwrap_or(255));
     }
     mask.thread_set_mask()?;
     INSIDE.store(true, Ordering::Relaxed);
@@ -103,7 +103,7 @@ fn become_init(lifeline: &PipeReader) -> anyhow::Result<()> {
 
 /// Forwards signals to `child` and reaps the processes that `reaps` selects (as in waitpid(2)), until the child exits.
 /// Returns the child's exit code.
-pub(crate) fn attend(child: Pid, awaited: &SigSet, reaps: Pid) -> anyhow::Result<i32> {
+pub(crate) fn supervise_child(child: Pid, awaited: &SigSet, reaps: Pid) -> anyhow::Result<i32> {
     loop {
         let signal = awaited.wait()?;
         if signal != Signal::SIGCHLD {

@@ -62,7 +62,7 @@ fn diagnose(errno: Errno, sysctl: impl Fn(&str) -> Option<i64>) -> Unavailable {
         set("kernel.unprivileged_userns_clone", 1)
     } else if sysctl("kernel.apparmor_restrict_unprivileged_userns") == Some(1) {
         set("kernel.apparmor_restrict_unprivileged_userns", 0)
-            + "; `squall explain machines` has a way that allows squall alone"
+            + "; `squall explain machines` shows how to allow this for squall only"
     } else if errno == Errno::ENOSPC {
         "the limit on namespaces is reached: raise user.max_user_namespaces, max_net_namespaces, \
          max_pid_namespaces and max_mnt_namespaces with sysctl, or end what holds them (lsns)"

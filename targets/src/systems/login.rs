@@ -21,7 +21,7 @@ pub(crate) const OPTIONS: &[(&str, &str)] = &[
     ("password-file", "file that holds the password"),
     ("database", "database in which clients write (PostgreSQL, MySQL, MongoDB)"),
     ("tls", "true to encrypt"),
-    ("ca", "file with the certificate that vouches for those of the servers"),
+    ("ca", "file with the CA certificate that signed the servers' certificates"),
     ("cert", "file with a certificate for clients"),
     ("key", "file with its key"),
 ];
@@ -125,7 +125,8 @@ pub(super) fn split(options: &TargetOptions, own: &[&str]) -> Result<(TargetOpti
     let is_own = |key: &str| own.contains(&key);
     ensure!(
         options.last("password").is_none() || is_own("password"),
-        "a password among the arguments is there for all to read: use -o password-env=NAME or -o password-file=FILE"
+        "a password on the command line is visible to all users: use -o password-env=NAME or -o \
+         password-file=FILE"
     );
     Ok(options.split(|key| !is_own(key) && OPTIONS.iter().any(|(known, _)| *known == key)))
 }
@@ -185,7 +186,7 @@ mod tests {
         let read = login(own, &["password-env=PATH", "user=you"]).unwrap();
         assert_eq!((read.user_or("me"), read.password()), ("you", std::env::var("PATH").unwrap().as_str()));
         let error = |options: &[&str]| format!("{:#}", login(own, options).unwrap_err());
-        assert!(error(&["password=secret"]).contains("for all to read"));
+        assert!(error(&["password=secret"]).contains("visible to all users"));
         assert!(error(&["password-env=NO_SUCH_NAME"]).contains("no such environment variable"));
         assert!(error(&["password-file=/no/file"]).contains("No such file"));
         assert!(error(&["tls=yes"]).contains("true or false"));

@@ -150,7 +150,7 @@ async fn processes(logs: &Path) -> Result<()> {
     ensure!(
         node.spawn(squall("breed", &["breed"]))
             .await
-            .is_err_and(|e| format!("{e:#}").contains("runs already"))
+            .is_err_and(|e| format!("{e:#}").contains("is already running"))
     );
 
     let receipt = node.kill().await?;

@@ -281,7 +281,7 @@ mod tests {
             (SSH, Some("db1,,db2"), "names no host"),
             (SSH, Some("db1,db2,db1"), "db1 is listed twice"),
             (SSH, Some("root@db1:9,db1:9"), "db1:9 is listed twice"),
-            (SSH, Some("db1:0"), "is no port"),
+            (SSH, Some("db1:0"), "is not a port"),
         ] {
             let error = environment(env, nodes).unwrap_err();
             assert!(error.is::<BadArgument>() && error.to_string().contains(why), "{error}");

@@ -166,5 +166,5 @@ fn an_agent_that_hears_nothing_any_more_ends_and_ends_all() {
         assert!(!std::path::Path::new(&format!("/proc/{pid}")).exists(), "{pid} is left");
     }
     let log = fs::read_to_string(folder.path().join("logs/agent.log")).unwrap();
-    assert!(log.contains("nothing was heard from the controller"), "{log}");
+    assert!(log.contains("no message from the controller"), "{log}");
 }

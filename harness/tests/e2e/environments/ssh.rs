@@ -196,12 +196,12 @@ fn a_node_that_cannot_be_used_is_exit_code_3_with_its_reason() {
         };
         refused(
             "--ssh-option PubkeyAuthentication=no",
-            &["n1 (10.93.0.1)", "may not log in", "Permission denied"],
+            &["n1 (10.93.0.1)", "login was denied", "Permission denied"],
         );
         let key = machines.config().with_file_name("user");
         let allow = |mode| std::fs::set_permissions(&key, std::fs::Permissions::from_mode(mode)).unwrap();
         allow(0o644);
-        refused("", &["a key that others may read", "are too open", "chmod 600"]);
+        refused("", &["a key that other users can read", "are too open", "chmod 600"]);
         allow(0o600);
         refused("--ssh-option UserKnownHostsFile=/dev/null", &["host key is not known", "accept its key"]);
         refused("--ssh-option Prot=23", &["ssh's configuration is wrong", "prot", "--ssh-option"]);
@@ -298,7 +298,7 @@ fn two_runs_do_not_share_a_node() {
         let machines = Machines::start(1);
         let child = in_the_thick_of_it_alone(&machines);
         let said = machines.squall("test --time-limit 1s").code(3);
-        assert!(said.stderr.contains("n1 cannot start: another agent of squall is at work"), "{said:#?}");
+        assert!(said.stderr.contains("n1 cannot start: another squall agent is running"), "{said:#?}");
         assert!(!machines.leftovers().is_empty(), "the first run goes on");
         end(child);
         machines.until_clean();

@@ -218,7 +218,7 @@ fn services_keep_their_names_and_what_a_run_cannot_cover_is_named() {
     let log = images.folder.latest().text("nodes/n1/n2.log");
     assert!(log.contains("10.92.0.2 n1\n") && !log.contains("10.92.0.1 n1\n"), "{log}");
     assert!(log.contains("/x-y/*"), "{log}");
-    for (volume, error) in [("./typo:/c:ro", "typo does not exist"), ("/dev/null", "is the machine's")] {
+    for (volume, error) in [("./typo:/c:ro", "typo does not exist"), ("/dev/null", "belongs to the host")] {
         images.folder.write("compose.yaml", CROSSED.replace("/x/y,", &format!("'{volume}',")));
         let said = images.squall("test -t compose.yaml -w echo");
         assert!(said.code != 0 && said.stderr.contains(error), "{said:#?}");

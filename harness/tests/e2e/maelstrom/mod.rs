@@ -85,7 +85,7 @@ fn nodes_that_give_out_the_same_ids_are_found() {
 fn the_mistakes_of_a_program_are_told() {
     let Some(folder) = python_or_skip() else { return };
     let said = run(&folder, "-o bin=./node.py -w broadcast -o arg=print").code(4);
-    assert!(said.stderr.contains("wrote a line to standard output that is no message"), "{said:#?}");
+    assert!(said.stderr.contains("wrote a line to standard output that is not a message"), "{said:#?}");
     let said = run(&folder, "-o bin=./node.py -w broadcast -o arg=crash --allow-unrecovered");
     assert!(said.stdout.contains("ValueError: too much to know"), "{said:#?}");
     let said = run(&folder, "-w broadcast").code(254);

@@ -12,7 +12,7 @@ const CACHE: Bug = Bug {
     anomalies: &["stale-read"],
     workload: "register",
     nemesis: "partition",
-    recipe: "cut a node off that has a copy, and write",
+    recipe: "isolate a node that has a cached copy, then write",
     args: &[],
     nodes: 3,
     section: "Gray and Cheriton 1989, §2: a write waits for every holder of a lease",
@@ -77,7 +77,7 @@ pub(super) const BUGS: &[Bug] = &[
         workload: "idempotent-retry",
         nemesis: "packets",
         recipe: "delay the response until the job is resubmitted, by the client or by the node that it contacted",
-        section: "Helland 2007; Stripe's idempotency keys are written down before the work begins",
+        section: "Helland 2007; Stripe's idempotency keys are recorded before the work begins",
         ..SAGA
     },
     CACHE,
@@ -110,8 +110,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["still-refused", "not-recovered"],
         workload: "overload",
         recipe: "cut a node off for a second, heal, and ask the others for its keys",
-        section: "Das, Gupta and Motivala 2002, §4.2: a message of a later incarnation overrides that a node is \
-            suspected or dead",
+        section: "Das, Gupta and Motivala 2002, §4.2: a message with a higher incarnation number clears a \
+            node's suspected or dead state",
         ..CACHE
     },
     Bug {
@@ -128,7 +128,7 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::CopyNeverExpires,
         name: "copy-never-expires",
         design: "cache-aside",
-        breaks: "a cache uses a copy for ever",
+        breaks: "a cached copy never expires",
         anomalies: &["diverged"],
         recipe: "read a key at one node, and write it at another",
         section: "without invalidation, only expiry keeps a copy from being stale for ever",

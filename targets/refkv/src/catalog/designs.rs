@@ -88,7 +88,8 @@ pub static DESIGNS: &[Design] = &[
     },
     Design {
         name: "paxos",
-        summary: "no leader and no log: any node changes a key in a round of two phases with a majority (CASPaxos)",
+        summary: "no leader and no log: any node changes a key in a two-phase round with a majority \
+            (CASPaxos)",
         claims: "every operation on one key or object is linearizable; there are no transactions over several keys",
         promises: ONE_OBJECT,
     },
@@ -103,14 +104,16 @@ pub static DESIGNS: &[Design] = &[
         name: "quorum-lww",
         summary: "like quorum, but the last write wins by the wall clock of the node that serves it, and reads \
             repair stale replicas asynchronously",
-        claims: "all replicas agree in the end; a write can lose to an earlier one of a node whose clock is ahead",
+        claims: "all replicas eventually agree; a write can lose to an earlier one from a node whose clock \
+            is ahead",
         promises: &[("register", "eventual-consistency"), ("register-delete", "eventual-consistency")],
     },
     Design {
         name: "quorum-sloppy",
         summary: "shopping carts written to any two nodes that answer, with hinted handoff to their owners; vector \
             clocks detect concurrent versions, and the next change merges them (Dynamo)",
-        claims: "all nodes agree in the end, and nothing that was added is lost; what was removed may come back",
+        claims: "all nodes eventually agree, and nothing that was added is lost; what was removed may come \
+            back",
         promises: &[("set-remove", "convergence")],
     },
     Design {
@@ -153,13 +156,14 @@ pub static DESIGNS: &[Design] = &[
         name: "cache",
         summary: "each key is owned by one node, which leases cached copies to the others; a write waits until the \
             copies are invalidated",
-        claims: "reads, writes and compare-and-set of a key are linearizable, as long as clocks run at the same pace",
+        claims: "reads, writes and compare-and-set of a key are linearizable, as long as clocks run at the \
+            same rate",
         promises: &[("register", "linearizable"), ("register-delete", "linearizable"), ("cached", "herd")],
     },
     Design {
         name: "cache-aside",
         summary: "like cache, but copies are not invalidated and stay until they expire",
-        claims: "all nodes agree in the end; a read may be half a second old",
+        claims: "all nodes eventually agree; a read may be half a second old",
         promises: &[
             ("register", "eventual-consistency"),
             ("register-delete", "eventual-consistency"),
@@ -169,7 +173,7 @@ pub static DESIGNS: &[Design] = &[
     Design {
         name: "cache-behind",
         summary: "like cache-aside, but a write changes the local copy and reaches the key's owner later",
-        claims: "all nodes agree in the end; a write that was acknowledged is lost if its node dies first",
+        claims: "all nodes eventually agree; a write that was acknowledged is lost if its node dies first",
         promises: &[
             ("register", "eventual-consistency"),
             ("register-delete", "eventual-consistency"),
@@ -180,8 +184,8 @@ pub static DESIGNS: &[Design] = &[
         name: "multi-leader",
         summary: "every node accepts writes and replicates them asynchronously; the last write wins, by hybrid \
             logical clocks",
-        claims: "all nodes agree in the end; a client that stays at its node reads its own writes and nothing older \
-            than before; of two writes at the same time one is lost",
+        claims: "all nodes eventually agree; a client that stays at its node gets read-your-writes and \
+            monotonic reads; one of two concurrent writes is lost",
         promises: &[("register", "session-guarantees")],
     },
     Design {
@@ -195,7 +199,7 @@ pub static DESIGNS: &[Design] = &[
         name: "crdt",
         summary: "conflict-free replicated data types: counters, sets and registers that every node changes locally, \
             and whose copies merge to the same result in any order",
-        claims: "all nodes agree in the end, and nothing that was acknowledged is lost; reads may be old",
+        claims: "all nodes eventually agree, and nothing that was acknowledged is lost; reads may be stale",
         promises: &[
             ("counter", "convergence"),
             ("counter-negative", "convergence"),

@@ -16,7 +16,8 @@ const QUORUM: Bug = Bug {
         sees it, and the next, which asks the others, does not",
     args: &["--replicas", "5"],
     nodes: 5,
-    section: "Attiya, Bar-Noy and Dolev, JACM 1995, §3: the reader's second phase; Cassandra reads so at QUORUM",
+    section: "Attiya, Bar-Noy and Dolev, JACM 1995, §3: the reader's second phase; Cassandra does this at \
+        QUORUM",
 };
 
 pub(super) const BUGS: &[Bug] = &[
@@ -28,7 +29,7 @@ pub(super) const BUGS: &[Bug] = &[
         nemesis: "partition",
         args: &[],
         nodes: 3,
-        recipe: "cut one replica off: both sides go on, and neither sees what the other wrote",
+        recipe: "cut one replica off: both sides keep serving, and neither sees what the other wrote",
         section: "Gifford, SOSP 1979: R + W > N",
         ..QUORUM
     },
@@ -37,7 +38,8 @@ pub(super) const BUGS: &[Bug] = &[
         name: "answers-counted",
         breaks: "a node counts replies instead of distinct replicas, so a replica that replies twice counts as two",
         nemesis: "partition:halves",
-        recipe: "cut two of five replicas off: when they are asked again, their answers are enough",
+        recipe: "cut two of five replicas off: when the request is resent, their repeated replies count as \
+            a quorum",
         section: "Gifford, SOSP 1979: votes are counted per replica; Dean and Barroso 2013, for hedged requests",
         ..QUORUM
     },
@@ -63,8 +65,9 @@ pub(super) const BUGS: &[Bug] = &[
         nemesis: "packets",
         args: &[],
         nodes: 3,
-        recipe: "write a key at two nodes at the same time: each write comes first to one replica and last to another",
-        section: "the version of a write is given once, by the node that serves it",
+        recipe: "write a key at two nodes at the same time: each write arrives first at one replica and \
+            last at another",
+        section: "the version of a write is assigned once, by the node that serves it",
     },
     Bug {
         kind: BugKind::AnyAcceptedState,
@@ -102,7 +105,7 @@ pub(super) const BUGS: &[Bug] = &[
         nemesis: "packets",
         recipe: "delay every message by 100 ms, and most operations fail. The verdict is invalid only where the \
             network stays that slow after the faults are healed, so `squall suite` leaves this bug out",
-        section: "duelling proposers: Paxos makes progress only if some round has the time to end",
+        section: "duelling proposers: Paxos makes progress only if some round has time to finish",
         ..PAXOS
     },
 ];
@@ -112,7 +115,8 @@ const PAXOS: Bug = Bug {
     kind: BugKind::LateRoundAccepted,
     name: "late-round-accepted",
     design: "paxos",
-    breaks: "an acceptor accepts the state of an older round, though it has promised a later round not to",
+    breaks: "an acceptor accepts the state of an older round, though it has promised a later round to \
+        reject older ones",
     anomalies: &["lost-write", "stale-read"],
     workload: "set",
     nemesis: "packets",

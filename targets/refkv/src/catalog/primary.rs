@@ -11,7 +11,7 @@ const PRIMARY: Bug = Bug {
     anomalies: &["stale-read"],
     workload: "register",
     nemesis: "partition:primaries",
-    recipe: "cut the primary off: it goes on answering reads while the others have a new one",
+    recipe: "cut the primary off: it keeps answering reads after the others have chosen a new primary",
     args: &[],
     nodes: 3,
     section: "Liskov and Cowling 2012, §6.3: reads need a lease or a round",

@@ -11,7 +11,7 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "partition",
-        recipe: "cut any node off from a majority: it goes on answering reads with what it last knew",
+        recipe: "cut any node off from a majority: it keeps answering reads from its stale state",
         args: &[],
         nodes: 3,
         section: "paper §8; thesis §6.4",
@@ -20,7 +20,7 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::AckBeforeCommit,
         name: "ack-before-commit",
         design: "raft",
-        breaks: "the leader answers a write when it has appended it to its own log",
+        breaks: "the leader acknowledges a write as soon as the write is in its own log",
         anomalies: &["lost-write"],
         workload: "set",
         nemesis: "partition:primaries",
@@ -33,7 +33,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::AckBeforeFsync,
         name: "ack-before-fsync",
         design: "raft",
-        breaks: "entries are acknowledged while they are still in a buffer of the process, written every 500 ms",
+        breaks: "entries are acknowledged while they are still in an in-process buffer, which is flushed \
+            every 500 ms",
         anomalies: &["lost-write"],
         workload: "set",
         nemesis: "kill:all",
@@ -92,8 +93,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "membership:followers",
-        recipe: "ask the leader to remove all the others, one after the other without waiting: it goes on alone, \
-                 and they, who never heard of it, elect another",
+        recipe: "ask the leader to remove all the others, one after the other without waiting: it continues \
+                 alone, while the others never learn of the changes and elect another leader",
         args: &[],
         nodes: 3,
         section: "thesis §4.1 and §4.3",
@@ -102,7 +103,7 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::DoubleApply,
         name: "double-apply",
         design: "raft",
-        breaks: "the table of sessions is ignored, so a write that a node sent twice to be safe takes effect twice",
+        breaks: "the session table is ignored, so a write that a node has retried takes effect twice",
         anomalies: &["duplicate"],
         workload: "set",
         nemesis: "kill:primaries,partition:primaries",
@@ -130,13 +131,13 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::OldReadIndex,
         name: "old-read-index",
         design: "raft",
-        breaks: "a node that gets no read index from the leader in time answers the read with the last one \
-                 that it got",
+        breaks: "a node that gets no read index from the leader in time answers the read with the previous \
+                 read index",
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "partition",
-        recipe: "cut a node off from the leader: reads that it had already asked about are answered from its \
-                 old state an election time-out later",
+        recipe: "cut a node off from the leader: its pending reads are answered from its stale state one \
+                 election time-out later",
         args: &[],
         nodes: 3,
         section: "thesis §6.4",
@@ -145,13 +146,13 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::FalseRefusal,
         name: "false-refusal",
         design: "raft",
-        breaks: "a write that was sent to a leader is reported as not done when that leader is lost, though \
+        breaks: "a write that was sent to a leader is reported as failed when that leader is lost, though \
                  its entry may yet be committed",
         anomalies: &["aborted-read"],
         workload: "register",
         nemesis: "kill:primaries,partition:primaries",
         recipe: "kill or isolate the leader just after it replicated the writes of other nodes: the next \
-                 leader commits them when their clients have been told that nothing was done",
+                 leader commits them after their clients have been told that they failed",
         args: &[],
         nodes: 3,
         section: "paper §8; thesis §6.3; Redis-Raft had it in 2020 (NOLEADER)",
@@ -165,8 +166,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "partition:primaries",
-        recipe: "isolate the leader under load, then heal: it gets the log in parts, and commits its own \
-                 uncommitted entries when the first part does not reach them",
+        recipe: "isolate the leader under load, then heal: it receives the log in batches, and commits its \
+                 own uncommitted entries if the first batch ends before them",
         args: &["--snapshot-every", "100000"],
         nodes: 3,
         section: "paper §5.3 and Figure 2 (AppendEntries, rule 5); Copycat had it in 2017",
@@ -195,7 +196,7 @@ pub(super) const BUGS: &[Bug] = &[
         workload: "register",
         nemesis: "partition:primaries,kill:primaries",
         recipe: "let many clients write to the same keys while entries take long to commit or a new leader \
-                 has not applied the last ones: two of them succeed against one value",
+                 has not applied the last ones: two compare-and-sets succeed against the same value",
         args: &[],
         nodes: 3,
         section: "paper §8; thesis §6.3",
@@ -233,8 +234,8 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::SnapshotMerged,
         name: "snapshot-merged",
         design: "raft",
-        breaks: "a node that installs a snapshot writes its keys over those that it has, so a key that was \
-                 deleted meanwhile comes back",
+        breaks: "a node that installs a snapshot merges it into its existing keys instead of replacing \
+                 them, so a key that was deleted meanwhile comes back",
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "partition",
@@ -247,13 +248,13 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::SnapshotWithoutMembers,
         name: "snapshot-without-members",
         design: "raft",
-        breaks: "a snapshot does not say who the members are, so a node that starts from it goes back to \
-                 those of its command line",
+        breaks: "a snapshot omits the membership, so a node that starts from it reverts to the members on \
+                 its command line",
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "membership:minority,kill,partition",
         recipe: "remove two of five nodes, restart a third after its next snapshot, and cut these three off \
-                 together: they elect a leader beside that of the other two",
+                 together: they elect a leader while the other two have their own",
         args: &["--snapshot-every", "50"],
         nodes: 5,
         section: "paper §7; thesis §5.1; SwarmKit had it in 2016",
@@ -267,8 +268,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["not-recovered"],
         workload: "register",
         nemesis: "disk:slow,crash-loop",
-        recipe: "keep a node down until the others have dropped the entries that it lacks, and kill it again while it \
-                 takes in the snapshot: it does not catch up until there is another leader",
+        recipe: "keep a node down until the others have dropped the entries that it lacks, and kill it \
+                 again while it receives the snapshot: it does not catch up until there is another leader",
         args: &["--snapshot-every", "50"],
         nodes: 3,
         section: "paper §7 (InstallSnapshot is retried, §5.5); Dgraph had it in 2018",
@@ -282,8 +283,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "membership,partition:primaries",
-        recipe: "with four members, isolate the leader with a change that only it has, let the next one make \
-                 another change at once, and bring the first one back to power: their majorities share no \
+        recipe: "with four members, isolate the leader with a change that only it has, let the next one \
+                 make another change at once, and get the first one re-elected: their majorities share no \
                  member",
         args: &["--request-timeout-ms", "100", "--snapshot-every", "100000"],
         nodes: 4,
@@ -298,7 +299,7 @@ pub(super) const BUGS: &[Bug] = &[
         workload: "register",
         nemesis: "membership,partition:primaries",
         recipe: "ask an isolated leader to remove a node, heal, and let it lead again: it sends that node \
-                 nothing, and the others let nobody else lead",
+                 nothing, and the others refuse to elect another leader",
         args: &["--snapshot-every", "100000", "--request-timeout-ms", "300"],
         nodes: 3,
         section: "thesis §4.1; Canonical's raft had it until 2023",
@@ -321,12 +322,12 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::LeaseSurvivesTransfer,
         name: "lease-survives-transfer",
         design: LEASE,
-        breaks: "a leader that hands over still answers reads by its lease, though its followers are free to \
-                 vote at once",
+        breaks: "a leader that transfers leadership still answers reads from its lease, though its \
+                 followers are free to vote at once",
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "leader,partition:primaries",
-        recipe: "have the leader hand over, and cut it off before it hears of the next one",
+        recipe: "start a leadership transfer, and isolate the old leader before it learns of the new one",
         args: &[],
         nodes: 3,
         section: "thesis §3.10 and §6.4.1; TiKV had it in 2017",
@@ -340,8 +341,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["stale-read"],
         workload: "register",
         nemesis: "packets:delay=150ms@primaries,partition:primaries",
-        recipe: "let the leader's messages take long, then cut it off: its lease outlives the followers' \
-                 promise by the time that the messages took",
+        recipe: "delay the leader's messages, then cut it off: its lease outlives the followers' promise by \
+                 the time that the messages took",
         args: &["--lease-drift-ppm", "0"],
         nodes: 3,
         section: "thesis §6.4.1",
@@ -354,8 +355,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["stale-read", "lost-write"],
         workload: "register",
         nemesis: "partition:bridge,kill",
-        recipe: "cut the leader off from one follower and restart the other one, which hears both: the two \
-                 elect a new leader while the old one has its lease",
+        recipe: "cut the leader off from one follower and restart the other follower, which can reach both: \
+                 the two elect a new leader while the old one has its lease",
         args: &[],
         nodes: 3,
         section: "thesis §6.4.1; TiKV had it until 2023",

@@ -11,7 +11,7 @@ const MULTI_LEADER: Bug = Bug {
     anomalies: &["diverged", "monotonic-reads", "read-your-writes"],
     workload: "convergence-register",
     nemesis: "partition",
-    recipe: "write a key on both sides of a partition, then heal: each side takes over the value of the other",
+    recipe: "write a key on both sides of a partition, then heal: each side adopts the other side's value",
     args: &[],
     nodes: 3,
     section: "all replicas must choose the same one of two writes",
@@ -22,11 +22,12 @@ pub(super) const BUGS: &[Bug] = &[
     Bug {
         kind: BugKind::LastByWallClock,
         name: "last-by-wall-clock",
-        breaks: "writes are ordered by wall clocks, so that a node whose clock is behind cannot overwrite what it has",
+        breaks: "writes are ordered by wall clocks, so that a node whose clock is behind cannot overwrite \
+            the values that it holds",
         anomalies: &["read-your-writes"],
         workload: "causal",
         nemesis: "clock:behind",
-        recipe: "set one node's clock back: what its clients write loses to what they read before",
+        recipe: "set one node's clock back: its clients' writes lose to the values that they read earlier",
         section: "Kulkarni et al. 2014; Jepsen found it in Cassandra in 2013",
         ..MULTI_LEADER
     },
@@ -53,7 +54,7 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["write-co-read", "write-co-init-read", "cyclic-cf"],
         workload: "causal",
         nemesis: "partition",
-        recipe: "let one node write more than another: what the other writes has no effect",
+        recipe: "let one node write more than another: the other node's writes have no effect",
         section: "Lamport 1978, rule IR2(b)",
         ..MULTI_LEADER
     },
@@ -100,7 +101,7 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["divergence", "lost-update"],
         workload: "convergence",
         recipe: "cut a node off while others write, then heal",
-        section: "Demers et al. 1987: anti-entropy goes on until replicas are equal",
+        section: "Demers et al. 1987: anti-entropy continues until replicas are equal",
         ..MULTI_LEADER
     },
 ];

@@ -35,7 +35,7 @@ pub(super) const BUGS: &[Bug] = &[
         name: "locks-freed-early",
         breaks: "a read-only transaction releases each shard's locks as soon as that shard has answered, so it sees \
             half of another transaction",
-        recipe: "transfer money between two shards while others add it up",
+        recipe: "transfer money between two shards while other clients read the total",
         section: "Eswaran et al., CACM 1976: no lock is released before the last one is taken",
         ..TWO_PHASE
     },
@@ -84,7 +84,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["G2-item"],
         workload: "write-skew",
         nemesis: "packets:delay=10ms@all",
-        recipe: "let two transactions read keys of two shards at the same time, and each write another one",
+        recipe: "let two transactions read keys of two shards at the same time, and let each write a \
+            different key",
         section: "Berenson et al., SIGMOD 1995: write skew (A5B)",
         ..TWO_PHASE
     },

@@ -12,8 +12,8 @@ pub(super) const BUGS: &[Bug] = &[
         anomalies: &["lost-write", "stale-read"],
         workload: "set",
         nemesis: "kill:all",
-        recipe: "kill all nodes at once under load and start them again: terms begin anew, and one index holds \
-                 two entries of one term",
+        recipe: "kill all nodes at once under load and start them again: terms are reused, and one index \
+                 gets two different entries with the same term",
         args: &[],
         nodes: 3,
         section: "paper Figure 2 (persistent state) and §5.2; thesis §3.8",
@@ -22,11 +22,12 @@ pub(super) const BUGS: &[Bug] = &[
         kind: BugKind::VotesTwice,
         name: "votes-twice",
         design: "raft",
-        breaks: "a node votes for every candidate of a term that asks, so that two of them can win",
+        breaks: "a node votes for every candidate that asks in the same term, so that two of them can win",
         anomalies: &["two-leaders"],
         workload: "election",
         nemesis: "packets:delay=50ms,partition:primaries",
-        recipe: "delay messages and take the leader away: others become candidates before they hear of each other",
+        recipe: "delay messages and remove the leader: others become candidates before they hear of each \
+            other",
         args: &["--election-timeout-ms", "100", "--heartbeat-ms", "30"],
         nodes: 5,
         section: "paper §5.2: each server votes for at most one candidate in a given term",

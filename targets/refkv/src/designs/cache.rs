@@ -38,7 +38,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How long a copy may be used.
-const LOAN_MS: u64 = 500;
+const LEASE_MS: u64 = 500;
 /// In write-behind mode, how long a write is delayed before it is sent to the home.
 const BEHIND_MS: u64 = 200;
 
@@ -107,7 +107,7 @@ const DONE_MAX: usize = 64;
 
 /// The leases that the home has granted on a key, each with its expiry time.
 #[derive(Debug, Default)]
-struct Loans {
+struct KeyLeases {
     borrowers: BTreeMap<NodeId, u64>,
     /// Writes that wait until no copy is left. No new lease is granted while any are waiting.
     waiting: VecDeque<(NodeId, u64, Command)>,
@@ -118,7 +118,7 @@ struct Loans {
 pub(crate) struct Cache<const MODE: usize> {
     ring: Ring,
     store: BTreeMap<String, Stored>,
-    loans: BTreeMap<String, Loans>,
+    loans: BTreeMap<String, KeyLeases>,
     /// When the leases granted before the last restart have surely expired. `None` until the first tick.
     lent_until_ms: Option<u64>,
     /// The cached copies, each with its expiry time.
@@ -165,14 +165,14 @@ impl<const MODE: usize> Cache<MODE> {
     }
 
     /// On the home: returns a key's value and grants a lease on it.
-    fn lend(&mut self, core: &mut Core, from: NodeId, id: u64, key: &str) {
+    fn grant_lease(&mut self, core: &mut Core, from: NodeId, id: u64, key: &str) {
         let loans = self.loans.entry(key.to_owned()).or_default();
         if Self::MODE == Mode::Through && !loans.waiting.is_empty() {
             // Grant no lease while a write waits: a copy of the old value would outlive it. The reader will retry.
             return;
         }
         if from != core.me() {
-            loans.borrowers.insert(from.clone(), core.now.ms + LOAN_MS);
+            loans.borrowers.insert(from.clone(), core.now.ms + LEASE_MS);
         }
         let value = self.store.get(key).map(|stored| stored.value.clone()).unwrap_or_default();
         core.send(&from, &Message::Fetched(id, value));
@@ -235,7 +235,7 @@ impl<const MODE: usize> Cache<MODE> {
         let Some((ticket, Work::Read { key, asked_ms })) = self.close(id) else { return };
         let is_fresh = self.dropped.get(&key).is_none_or(|dropped| asked_ms > *dropped);
         if from != core.me() && is_fresh {
-            self.copies.insert(key, (value.clone(), asked_ms + LOAN_MS));
+            self.copies.insert(key, (value.clone(), asked_ms + LEASE_MS));
         }
         core.answer(ticket, Reply::Value(Some(value).filter(|value| !value.is_null())));
     }
@@ -271,7 +271,7 @@ impl<const MODE: usize> Rules for Cache<MODE> {
     fn tick(&mut self, core: &mut Core) {
         let now = core.now.ms;
         // Broken under the bug: nodes that got a lease before the restart are still using their copies.
-        let loan = if core.has(BugKind::LoansForgotten) { 0 } else { LOAN_MS };
+        let loan = if core.has(BugKind::LoansForgotten) { 0 } else { LEASE_MS };
         self.lent_until_ms.get_or_insert(now + loan);
         // Broken under the bug: a timed-out request keeps its slot in the bulkhead.
         for work in self.requests.late(core).filter(|_| !core.has(BugKind::PlacesKept)) {
@@ -315,7 +315,7 @@ impl<const MODE: usize> Rules for Cache<MODE> {
                     core.answer(ticket, Reply::Value(Some(count.into())));
                 }
             }
-            Message::Fetch(id, key) => self.lend(core, from, id, &key),
+            Message::Fetch(id, key) => self.grant_lease(core, from, id, &key),
             Message::Run(id, command) => self.take(core, from, id, command),
             Message::Fetched(id, value) => self.fetched(core, &from, id, value),
             Message::Ran(id, reply) => {

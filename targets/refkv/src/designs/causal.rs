@@ -57,7 +57,7 @@ pub(crate) enum Message {
 
 /// An operation of a client.
 #[derive(Debug)]
-enum Asked {
+enum Operation {
     Write(String, Option<Value>),
     Read(String),
 }
@@ -74,7 +74,7 @@ pub(crate) struct Causal {
     /// Buffered writes that arrived before their dependencies.
     early: Vec<Write>,
     /// Client requests whose causal token is ahead of this node, each with its deadline.
-    waiting: Vec<(u64, Vector, u64, Asked)>,
+    waiting: Vec<(u64, Vector, u64, Operation)>,
     /// For each peer, the number of this node's writes that it has acknowledged, and the number sent to it.
     peers: BTreeMap<NodeId, (u64, u64)>,
     due_ms: u64,
@@ -159,7 +159,7 @@ impl Causal {
     }
 
     /// Serves a request, or queues it until this node has caught up with the client's causal token.
-    fn serve(&mut self, core: &mut Core, ticket: u64, asked: Asked) {
+    fn serve(&mut self, core: &mut Core, ticket: u64, asked: Operation) {
         let after = core.after.take().and_then(|token| serde_json::from_value(token).ok());
         match after.filter(|after| !self.seen.covers(after)) {
             // Broken under the bug: the client sees older data than at its last node.
@@ -170,10 +170,10 @@ impl Causal {
         }
     }
 
-    fn run(&mut self, core: &mut Core, ticket: u64, asked: Asked) {
+    fn run(&mut self, core: &mut Core, ticket: u64, asked: Operation) {
         let reply = match asked {
-            Asked::Read(key) => Reply::Value(self.store.get(&key).and_then(|(_, value)| value.clone())),
-            Asked::Write(key, value) => {
+            Operation::Read(key) => Reply::Value(self.store.get(&key).and_then(|(_, value)| value.clone())),
+            Operation::Write(key, value) => {
                 self.write_own(core, key, value);
                 Reply::Done
             }
@@ -266,15 +266,15 @@ impl Rules for Causal {
 
     fn write(&mut self, core: &mut Core, ticket: u64, _: Option<(String, u64)>, command: Command) {
         match command {
-            Command::Put { key, value } => self.serve(core, ticket, Asked::Write(key, Some(value))),
-            Command::Delete { key } => self.serve(core, ticket, Asked::Write(key, None)),
+            Command::Put { key, value } => self.serve(core, ticket, Operation::Write(key, Some(value))),
+            Command::Delete { key } => self.serve(core, ticket, Operation::Write(key, None)),
             _ => core.refuse(ticket, error::NOT_SERVED),
         }
     }
 
     fn read(&mut self, core: &mut Core, ticket: u64, query: Query) {
         match query {
-            Query::Get { key } => self.serve(core, ticket, Asked::Read(key)),
+            Query::Get { key } => self.serve(core, ticket, Operation::Read(key)),
             _ => core.refuse(ticket, error::NOT_SERVED),
         }
     }

@@ -70,8 +70,8 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "dead-letters",
-        "An element that was delivered twice without an acknowledgement is set aside, so that it holds up no other \
-         and is not lost.",
+        "An element that was delivered twice without an acknowledgement is set aside, so that it neither \
+         blocks other elements nor is lost.",
         ("queue", Some("dead-letter-dropped")),
         "Hohpe and Woolf, Enterprise Integration Patterns, 2003",
     ),
@@ -84,7 +84,8 @@ pub static PARTS: &[Part] = &[
     ),
     part(
         "early-expiry",
-        "Shortly before a copy expires, one reader replaces it while the others still use it. So nobody waits.",
+        "Shortly before a copy expires, one reader replaces it while the others still use it. So no reader \
+         waits.",
         ("cache", None),
         "Vattani, Chierichetti and Lowenstein, VLDB 2015",
     ),

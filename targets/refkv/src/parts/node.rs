@@ -225,7 +225,7 @@ impl<R: Rules> Node<R> {
         match serde_json::from_slice(json) {
             Ok((from, message)) => self.rules.receive(&mut self.core, from, message),
             Err(error) => {
-                let text = format!("dropped a message that is none of this design: {error}");
+                let text = format!("dropped a message that is invalid for this design: {error}");
                 self.core.out.milestones.push(Milestone { text, frequent: Some("garbled") });
             }
         }

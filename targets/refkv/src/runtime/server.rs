@@ -274,7 +274,7 @@ impl Driver {
         if sync {
             self.last_sync = Instant::now();
         }
-        end.context("the disk failed; what is on it is not known, so this node stops")
+        end.context("the disk failed; its contents are unknown, so this node stops")
     }
 
     fn show(&mut self) {

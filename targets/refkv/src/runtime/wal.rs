@@ -13,7 +13,7 @@
 //! whole log is rewritten in the same way at each start.
 
 use crate::catalog::{BugKind, Bugs};
-use crate::protocol::{REMEDY, Record};
+use crate::protocol::{RECOVERY_ADVICE, Record};
 use anyhow::{Context, Result, bail};
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -70,7 +70,7 @@ impl Wal {
         }
         // The data may be only in the page cache: the previous process may have died between a write and its fsync, or
         // after a failed fsync, which a second fsync does not repair. Rewriting the file makes the data durable.
-        replace(&path, &bytes[..kept]).with_context(|| format!("cannot save {} anew", path.display()))?;
+        replace(&path, &bytes[..kept]).with_context(|| format!("cannot rewrite {}", path.display()))?;
         let file = OpenOptions::new().append(true).open(&path)?;
         Ok(Wal { path, file, buffer: Vec::new(), stats: WalStats::default(), bugs })
     }
@@ -181,7 +181,7 @@ pub type Replay<'a> = &'a mut dyn FnMut(&[u8]) -> Result<()>;
 /// Passes the records of a file to `replay`. Returns the length of the intact prefix.
 fn read(bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
     if !bytes.starts_with(MAGIC) {
-        bail!("it is not a log of refkv: it does not begin with {:?}", String::from_utf8_lossy(MAGIC));
+        bail!("not a refkv log: the file does not begin with {:?}", String::from_utf8_lossy(MAGIC));
     }
     let mut at = MAGIC.len();
     while let Some(payload) = payload_at(bytes, at) {
@@ -190,7 +190,8 @@ fn read(bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
     }
     if let Some(next) = (at + 1..bytes.len()).find(|next| payload_at(bytes, *next).is_some()) {
         bail!(
-            "the record at byte {at} is damaged, and the one at byte {next} is not: this is no torn write. {REMEDY}"
+            "the record at byte {at} is damaged, but the one at byte {next} is intact, so this is not a \
+             torn write. {RECOVERY_ADVICE}"
         );
     }
     Ok(at)

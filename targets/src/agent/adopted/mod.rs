@@ -33,7 +33,7 @@ pub(crate) const UNWATCHED: i32 = 0;
 const KNOWN_FOR: [Duration; 2] = [Duration::from_secs(2), Duration::from_millis(250)];
 /// The time limit for starting the system. It is below the controller's timeout of 30 s.
 const START_MAX: Duration = Duration::from_secs(25);
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The adopted system, if the agent acts on one instead of on processes that it started.
 static ADOPTED: Mutex<Option<Adopted>> = Mutex::new(None);
@@ -135,8 +135,12 @@ impl Adopted {
                 let _ = fs::remove_file(&self.down);
                 return Ok(pid);
             }
-            ensure!(began.elapsed() < START_MAX, "no process runs {} s after `{start}`", START_MAX.as_secs());
-            sleep(LOOK);
+            ensure!(
+                began.elapsed() < START_MAX,
+                "no process is running {} s after `{start}`",
+                START_MAX.as_secs()
+            );
+            sleep(POLL_INTERVAL);
         }
     }
 }
@@ -186,7 +190,7 @@ pub(super) fn stop(within: Duration) -> Result<bool> {
             ensure!(status.success(), "`{stop}` failed ({status}); the agent's log says why");
             break;
         }
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
     adopted().iter_mut().for_each(|adopted| adopted.looked = None);
     Ok(true)
@@ -242,7 +246,7 @@ pub(super) fn probe(fault: &str) -> Result<()> {
     }
     if pids.contains(&1) {
         let what = "the system is pid 1 there, which cannot be paused or killed from inside".to_owned();
-        return unavailable(what, "reach the machine that it runs on, and name it by container = \"NAME\"");
+        return unavailable(what, "connect to the container's host instead, and set container = \"NAME\"");
     }
     let Some(&pid) = adopted.look().first() else {
         let what = format!("`{}` names no process that a fault can act on", adopted.service.pids);

@@ -150,7 +150,11 @@ impl Calls {
         for one in all {
             let calls = one.watched();
             let taken = calls.iter().find(|call| answers.contains_key(&call.number));
-            ensure!(taken.is_none(), "two faults answer system call {}", taken.map_or(0, |call| call.number));
+            ensure!(
+                taken.is_none(),
+                "two faults intercept system call {}",
+                taken.map_or(0, |call| call.number)
+            );
             answers.extend(calls.iter().map(|call| (call.number, one.clone())));
             watched.extend(calls);
         }
@@ -177,11 +181,11 @@ impl Calls {
     /// Checks that calls can be intercepted on this machine, by answering a call from a test child.
     pub fn probe() -> Result<()> {
         let tried = || -> Result<()> {
-            ensure!(!supervision::is_active(), "faults cannot answer them in a deterministic run");
-            let calls = Calls::new([Arc::new(Rehearsal) as Arc<dyn Answers>])?;
+            ensure!(!supervision::is_active(), "faults cannot intercept system calls in a deterministic run");
+            let calls = Calls::new([Arc::new(ProbeHandler) as Arc<dyn Answers>])?;
             let mut command = Command::new("true");
             calls.watch(&mut command)?;
-            sys::rehearse_call(&mut command, Rehearsal::ANSWER);
+            sys::issue_test_call(&mut command, ProbeHandler::ANSWER);
             let status = command.status().context("starting a test process")?;
             ensure!(status.success(), "the test process ended with {status}");
             Ok(())
@@ -196,19 +200,19 @@ impl Calls {
 }
 
 /// The handler for [`Calls::probe`]. It answers with an error that the kernel would never return for the test call.
-struct Rehearsal;
+struct ProbeHandler;
 
-impl Rehearsal {
+impl ProbeHandler {
     const ANSWER: Errno = Errno::EDQUOT;
 }
 
-impl Answers for Rehearsal {
+impl Answers for ProbeHandler {
     fn watched(&self) -> Vec<Watched> {
         vec![Watched::every(libc::SYS_fsync)]
     }
 
     fn answer(&self, _: &Call<'_>) -> Answer {
-        Answer::Fail(Rehearsal::ANSWER)
+        Answer::Fail(ProbeHandler::ANSWER)
     }
 }
 
@@ -297,8 +301,8 @@ mod tests {
     #[test]
     fn a_call_has_one_who_answers_it() {
         let odd = || Arc::new(Odd::default()) as Arc<dyn Answers>;
-        let error = Calls::new([odd(), Arc::new(Rehearsal)]).err().unwrap().to_string();
-        assert_eq!(error, format!("two faults answer system call {}", libc::SYS_fsync));
+        let error = Calls::new([odd(), Arc::new(ProbeHandler)]).err().unwrap().to_string();
+        assert_eq!(error, format!("two faults intercept system call {}", libc::SYS_fsync));
     }
 
     /// If no thread can be started to delay a call, that call continues at once, and later calls are still answered.
@@ -312,7 +316,7 @@ mod tests {
             let output = command.args(["--exact", test, "--nocapture"]).env(ALONE, "1").output().unwrap();
             assert!(output.status.success(), "{output:?}");
             let said = String::from_utf8_lossy(&output.stderr);
-            assert!(said.contains("it passes at once"), "{said}");
+            assert!(said.contains("the call is not delayed"), "{said}");
         } else {
             a_call_without_room_for_a_thread();
         }

@@ -88,7 +88,7 @@ fn reply(listener: &Arc<OwnedFd>, id: u64, answer: Answer) -> std::io::Result<()
                 }
             };
             let Err(error) = thread::Builder::new().name("late".into()).spawn(late) else { return Ok(()) };
-            eprintln!("no thread for a system call that is to wait: {error}; it passes at once");
+            eprintln!("cannot start a thread to delay a system call: {error}; the call is not delayed");
             sys::answer_call(listener.as_fd(), id, Reply::Pass)
         }
     }

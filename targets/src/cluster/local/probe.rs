@@ -147,10 +147,10 @@ fn wait_readable(reader: &PipeReader, deadline: Instant) -> anyhow::Result<bool>
 }
 
 /// The outcome that a child sends to its parent, with errors in serializable form.
-type Told = Result<String, Unavailable>;
+type ChildOutcome = Result<String, Unavailable>;
 
 fn report(mut writer: PipeWriter, outcome: anyhow::Result<String>) -> ! {
-    let told: Told = outcome.map_err(|error| match error.downcast_ref::<Unavailable>() {
+    let told: ChildOutcome = outcome.map_err(|error| match error.downcast_ref::<Unavailable>() {
         Some(missing) => missing.clone(),
         None => Unavailable::new(format!("{error:#}"), ""),
     });
@@ -161,6 +161,6 @@ fn report(mut writer: PipeWriter, outcome: anyhow::Result<String>) -> ! {
 fn read_outcome(mut reader: PipeReader) -> anyhow::Result<anyhow::Result<String>> {
     let mut text = String::new();
     reader.read_to_string(&mut text)?;
-    let told: Told = serde_json::from_str(&text).context("the test process died")?;
+    let told: ChildOutcome = serde_json::from_str(&text).context("the test process died")?;
     Ok(told.map_err(anyhow::Error::from))
 }

@@ -27,11 +27,12 @@ impl FromStr for SshAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<SshAddress, String> {
-        let wrong = |why: &str| format!("{text:?} is no node: {why}; write it as [user@]host[:port][/ip]");
+        let wrong =
+            |why: &str| format!("{text:?} is not a valid node: {why}; write it as [user@]host[:port][/ip]");
         let mut parts = text.split('/');
         let ssh = parts.next().unwrap_or_default();
         let ips = parts
-            .map(|ip| ip.parse().map_err(|_| wrong(&format!("{ip:?} is no IP address"))))
+            .map(|ip| ip.parse().map_err(|_| wrong(&format!("{ip:?} is not an IP address"))))
             .collect::<Result<Vec<IpAddr>, String>>()?;
         let (user, host) = match ssh.rsplit_once('@') {
             Some((user, host)) => (format!("{user}@"), host),
@@ -45,7 +46,7 @@ impl FromStr for SshAddress {
             None => host.split_once(':').map_or((host, None), |(host, port)| (host, Some(port))),
         };
         let number = |port: &str| port.parse().ok().filter(|&port| port > 0);
-        let port = port.map(|port| number(port).ok_or_else(|| wrong(&format!("{port:?} is no port"))));
+        let port = port.map(|port| number(port).ok_or_else(|| wrong(&format!("{port:?} is not a port"))));
         // ssh would parse a leading `-` as an option.
         if host.is_empty() || ssh.starts_with('-') || ssh.contains(char::is_whitespace) {
             return Err(wrong("it names no host"));

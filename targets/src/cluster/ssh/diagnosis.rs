@@ -18,7 +18,7 @@ pub(super) fn of_ssh(
     let mut line = said.last().map_or("ssh exited without a message", String::as_str);
     let has = |words: &[&str]| said.iter().any(|line| words.iter().any(|word| line.contains(word)));
     if is_via {
-        let what = format!("{node} ({address}): `{ssh} sh` runs no shell there ({line})");
+        let what = format!("{node} ({address}): `{ssh} sh` does not start a shell there ({line})");
         return Unavailable::new(what, format!("correct --via: `{ssh} sh -c true` must work"));
     }
     let (what, remedy) = if has(&["IDENTIFICATION HAS CHANGED"]) {
@@ -34,10 +34,10 @@ pub(super) fn of_ssh(
         ("its host key is not known", format!("log in once by hand ({ssh}) and accept its key"))
     } else if let Some(open) = said.iter().find(|line| line.contains("are too open")) {
         line = open;
-        ("ssh does not use a key that others may read", "chmod 600 it".to_owned())
+        ("ssh refuses a key that other users can read", "chmod 600 it".to_owned())
     } else if has(&["Permission denied"]) {
         (
-            "ssh may not log in there",
+            "the ssh login was denied",
             format!(
                 "make `{ssh} -o BatchMode=yes true` work: with the right user (USER@HOST), and a key \
                  without a password or in an agent"
@@ -91,7 +91,7 @@ pub(super) fn of_system(node: &str, address: &SshAddress, system: &str) -> Optio
     (same != ARCH).then(|| {
         Unavailable::new(
             format!("{node} ({address}) is a {same} machine, and this squall is built for {ARCH}"),
-            format!("give one that is built for {same} with --agent FILE, or use {ARCH} nodes"),
+            format!("pass a binary that is built for {same} with --agent FILE, or use {ARCH} nodes"),
         )
     })
 }
@@ -123,10 +123,10 @@ pub(super) fn of_command(node: &str, address: &SshAddress, doing: &str, said: &[
     } else if has(&["sudo: not found", "sudo: command not found"]) {
         "install sudo there, or log in as root: --nodes root@…"
     } else if has(&["GLIBC_", "cannot execute: required file not found", "libgcc_s"]) {
-        "its C library does not fit: give a squall that is built on the node's system, or a static one, \
-         with --agent FILE"
+        "its C library is incompatible: pass a squall binary that is built on the node's system, or a \
+         static one, with --agent FILE"
     } else if has(&["Exec format error", "cannot execute binary file", "syntax error"]) {
-        "give a squall that is built for that machine with --agent FILE"
+        "pass a squall binary that is built for that machine with --agent FILE"
     } else if has(&["Permission denied", "Read-only file system", "cannot execute"]) {
         "choose a place with --ssh-dir that may be written to and is not mounted noexec"
     } else {

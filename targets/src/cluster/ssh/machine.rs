@@ -131,13 +131,13 @@ for old in "${{b%/*}}"/squall-????????????????; do [ "$old" = "$b" ] || rm -f "$
             let mut tar = Command::new("tar");
             tar.args(["-xf", "-", "--no-same-owner", "--no-same-permissions", "-C"]).arg(to);
             let mut tar = tar.stdin(Stdio::piped()).kill_on_drop(true).spawn().context("starting tar")?;
-            let mut input = tar.stdin.take().expect("its input is a pipe");
+            let mut input = tar.stdin.take().expect("stdin should be piped");
             // If tar has exited early, its exit status reports the error.
             let _ = tokio::io::copy(&mut running.output, &mut input).await;
             drop(input);
             let (there, here) = (running.child.wait().await?, tar.wait().await?);
             if !there.success() {
-                return Err(self.failed("reading the logs", &running.hear_out().await));
+                return Err(self.failed("reading the logs", &running.drain_stderr().await));
             }
             if !here.success() {
                 bail!("tar ended with {here}");

@@ -252,8 +252,8 @@ fn warn_of_missing_rights(machine: &Machine) {
     let Remote { name, address, options } = &machine.remote;
     if machine.uid != 0 && !options.sudo {
         eprintln!(
-            "warning  {name} ({address}): the agent is not root there, so it can neither cut links nor touch packets; \
-             log in as root, or pass --sudo"
+            "warning  {name} ({address}): the agent is not root there, so it can neither cut links nor \
+             inject packet faults; log in as root, or pass --sudo"
         );
     }
 }
@@ -302,8 +302,8 @@ async fn start_agent(
     let running = machine.start_agent().await?;
     let said = running.said.clone();
     let last = said.clone();
-    let epitaph = move || format!("ssh: {}", last.last());
-    let link = PipeLink::over(node.name.clone(), running.child, running.output, epitaph);
+    let exit_reason = move || format!("ssh: {}", last.last());
+    let link = PipeLink::over(node.name.clone(), running.child, running.output, exit_reason);
     let first = match service {
         Some(service) => Message::Adopt { setup, service },
         None => Message::Request(Request::Setup(setup)),

@@ -13,7 +13,7 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::said::Said;
+use super::said::StderrTail;
 use super::{Access, SshAddress, SshOptions, diagnosis};
 use crate::cluster::Unavailable;
 
@@ -36,7 +36,7 @@ pub(super) struct Remote {
 pub(super) struct Running {
     pub(super) child: Child,
     pub(super) output: BufReader<ChildStdout>,
-    pub(super) said: Said,
+    pub(super) said: StderrTail,
     /// The task that reads standard error. It ends when all writers have closed the stream.
     pub(super) listening: JoinHandle<()>,
 }
@@ -54,20 +54,22 @@ impl Remote {
     /// # Errors
     /// [`Unavailable`](crate::cluster::Unavailable) with the error output of ssh, if the node cannot be reached.
     pub(super) async fn start(&self, script: &str, input: Stdio) -> Result<Running> {
-        let mut child = self
-            .ssh(script)
-            .stdin(input)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(|error| match &self.options.via {
-            Some(via) => Unavailable::new(format!("`{via}` does not start here: {error}"), "correct --via"),
-            None => Unavailable::new(format!("ssh does not start here: {error}"), "install openssh-client"),
-        })?;
-        let said = Said::default();
-        let listening = said.listen(child.stderr.take().expect("its standard error is a pipe"));
+        let mut child =
+            self.ssh(script).stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(
+                |error| match &self.options.via {
+                    Some(via) => {
+                        Unavailable::new(format!("`{via}` cannot be started here: {error}"), "correct --via")
+                    }
+                    None => Unavailable::new(
+                        format!("ssh cannot be started here: {error}"),
+                        "install openssh-client",
+                    ),
+                },
+            )?;
+        let said = StderrTail::default();
+        let listening = said.listen(child.stderr.take().expect("stderr should be piped"));
         let mut running = Running {
-            output: BufReader::new(child.stdout.take().expect("its output is a pipe")),
+            output: BufReader::new(child.stdout.take().expect("stdout should be piped")),
             child,
             said,
             listening,
@@ -75,11 +77,11 @@ impl Remote {
         match timeout(BEGIN_TIMEOUT, running.begins()).await {
             Ok(Ok(None)) => Ok(running),
             Ok(Ok(Some(shell))) => {
-                let mut said = running.hear_out().await;
+                let mut said = running.drain_stderr().await;
                 said.extend(shell.filter(|_| said.is_empty()));
                 Err(self.diagnose(&said).into())
             }
-            Ok(Err(error)) => Err(error).with_context(|| format!("{}: listening to ssh", self.name)),
+            Ok(Err(error)) => Err(error).with_context(|| format!("{}: reading the output of ssh", self.name)),
             Err(_) => {
                 let seconds = BEGIN_TIMEOUT.as_secs();
                 let mut said = running.said.lines();
@@ -121,7 +123,7 @@ impl Remote {
     /// transports would echo it back before then.
     pub(super) async fn feed(&self, script: &str, file: File, within: Duration) -> Result<Ended> {
         let mut running = self.start(script, Stdio::piped()).await?;
-        let mut input = running.child.stdin.take().expect("its input is a pipe");
+        let mut input = running.child.stdin.take().expect("stdin should be piped");
         let mut file = tokio::fs::File::from_std(file);
         // A write error is ignored: a script that exits early reports its own error.
         let feeding = async move { drop(tokio::io::copy(&mut file, &mut input).await) };
@@ -136,7 +138,7 @@ impl Remote {
             running.child.wait().await
         };
         match timeout(within, ending).await {
-            Ok(status) => Ok(Ended { status: status?, output, said: running.hear_out().await }),
+            Ok(status) => Ok(Ended { status: status?, output, said: running.drain_stderr().await }),
             Err(_) => bail!("{} ({}): timed out after {} s", self.name, self.address, within.as_secs()),
         }
     }
@@ -226,7 +228,7 @@ impl Running {
     }
 
     /// Waits briefly for the rest of the exited script's error output, and returns its last lines.
-    pub(super) async fn hear_out(self) -> Vec<String> {
+    pub(super) async fn drain_stderr(self) -> Vec<String> {
         let _ = timeout(SAID_TIMEOUT, self.listening).await;
         self.said.lines()
     }

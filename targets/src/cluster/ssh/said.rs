@@ -12,9 +12,9 @@ const KEPT: usize = 20;
 
 /// The last lines of a command's standard error. Clones share the same lines.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Said(Arc<Mutex<VecDeque<String>>>);
+pub(super) struct StderrTail(Arc<Mutex<VecDeque<String>>>);
 
-impl Said {
+impl StderrTail {
     /// Reads until the command and all its descendants have closed the stream. That may never happen, so wait for the
     /// task with a timeout.
     pub(super) fn listen(&self, stderr: ChildStderr) -> JoinHandle<()> {

@@ -221,7 +221,7 @@ impl Protocol for RabbitMq {
         connection.call(1, DECLARE, &declare, DECLARE_OK).await?;
         if self.0.op_set == "mutex" {
             let published = connection.publish(&self.queue(), b"null").await?;
-            ensure!(published.kind == Type::Ok, "the lock cannot be made: {published:?}");
+            ensure!(published.kind == Type::Ok, "the lock cannot be created: {published:?}");
         }
         Ok(())
     }
@@ -238,7 +238,7 @@ impl Protocol for RabbitMq {
             "dequeue" => Ok(Completion::value(connection.take(&queue).await?)),
             "acquire" => connection.acquire(&queue).await,
             "release" => connection.release().await,
-            _ => bail!("rabbitmq's client does not know {op}"),
+            _ => bail!("rabbitmq's client does not support {op}"),
         }
     }
 

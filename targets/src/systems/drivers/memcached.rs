@@ -54,7 +54,7 @@ impl Connection {
         let mut data = vec![0; length.parse::<usize>()? + 2];
         self.0.read_exact(&mut data).await?;
         self.line().await?;
-        let value = serde_json::from_slice(data.trim_ascii_end()).context("a value that is no JSON")?;
+        let value = serde_json::from_slice(data.trim_ascii_end()).context("the value is not JSON")?;
         Ok(Some((value, version.to_owned())))
     }
 
@@ -142,7 +142,7 @@ impl Protocol for Memcached {
                 return connection.increase(&own, &json!(1)).await.map(Completion::value);
             }
             (_, Value::Array(pair)) if pair.len() == 2 => pair,
-            _ => bail!("memcached's client does not know {op}"),
+            _ => bail!("memcached's client does not support {op}"),
         };
         let key = self.0.key_of(&pair[0]);
         let store = |command: &str, value: &Value, version: &str| {
@@ -163,7 +163,7 @@ impl Protocol for Memcached {
                 }
                 _ => return Ok(Completion::fail(CAS_MISMATCH)),
             },
-            _ => bail!("memcached's client does not know {op}"),
+            _ => bail!("memcached's client does not support {op}"),
         };
         Ok(match said.as_str() {
             "STORED" | "DELETED" => Completion::ok(),

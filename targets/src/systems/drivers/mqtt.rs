@@ -191,7 +191,7 @@ impl Protocol for Mqtt {
 
     async fn perform(&self, connection: &mut Connection, op: &Op) -> Result<Completion> {
         let Some([key, value]) = op.value.as_array().map(Vec::as_slice) else {
-            bail!("the client of MQTT does not know {op}")
+            bail!("the MQTT client does not support {op}")
         };
         let topic = self.0.key_of(key);
         match &*op.f {

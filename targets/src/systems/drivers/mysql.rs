@@ -158,7 +158,7 @@ impl Connection {
             Connection { stream: BufReader::new(login.secure(stream, host).await?), is_discarded: false };
         let (user, password) = (login.user_or(USER), login.password());
         answer.extend(user.bytes().chain([0]));
-        let proven = proof(NATIVE, password, &salt)?;
+        let proven = auth_response(NATIVE, password, &salt)?;
         answer.push(proven.len() as u8);
         answer.extend(proven);
         let database = login.database.as_deref().unwrap_or(USER);
@@ -174,7 +174,7 @@ impl Connection {
                     reply.bytes(1);
                     let way = reply.text();
                     salt = reply.bytes(20);
-                    proof(&way, password, &salt)?
+                    auth_response(&way, password, &salt)?
                 }
                 // caching_sha2_password: fast authentication succeeded.
                 1 if reply.0.get(1) == Some(&3) => continue,
@@ -195,7 +195,7 @@ impl Connection {
 }
 
 /// The authentication response for the plugin named `way`.
-fn proof(way: &str, password: &str, salt: &[u8]) -> Result<Vec<u8>> {
+fn auth_response(way: &str, password: &str, salt: &[u8]) -> Result<Vec<u8>> {
     Ok(match way {
         _ if password.is_empty() => Vec::new(),
         NATIVE => scram::by_sha1(password, salt),
@@ -244,7 +244,7 @@ impl Session for Connection {
             }
             _ => {}
         }
-        let columns = head.length().context("no number of columns")?;
+        let columns = head.length().context("missing column count")?;
         while !self.packet().await?.is_end() {}
         let mut answer = Answer::default();
         loop {

@@ -85,14 +85,20 @@ impl Connection {
             match connection.message().await? {
                 (b'Z', _) => return Ok(connection),
                 (b'E', body) => bail!(said(&body)),
-                (b'R', body) => connection.prove(&body, user, login, &mut scram).await?,
+                (b'R', body) => connection.answer_auth_request(&body, user, login, &mut scram).await?,
                 _ => {}
             }
         }
     }
 
     /// Answers an authentication request with the method that the server asks for.
-    async fn prove(&mut self, asked: &[u8], user: &str, login: &Login, scram: &mut Scram) -> Result<()> {
+    async fn answer_auth_request(
+        &mut self,
+        asked: &[u8],
+        user: &str,
+        login: &Login,
+        scram: &mut Scram,
+    ) -> Result<()> {
         let (kind, asked) = asked.split_first_chunk().context("truncated authentication request")?;
         let kind = u32::from_be_bytes(*kind);
         ensure!(
@@ -109,7 +115,7 @@ impl Connection {
                 let first = scram.first();
                 [&ended(SCRAM)[..], &(first.len() as u32).to_be_bytes(), first.as_bytes()].concat()
             }
-            11 => scram.prove(&text(asked))?.into_bytes(),
+            11 => scram.client_final(&text(asked))?.into_bytes(),
             12 => return scram.check(&text(asked)),
             _ => bail!("unsupported authentication method ({kind})"),
         };

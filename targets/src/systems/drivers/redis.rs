@@ -103,7 +103,7 @@ impl Servers {
                 None => return Ok(reply),
             }
         }
-        Ok(Reply::Error("MOVED too often".to_owned()))
+        Ok(Reply::Error("too many MOVED redirects".to_owned()))
     }
 
     async fn ask_at(&mut self, address: &str, commands: &[Vec<String>]) -> Result<Reply> {
@@ -118,7 +118,7 @@ impl Servers {
     async fn primaries(&mut self) -> Result<Vec<String>> {
         let first = self.first.clone();
         let Reply::List(ranges) = self.ask_at(&first, &[words(&["CLUSTER", "SLOTS"])]).await? else {
-            bail!("no answer to CLUSTER SLOTS")
+            bail!("unexpected reply to CLUSTER SLOTS")
         };
         let mut found = BTreeSet::new();
         for range in &ranges {
@@ -193,10 +193,10 @@ impl Redis {
                         let [old, new] = [&values[0], &values[1]].map(Value::to_string);
                         one(&key, &["EVAL", CAS, "1", &key, &old, &new])
                     }
-                    _ => bail!("redis' client does not know {op}"),
+                    _ => bail!("redis' client does not support {op}"),
                 }
             }
-            _ => bail!("redis' client does not know {op}"),
+            _ => bail!("redis' client does not support {op}"),
         }
     }
 
@@ -242,13 +242,13 @@ impl Redis {
         loop {
             let scan = words(&["SCAN", &cursor, "MATCH", &format!("{own}*"), "COUNT", "1000"]);
             let Reply::List(answer) = servers.ask_at(place, &[scan]).await? else {
-                bail!("no answer to SCAN")
+                bail!("unexpected reply to SCAN")
             };
             let [Reply::Text(next), Reply::List(keys)] = answer.as_slice() else {
-                bail!("no answer to SCAN")
+                bail!("unexpected reply to SCAN")
             };
             for key in keys {
-                let Reply::Text(key) = key else { bail!("SCAN names {key:?}") };
+                let Reply::Text(key) = key else { bail!("SCAN returned an invalid key: {key:?}") };
                 // Delete one key at a time: in a cluster, all keys of a command must be in the same slot.
                 if let Reply::Error(error) = servers.ask_at(place, &[words(&["DEL", key])]).await? {
                     ensure!(error.starts_with("READONLY"), "{error}");

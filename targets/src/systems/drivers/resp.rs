@@ -146,7 +146,7 @@ async fn reply(connection: &mut BufReader<Stream>) -> Result<Reply> {
             }
             Reply::List(items)
         }
-        _ => bail!("not a reply of redis: {head:?}"),
+        _ => bail!("invalid Redis reply: {head:?}"),
     })
 }
 

@@ -40,7 +40,7 @@ impl Scram {
     }
 
     /// Computes the client-final message from the server's challenge: `r=…,s=…,i=…`.
-    pub(super) fn prove(&mut self, challenge: &str) -> Result<String> {
+    pub(super) fn client_final(&mut self, challenge: &str) -> Result<String> {
         let field = |name: &str| {
             let found = challenge.split(',').find_map(|field| field.strip_prefix(name));
             found.with_context(|| format!("the server's challenge has no {name}"))
@@ -68,7 +68,7 @@ impl Scram {
 /// A random nonce.
 pub(super) fn nonce() -> Result<String> {
     let random = ring::rand::generate::<[u8; 18]>(&ring::rand::SystemRandom::new());
-    Ok(BASE64.encode(random.ok().context("the kernel gives no random bytes")?.expose()))
+    Ok(BASE64.encode(random.ok().context("cannot get random bytes from the kernel")?.expose()))
 }
 
 fn sign(key: impl AsRef<[u8]>, message: &str) -> hmac::Tag {
@@ -112,11 +112,11 @@ mod tests {
         assert_eq!(scram.first(), "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let challenge =
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        let proof = scram.prove(challenge).unwrap();
+        let proof = scram.client_final(challenge).unwrap();
         assert!(proof.ends_with(",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="), "{proof}");
         scram.check("v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=").unwrap();
         assert!(scram.check("v=AAAA").is_err());
-        assert!(scram.prove("r=other,s=,i=1").is_err());
+        assert!(scram.client_final("r=other,s=,i=1").is_err());
     }
 
     /// The expected values are the documented formulas, computed with Python's hashlib.

@@ -95,7 +95,7 @@ async fn settled_primary(purpose: &Purpose, node: &Node) -> Result<String> {
         anyhow::Ok((primary, list(&mut server, &["SENTINEL", "replicas", &master]).await?))
     };
     let (primary, replicas) = timeout(TIMEOUT, ask).await.context("sentinel timed out")??;
-    ensure!(reports(purpose, &primary, "role:master").await?, "{primary} does not lead");
+    ensure!(reports(purpose, &primary, "role:master").await?, "{primary} does not report itself as primary");
     for replica in &replicas {
         let address = format!("{}:{}", field(replica, "ip"), field(replica, "port"));
         // Sentinel never forgets a replica, so one that does not respond may be gone for good.

@@ -107,7 +107,7 @@ impl Session {
             session.stream.write_all(&text(&request)).await?;
             let mut answer = session.frame().await?;
             answer.take(12)?;
-            anyhow::ensure!(answer.int()? == 0, "the server does not know this user and password");
+            anyhow::ensure!(answer.int()? == 0, "the server rejected the user name or password");
         }
         Ok(session)
     }
@@ -131,7 +131,9 @@ impl Session {
             body.take(8)?;
             let refusal = body.int()?;
             match number == self.asked {
-                _ if refusal != 0 && !DEFINITE.contains(&refusal) => bail!("the server gave up ({refusal})"),
+                _ if refusal != 0 && !DEFINITE.contains(&refusal) => {
+                    bail!("server error with unknown outcome ({refusal})")
+                }
                 true if refusal == 0 => return Ok(Ok(body)),
                 true => return Ok(Err(refusal)),
                 false => {}
@@ -186,7 +188,7 @@ impl Protocol for ZooKeeper {
         for end in ends {
             match session.create(&whole[..end], "").await? {
                 Ok(_) | Err(NODE_EXISTS) => {}
-                Err(refusal) => bail!("{} cannot be made ({refusal})", &whole[..end]),
+                Err(refusal) => bail!("{} cannot be created ({refusal})", &whole[..end]),
             }
         }
         Ok(())
@@ -239,7 +241,7 @@ impl Protocol for ZooKeeper {
                 let path = self.path(&pair[0]);
                 self.on_register(session, f, &path, pair, syncs).await
             }
-            _ => bail!("zookeeper's client does not know {op}"),
+            _ => bail!("zookeeper's client does not support {op}"),
         }
     }
 
@@ -290,7 +292,7 @@ impl ZooKeeper {
                     Err(refusal) => refused(refusal),
                 }
             }
-            _ => bail!("zookeeper's client does not know {f}"),
+            _ => bail!("zookeeper's client does not support {f}"),
         })
     }
 }

@@ -182,7 +182,7 @@ impl Client for Adapter {
         match answer.outcome {
             Outcome::Ok => Ok(()),
             Outcome::Fail | Outcome::Info => {
-                bail!(answer.error.unwrap_or_else(|| "it did not move".to_owned()))
+                bail!(answer.error.unwrap_or_else(|| "the client did not switch nodes".to_owned()))
             }
         }
     }
@@ -261,7 +261,7 @@ mod tests {
         assert_eq!((one.unwrap(), three.unwrap()), (Completion::value(3), Completion::value(4)));
     }
 
-    /// An empty queue was taken for a mistake in the client.
+    /// Regression test: an empty queue was reported as a client error.
     #[tokio::test]
     async fn a_null_says_that_a_queue_is_empty_and_nothing_else() {
         let script = r#"read -r a; echo '{"id":1,"type":"ok","value":null}';
@@ -321,14 +321,14 @@ mod tests {
         );
         assert_eq!(
             error("exec >&- 2>&-; sleep 60").await,
-            "the client ended (its output is closed): it said nothing"
+            "the client ended (its output is closed): no error output"
         );
         assert!(error("read -r a; echo hello").await.contains("a line of JSON, not \"hello\""));
-        assert!(error(r#"read -r a; echo '{"id":9,"type":"ok"}'"#).await.contains("which nobody asked"));
+        assert!(error(r#"read -r a; echo '{"id":9,"type":"ok"}'"#).await.contains("id of any request"));
         assert!(error(r#"read -r a; echo '{"id":1,"type":"done"}'"#).await.contains("done"));
     }
 
-    /// A program that logged to its standard error stood still after 64 KiB.
+    /// Regression test: a program that logged to its standard error blocked after 64 KiB.
     #[tokio::test]
     async fn what_a_program_complains_about_is_kept_however_long_it_is() {
         let logs = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Processes that run in images: their command, user and volumes, their health checks, and their order of start.
+//! Processes that run in images: their command, user and volumes, their health checks, and their start order.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -11,7 +11,7 @@ use super::probe::duration;
 use super::promise::Promise;
 use crate::interface::HuntHints;
 
-/// Each option of a file with its allowed values; `None` for an option that takes any text.
+/// Each option of a file with its allowed values; `None` for an option that takes any string.
 pub(super) type Options<'a> = BTreeMap<&'a str, Option<&'a [String]>>;
 
 /// The schema of `[hunt]`, from which [`HuntHints`] is made.
@@ -109,7 +109,7 @@ impl HuntSpec {
         );
         ensure!(
             self.log_events.iter().all(|text| !text.is_empty()),
-            "hunt.log-events: an empty text matches every line"
+            "hunt.log-events: an empty string matches every line"
         );
         let mut affects_promises = Vec::new();
         for (key, faults) in [("survives", &self.survives), ("without", &self.without)] {

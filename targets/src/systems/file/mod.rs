@@ -473,7 +473,7 @@ impl Target for FileTarget {
     async fn ready(&self, node: &NodeHandle) -> Result<()> {
         let running = node.pids().await?;
         if running.is_empty() {
-            bail!("{}: no process runs; its log says why", node.name());
+            bail!("{}: no process is running; its log says why", node.name());
         }
         self.containers.healthy(node).await?;
         if !self.serves_clients(self.id(&node.node) - 1) {

@@ -272,7 +272,7 @@ impl Prober {
         };
         let said = last(&output.stderr)
             .or_else(|| last(&output.stdout))
-            .unwrap_or_else(|| "it said nothing".to_owned());
+            .unwrap_or_else(|| "no error output".to_owned());
         ensure!(output.status.success(), "{program} failed ({}): {said}", output.status);
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }

@@ -16,7 +16,7 @@ use crate::cluster::Unavailable;
 use crate::systems::lines;
 
 /// How long to wait for a dying program's last error output, and then again for its exit.
-const GOODBYE: Duration = Duration::from_millis(200);
+const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 /// A running client program.
 pub(super) struct Program {
@@ -166,16 +166,16 @@ impl Program {
                 return Ok(answer);
             }
             if answer.id > self.asked {
-                bail!("the client answered {}, which nobody asked", answer.id);
+                bail!("the client answered {}, which is not the id of any request", answer.id);
             }
         }
     }
 
     /// An error with the program's exit status and the last line of its standard error.
     pub(super) async fn ended(&mut self) -> anyhow::Error {
-        let last = self.complaints.last(GOODBYE).await.unwrap_or_else(|| "it said nothing".to_owned());
+        let last = self.complaints.last(EXIT_GRACE).await.unwrap_or_else(|| "no error output".to_owned());
         // A program closes its output shortly before it exits, and may also close it without exiting.
-        let status = match timeout(GOODBYE, self.child.wait()).await {
+        let status = match timeout(EXIT_GRACE, self.child.wait()).await {
             Ok(Ok(status)) => status.to_string(),
             _ => "its output is closed".to_owned(),
         };

@@ -96,9 +96,9 @@ impl Reference {
         let parts = Vec::from_iter(parameters.split('"'));
         let parameters = parts.chunks_exact(2).map(|pair| (pair[0].trim_matches([',', ' ', '=']), pair[1]));
         let mut parameters = BTreeMap::from_iter(parameters);
-        let realm = parameters.remove("realm").context("the registry names no server for tokens")?;
+        let realm = parameters.remove("realm").context("the registry names no token server")?;
         let url = Url::parse_with_params(realm, parameters)?;
-        ensure!(url.scheme() == "https" || is_loopback(&url), "the server for tokens, {realm}, has no TLS");
+        ensure!(url.scheme() == "https" || is_loopback(&url), "the token server {realm} does not use TLS");
         let response = get(url, login).await?;
         ensure!(response.status().is_success(), "{realm} answers {}", response.status());
         let answer: Value = timeout(SILENCE_MAX, response.json()).await??;

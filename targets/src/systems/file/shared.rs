@@ -88,7 +88,7 @@ impl SharedProgram {
     fn new(program: Program) -> SharedProgram {
         let (lines, queue) = unbounded_channel();
         let state: Arc<Mutex<State>> = Arc::default();
-        let attendant = tokio::spawn(attend(program, queue, state.clone()));
+        let attendant = tokio::spawn(forward_requests(program, queue, state.clone()));
         SharedProgram { lines, asked: AtomicU64::new(0), state, attendant }
     }
 
@@ -119,7 +119,11 @@ impl Drop for SharedProgram {
 }
 
 /// Forwards requests and responses until the program exits or prints an invalid response.
-async fn attend(mut program: Program, mut queue: UnboundedReceiver<String>, state: Arc<Mutex<State>>) {
+async fn forward_requests(
+    mut program: Program,
+    mut queue: UnboundedReceiver<String>,
+    state: Arc<Mutex<State>>,
+) {
     let state = || state.lock().unwrap_or_else(PoisonError::into_inner);
     let why = loop {
         tokio::select! {

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
     use crate::registry::ALL;
 
-    /// A set whose reads are local was judged as a register, and nothing was known of it.
+    /// Regression test: a set with local reads was checked as a register, and the verdict was unknown.
     #[test]
     fn what_reads_may_miss_is_promised_of_each_kind_of_object() {
         for (name, local) in [("etcd", "serializable"), ("zookeeper", "local")] {
@@ -94,7 +94,7 @@ mod tests {
         }
     }
 
-    /// The registry says by itself which options there are, so that they can be listed without a file being read.
+    /// The registry has its own list of each target's options, so that listing them needs no parsing of files.
     #[test]
     fn every_file_makes_a_target_with_the_options_that_are_listed() {
         for (name, text) in FILES {
@@ -123,7 +123,7 @@ mod tests {
         }
     }
 
-    /// `replicas=banana` tested one replica.
+    /// Regression test: `replicas=banana` silently tested one replica.
     #[test]
     fn replicas_are_a_number() {
         let is_taken = |option: &str| make("nats", &TargetOptions::parse([option]).unwrap()).is_ok();

@@ -379,7 +379,7 @@ impl Spec {
             self.crashes.patterns.iter().chain(&self.crashes.ignore).chain(&self.crashes.exit_messages);
         ensure!(
             texts.all(|text| !matches!(text.as_str(), "" | "^")),
-            "[crashes]: an empty text matches every line"
+            "[crashes]: an empty string matches every line"
         );
         for (name, text) in &self.files {
             let is_group = ["first", "others"].contains(&name.as_str());
@@ -398,7 +398,7 @@ impl Spec {
         if let Some(settled) = &self.settled {
             ensure!(
                 settled.primaries.is_none() || self.primaries.is_some(),
-                "settled.primaries needs [primaries], which says whether a node leads"
+                "settled.primaries needs [primaries], which says whether a node is the leader"
             );
         }
         let each = self.settled.iter().filter_map(|settled| settled.each.as_ref());

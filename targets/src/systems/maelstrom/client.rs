@@ -116,7 +116,7 @@ impl Connection {
             Err(refused) => return Ok(refused),
         };
         let mut taken = BTreeMap::new();
-        for (key, messages) in logs.as_object().context("msgs is no object")? {
+        for (key, messages) in logs.as_object().context("msgs is not an object")? {
             let last =
                 messages.as_array().into_iter().flatten().filter_map(|message| message[0].as_u64()).max();
             if let Some(last) = last {
@@ -186,7 +186,7 @@ impl Clients {
             ("cas", pair) => {
                 (json!({ "type": "cas", "key": pair[0], "from": pair[1][0], "to": pair[1][1] }), None)
             }
-            _ => bail!("Maelstrom's protocol does not know {op}"),
+            _ => bail!("Maelstrom's protocol does not support {op}"),
         })
     }
 }
@@ -197,7 +197,10 @@ impl Protocol for Clients {
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let nodes = self.network.nodes();
-        let at = nodes.iter().position(|other| other.name == node.name).context("no node of this run")?;
+        let at = nodes
+            .iter()
+            .position(|other| other.name == node.name)
+            .context("the node is not part of this run")?;
         let id = client_name(self.next.fetch_add(1, Ordering::Relaxed), at, nodes.len());
         let line = Line::to(node).await?;
         Ok(Connection { id, node: node_id(&node.name), line, asked: 0, offsets: BTreeMap::new() })

@@ -40,7 +40,7 @@ pub const NAME: &str = "maelstrom";
 /// The key and the description of each option.
 pub const OPTIONS: &[(&str, &str)] = &[
     ("bin", "the program of a node; must be given"),
-    ("arg", "an argument for it; may come several times"),
+    ("arg", "an argument for it; may be repeated"),
     ("loss", "probability that a message between nodes is lost, such as 10%"),
     ("latency", "mean delay of a message between servers, such as 100ms; none by default"),
     ("latency-dist", "distribution of that delay: constant, uniform or exponential"),

@@ -28,7 +28,7 @@ use super::{SERVICES, peer};
 use crate::systems::lines::next_line;
 
 /// How long to wait for the rest of the standard error of a program that has ended.
-const GOODBYE: Duration = Duration::from_millis(200);
+const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 /// A busy relay writes its record of messages after this many events.
 const EVENTS_PER_WRITE: u64 = 64;
@@ -49,10 +49,10 @@ enum Event {
     /// A connection was accepted. The sender writes lines to it.
     Opened(usize, UnboundedSender<String>),
     /// A line came in over a connection.
-    Heard(usize, String),
+    ConnectionLine(usize, String),
     Closed(usize),
     /// The program wrote a line.
-    Said(String),
+    ProgramLine(String),
     /// The program ended.
     Ended(std::io::Result<ExitStatus>),
     /// The latency of the first delayed message has passed.
@@ -115,15 +115,15 @@ impl MaelstromNode {
         loop {
             let due = relay.delayed.first_key_value().map(|((due, _), _)| *due);
             let event = tokio::select! {
-                event = told.recv() => event.context("nobody attends to the program")?,
+                event = told.recv() => event.context("the relay's event channel is closed")?,
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => Event::Due,
             };
             match event {
                 Event::Due => relay.release(),
                 Event::Opened(connection, lines) => drop(relay.connections.insert(connection, lines)),
                 Event::Closed(connection) => drop(relay.connections.remove(&connection)),
-                Event::Heard(connection, line) => relay.hear(connection, &line),
-                Event::Said(line) => relay.pass_on(line)?,
+                Event::ConnectionLine(connection, line) => relay.hear(connection, &line),
+                Event::ProgramLine(line) => relay.pass_on(line)?,
                 Event::Ended(status) => {
                     relay.record.flush();
                     let signal = status.as_ref().ok().and_then(ExitStatus::signal);
@@ -159,8 +159,8 @@ impl MaelstromNode {
             let why = match error.kind() {
                 std::io::ErrorKind::PermissionDenied => "; make it executable: chmod +x",
                 std::io::ErrorKind::NotFound => {
-                    "; the program, or what its first line names, is not on this node, where /tmp is empty but for the \
-                     folder in which squall was started"
+                    "; the program, or the interpreter in its #! line, is not on this node, where /tmp is \
+                     empty except for the folder in which squall was started"
                 }
                 _ => "",
             };
@@ -199,7 +199,7 @@ impl Relay {
         let (line, number) = split_number(line);
         let envelope: Envelope = match serde_json::from_str(line) {
             Ok(envelope) => envelope,
-            Err(error) => return eprintln!("squall: no message came in ({error}): {line}"),
+            Err(error) => return eprintln!("squall: received an invalid message ({error}): {line}"),
         };
         if envelope.dest == RELAY {
             return self.answer(connection, line);
@@ -286,8 +286,8 @@ impl Relay {
         let id = &self.id;
         let envelope: Envelope = serde_json::from_str(&line).map_err(|error| {
             anyhow!(
-                "{id} wrote a line to standard output that is no message ({error}): {line:?}; what is meant for \
-                 people goes to standard error"
+                "{id} wrote a line to standard output that is not a message ({error}): {line:?}; write log \
+                 output to standard error"
             )
         })?;
         let is_between_servers = envelope.is_between_servers();
@@ -309,7 +309,7 @@ impl Relay {
         } else if !self.forward(&dest, numbered) {
             let services = SERVICES.join(", ");
             bail!(
-                "{id} sent a message to {dest:?}, which is no node, no client and none of the services \
+                "{id} sent a message to {dest:?}, which is not a node, a client or one of the services \
                  {services}: {line}"
             );
         }
@@ -352,7 +352,7 @@ async fn accept(listener: TcpListener, events: UnboundedSender<Event>) {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(listen(number, stream, events.clone()))),
             // Probably too many open files, so back off.
-            Err(_) => tokio::time::sleep(GOODBYE).await,
+            Err(_) => tokio::time::sleep(EXIT_GRACE).await,
         }
     }
 }
@@ -365,7 +365,7 @@ async fn listen(number: usize, stream: TcpStream, events: UnboundedSender<Event>
     let mut input = BufReader::new(input);
     let mut line = String::new();
     while input.read_line(&mut line).await.is_ok() && line.ends_with('\n') {
-        let _ = events.send(Event::Heard(number, std::mem::take(&mut line)));
+        let _ = events.send(Event::ConnectionLine(number, std::mem::take(&mut line)));
     }
     let _ = events.send(Event::Closed(number));
 }
@@ -376,8 +376,8 @@ async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: Unbou
     loop {
         match next_line(&mut output, &mut Vec::new()).await {
             Ok(line) if line.is_empty() => break,
-            Ok(line) => drop(events.send(Event::Said(line.trim_end().to_owned()))),
-            Err(error) => drop(events.send(Event::Said(format!("({error})")))),
+            Ok(line) => drop(events.send(Event::ProgramLine(line.trim_end().to_owned()))),
+            Err(error) => drop(events.send(Event::ProgramLine(format!("({error})")))),
         }
     }
     let _ = events.send(Event::Ended(program.wait().await));
@@ -402,9 +402,9 @@ async fn how_it_ended(
     last_lines: JoinHandle<LastLines>,
 ) -> anyhow::Error {
     let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-    let last = timeout(GOODBYE, last_lines).await.ok().and_then(Result::ok).unwrap_or_default();
+    let last = timeout(EXIT_GRACE, last_lines).await.ok().and_then(Result::ok).unwrap_or_default();
     match last.explanation() {
-        None => anyhow!("the program ended ({how}) and said nothing on its standard error"),
+        None => anyhow!("the program ended ({how}) and wrote nothing to standard error"),
         Some(explanation) => anyhow!("the program ended ({how}): {explanation}"),
     }
 }

@@ -44,7 +44,7 @@ fn apply(body: &Value, current: Option<&Value>) -> (Value, Option<Value>) {
         }
         ("cas", None) if body["create_if_not_exists"] != true => (no_key(), None),
         ("cas", _) => (json!({ "type": "cas_ok" }), Some(body["to"].clone())),
-        (kind, _) => (error(NOT_SUPPORTED, format!("this service does not know {kind:?}")), None),
+        (kind, _) => (error(NOT_SUPPORTED, format!("this service does not support {kind:?}")), None),
     }
 }
 
@@ -69,7 +69,7 @@ impl Services {
             return json!({ "type": "ts_ok", "ts": self.timestamp - 1 });
         }
         let Some(key) = body.get("key").map(Value::to_string) else {
-            return error(MALFORMED, format!("a request to {service} has a key"));
+            return error(MALFORMED, format!("a request to {service} must have a key"));
         };
         match service {
             "lin-kv" => {

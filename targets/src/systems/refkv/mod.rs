@@ -31,9 +31,9 @@ pub const NAME: &str = "refkv";
 /// The key and the description of each option.
 pub const OPTIONS: &[(&str, &str)] = &[
     ("design", "the protocol to run (raft if not given)"),
-    ("bug", "a bug to switch on; may come several times"),
-    ("flag", "an argument to add to the server's command line; may come several times"),
-    ("idempotency-keys", "whether clients send them with writes: yes (if not given) or no"),
+    ("bug", "a bug to switch on; may be repeated"),
+    ("flag", "an argument to add to the server's command line; may be repeated"),
+    ("idempotency-keys", "whether clients send idempotency keys with writes: yes (if not given) or no"),
     ("timeout-ms", "how long a client waits for an answer (4000 if not given)"),
 ];
 
@@ -61,12 +61,12 @@ pub struct RefKv {
     op_sets: Vec<&'static str>,
     bugs: Vec<String>,
     flags: Vec<String>,
-    names_writes: bool,
+    sends_idempotency_keys: bool,
     clients: Http,
     status: Http,
     endpoints: Endpoints,
     /// The nodes whose removal has been requested.
-    leavers: Mutex<BTreeSet<String>>,
+    removed_nodes: Mutex<BTreeSet<String>>,
 }
 
 impl RefKv {
@@ -81,7 +81,7 @@ impl RefKv {
                 text.parse().map_err(|_| anyhow!("timeout-ms is a number of milliseconds, not {text:?}"))?,
             ),
         };
-        let names_writes = match options.last("idempotency-keys") {
+        let sends_idempotency_keys = match options.last("idempotency-keys") {
             None | Some("yes") => true,
             Some("no") => false,
             Some(text) => bail!("idempotency-keys is yes or no, not {text:?}"),
@@ -93,13 +93,13 @@ impl RefKv {
         Ok(RefKv {
             op_sets: OpSet::NAMES.iter().copied().filter(|op_set| served.has(op_set)).collect(),
             design,
-            names_writes,
+            sends_idempotency_keys,
             bugs: all("bug"),
             flags: all("flag"),
             clients: Http::new(CLIENT_PORT, timeout)?.at(endpoints.clone()),
             status: Http::new(CLIENT_PORT, STATUS_TIMEOUT)?.at(endpoints.clone()),
             endpoints,
-            leavers: Mutex::default(),
+            removed_nodes: Mutex::default(),
         })
     }
 
@@ -134,7 +134,8 @@ impl RefKv {
     /// member, because it could then vote.
     async fn was_removed(&self, cluster: &Cluster, node: &NodeHandle) -> bool {
         // Asking all peers for every node that starts would open thousands of connections in a large cluster.
-        let may_have_left = self.leavers.lock().unwrap_or_else(PoisonError::into_inner).contains(node.name());
+        let may_have_left =
+            self.removed_nodes.lock().unwrap_or_else(PoisonError::into_inner).contains(node.name());
         if cluster.nodes.len() > node_names::FEW && !may_have_left {
             return false;
         }
@@ -232,20 +233,21 @@ impl Target for RefKv {
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
         Ok(Box::new(
             RefKvClient::new(OpSet::from_name(op_set)?, self.clients.clone())
-                .naming_writes(self.names_writes),
+                .with_idempotency_keys(self.sends_idempotency_keys),
         ))
     }
 
     fn client_of_run(&self, op_set: &str, run: &str, _logs: &Path) -> Result<Box<dyn Client>> {
         let op_set = OpSet::from_name(op_set)?;
-        let client = RefKvClient::new(op_set, self.clients.clone()).naming_writes(self.names_writes);
+        let client =
+            RefKvClient::new(op_set, self.clients.clone()).with_idempotency_keys(self.sends_idempotency_keys);
         if !self.endpoints.are_given() {
             return Ok(Box::new(client));
         }
         if let OpSet::Object(name) = op_set {
             bail!(
-                "the reference KV has one {name} for all runs, so this one would read what others wrote; \
-                 take a workload with keys, such as register, append or set"
+                "the reference KV has one {name} for all runs, so this run would read the data of other \
+                 runs; use a workload with keys, such as register, append or set"
             );
         }
         Ok(Box::new(client.of_run(run)))
@@ -386,7 +388,7 @@ impl Membership for RefKv {
     }
 
     async fn remove(&self, via: &NodeHandle, node: &NodeHandle) -> Result<()> {
-        self.leavers.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned());
+        self.removed_nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned());
         self.change(via, json!({"remove": node.name()})).await
     }
 }

@@ -157,7 +157,7 @@ impl Containers {
     /// If the container is not tracked, or its agent has exited.
     pub(super) async fn look(&self, at: usize) -> Result<bool> {
         let found = self.state().nodes.get(&at).map(|node| (node.agent.clone(), node.starts));
-        let (agent, starts) = found.context("it is no container")?;
+        let (agent, starts) = found.context("the node is not a container")?;
         let Reply::Pids { pids } = agent.call(Request::Pids).await? else { return Ok(false) };
         let mut state = self.state();
         let node = state.nodes.get_mut(&at).expect("it was found above");
@@ -179,7 +179,7 @@ impl Containers {
             .nodes
             .get(&at)
             .map(|it| (it.agent.clone(), it.name.clone()))
-            .context("it is no container")?;
+            .context("the node is not a container")?;
         agent.send_message(Message::Manage { container }).await.map(drop)
     }
 
@@ -198,7 +198,7 @@ impl Containers {
     /// If the container is not running.
     pub fn first_address(container: &str) -> Result<IpAddr> {
         let addresses = Engine::of(container)?.addresses(container)?;
-        addresses.first().copied().with_context(|| format!("the container {container} does not run"))
+        addresses.first().copied().with_context(|| format!("the container {container} is not running"))
     }
 
     /// Reads the addresses of a container that was started, and re-injects the network faults that this affects.

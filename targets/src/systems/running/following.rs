@@ -47,7 +47,7 @@ impl Client for Following {
     }
 
     async fn invoke(&mut self, op: &Op) -> Result<Completion> {
-        const MOVED: &str = "the container has another address";
+        const MOVED: &str = "the container's address has changed";
         if self.has_moved() {
             return Ok(Completion::fail(MOVED));
         }

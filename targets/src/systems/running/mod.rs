@@ -182,7 +182,10 @@ impl Target for Running {
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         let at = position(&node.node).context("nodes are called n1, n2 and so on")?;
         if self.found.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned()) {
-            ensure!(cluster.nodes.len() == self.addresses.len(), "each node has one address for clients");
+            ensure!(
+                cluster.nodes.len() == self.addresses.len(),
+                "the number of client addresses must equal the number of nodes"
+            );
             self.nodes.get_or_init(|| cluster.nodes.iter().map(|handle| handle.node.clone()).collect());
             self.watch(at);
             return self.publisher()();
@@ -236,7 +239,7 @@ impl Target for Running {
 
     async fn ready(&self, node: &NodeHandle) -> Result<()> {
         if position(&node.node).is_some_and(|at| !self.serves_clients(at)) {
-            ensure!(!node.pids().await?.is_empty(), "{}: no process runs", node.name());
+            ensure!(!node.pids().await?.is_empty(), "{}: no process is running", node.name());
             return Ok(());
         }
         if let Some(address) = self.address_of(&node.node) {

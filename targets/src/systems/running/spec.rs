@@ -80,7 +80,7 @@ impl Spec {
         );
         ensure!(
             self.nodes.is_empty() || self.nodes.len() == self.clients.len(),
-            "running.nodes and running.clients have one entry for each node"
+            "running.nodes and running.clients must have one entry for each node"
         );
         ensure!(
             self.chaos_mesh.is_none() || !self.nodes.is_empty(),
@@ -89,13 +89,13 @@ impl Spec {
         let ways = [&self.service, &self.container, &self.pids];
         ensure!(
             ways.iter().filter(|way| way.is_some()).count() <= 1,
-            "[running] has either service or container or pids"
+            "[running] takes only one of service, container and pids"
         );
         for name in [&self.service, &self.container, &self.chaos_mesh].into_iter().flatten() {
             let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@:{}".contains(c);
             ensure!(
                 !name.is_empty() && !name.starts_with('-') && name.chars().all(is_plain),
-                "{name:?} is no name"
+                "{name:?} is not a valid name"
             );
         }
         Ok(())
@@ -165,8 +165,8 @@ mod tests {
     #[test]
     fn mistakes_are_told() {
         let error = |text: &str| spec(text).unwrap_err().to_string();
-        assert!(error("service = \"a; reboot\"").contains("is no name"));
-        assert!(error("service = \"a\"\npids = \"b\"").contains("either"));
+        assert!(error("service = \"a; reboot\"").contains("is not a valid name"));
+        assert!(error("service = \"a\"\npids = \"b\"").contains("only one of"));
         assert!(error("chaos-mesh = \"db\"").contains("names of the pods"));
         assert!(error("nodes = [\"a\"]").contains("one entry for each node"));
         assert!(error("client = 1").contains("unknown field"));

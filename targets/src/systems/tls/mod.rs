@@ -63,7 +63,7 @@ impl Tls {
                 }
                 Some(Error::InvalidMessage(_)) => "the server's answer is not TLS".to_owned(),
                 Some(other) => other.to_string(),
-                None => "the server does not answer it".to_owned(),
+                None => "the server does not answer the handshake".to_owned(),
             };
             anyhow!("TLS with {host}: {reason}")
         })?;

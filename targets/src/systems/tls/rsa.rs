@@ -20,7 +20,7 @@ pub(in crate::systems) fn encrypt(pem: &[u8], message: &[u8]) -> Result<Vec<u8>>
     let [modulus, exponent] = numbers(&der).context("the public key is not an RSA key")?;
     ensure!(modulus.len() <= MODULUS_MAX && exponent.len() <= EXPONENT_MAX, "the RSA key is too large");
     let seed = ring::rand::generate::<[u8; HASH]>(&ring::rand::SystemRandom::new());
-    let seed = seed.ok().context("the kernel gives no random bytes")?.expose();
+    let seed = seed.ok().context("cannot get random bytes from the kernel")?.expose();
     Ok(power(&padded(message, seed, modulus.len())?, exponent, modulus))
 }
 
@@ -33,7 +33,9 @@ fn numbers(der: &[u8]) -> Option<[&[u8]; 2]> {
 
 /// The OAEP encoding of a message in `length` bytes, with an empty label.
 fn padded(message: &[u8], mut seed: [u8; HASH], length: usize) -> Result<Vec<u8>> {
-    let zeros = length.checked_sub(message.len() + 2 * HASH + 2).context("it is too long for the RSA key")?;
+    let zeros = length
+        .checked_sub(message.len() + 2 * HASH + 2)
+        .context("the message is too long for the RSA key")?;
     let mut block = [digest(&SHA1, &[]).as_ref(), &vec![0; zeros], &[1], message].concat();
     mask(&mut block, &seed);
     mask(&mut seed, &block);

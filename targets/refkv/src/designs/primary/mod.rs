@@ -57,7 +57,7 @@ impl State {
 
 /// An operation that is forwarded to the primary.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Asked {
+pub(crate) enum Operation {
     /// A write.
     Write(Entry),
     /// A read.
@@ -68,7 +68,7 @@ pub(crate) enum Asked {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Forwards a client's operation to the primary, with the sender's request id.
-    Ask(u64, Asked),
+    Ask(u64, Operation),
     /// The primary's response to `Ask`.
     Told(u64, Reply),
     /// From the primary of a view: the operations that follow number `after`, the commit number, and the round of this
@@ -203,7 +203,7 @@ impl<const ASYNC: bool> Rules for Primary<ASYNC> {
     }
 
     fn read(&mut self, core: &mut Core, ticket: u64, query: Query) {
-        let id = self.requests.open(core, ticket, Work(Asked::Read(query)));
+        let id = self.requests.open(core, ticket, Work(Operation::Read(query)));
         self.pass_on(core, id);
     }
 

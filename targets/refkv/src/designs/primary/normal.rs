@@ -1,6 +1,6 @@
 //! Operations: from clients to the primary, to the backups, and back.
 
-use super::{Asked, Entry, Message, Primary};
+use super::{Entry, Message, Operation, Primary};
 use crate::catalog::BugKind;
 use crate::parts::Core;
 use crate::protocol::NodeId;
@@ -15,7 +15,7 @@ const BATCH: usize = 256;
 
 /// An operation that a client sent to this node.
 #[derive(Debug)]
-pub(super) struct Work(pub(super) Asked);
+pub(super) struct Work(pub(super) Operation);
 
 /// The state that only a primary needs: the progress of its backups, and the pending requests.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
                 entry(own, next, self.requests.lowest().unwrap_or(next))
             }
         };
-        let id = self.requests.open(core, ticket, Work(Asked::Write(entry)));
+        let id = self.requests.open(core, ticket, Work(Operation::Write(entry)));
         self.pass_on(core, id);
     }
 
@@ -107,22 +107,22 @@ impl<const ASYNC: bool> Primary<ASYNC> {
     }
 
     /// On the primary: handles a forwarded operation.
-    pub(super) fn asked(&mut self, core: &mut Core, from: NodeId, id: u64, asked: Asked) {
+    pub(super) fn asked(&mut self, core: &mut Core, from: NodeId, id: u64, asked: Operation) {
         if !self.leads(core) {
             return;
         }
         match asked {
-            Asked::Read(query) if core.has(BugKind::PrimaryReadsAlone) => {
+            Operation::Read(query) if core.has(BugKind::PrimaryReadsAlone) => {
                 // Broken: this node may have been deposed, so its state may be stale.
                 core.send(&from, &Message::Told(id, self.state.machine.query(&query)));
             }
-            Asked::Read(query) => {
+            Operation::Read(query) => {
                 // Wait for the next round: the current one may have been answered before a later view began.
                 let (round, after) = (self.lead.round + 1, self.state.last());
                 self.lead.readers.push(Reader { round, after, from, id, query });
                 self.lead.due = true;
             }
-            Asked::Write(entry) => {
+            Operation::Write(entry) => {
                 if let Seen::Done(reply) = self.state.machine.seen(&entry.id) {
                     return core.send(&from, &Message::Told(id, reply));
                 }

@@ -5,7 +5,9 @@ use super::message::{Durable, Proposal, Refusal};
 use super::node::{self, Config, Node};
 use crate::error::{self, ErrorCode};
 use crate::parts::node::json;
-use crate::protocol::{Answer, Input, Members, Milestone, Now, Op, Output, Protocol, REMEDY, Record, Status};
+use crate::protocol::{
+    Answer, Input, Members, Milestone, Now, Op, Output, Protocol, RECOVERY_ADVICE, Record, Status,
+};
 use anyhow::{Result, bail};
 use std::sync::Arc;
 
@@ -37,8 +39,8 @@ pub fn replay(durable: &mut Durable, json: &[u8]) -> Result<()> {
         let last = durable.entries.last().map_or(durable.snapshot.last, |last| last.pos).index;
         if entry.pos.index > last + 1 {
             bail!(
-                "the entry has index {}, and the one before it {last}: entries are missing, this is no torn write. \
-                 {REMEDY}",
+                "the entry has index {}, but the previous one has index {last}: entries are missing, which \
+                 a torn write cannot cause. {RECOVERY_ADVICE}",
                 entry.pos.index
             );
         }
@@ -57,7 +59,7 @@ impl Protocol for Driven {
             Input::Message(json) => match serde_json::from_slice(&json) {
                 Ok(message) => node::Input::Message(message),
                 Err(error) => {
-                    let text = format!("dropped a message that is none of Raft: {error}");
+                    let text = format!("dropped an invalid Raft message: {error}");
                     return self.garbled.push(Milestone { text, frequent: Some("garbled") });
                 }
             },
@@ -188,7 +190,7 @@ mod tests {
         let mut durable = Durable::default();
         replay(&mut durable, &json(&entry(1))).unwrap();
         let error = replay(&mut durable, &json(&entry(3))).unwrap_err().to_string();
-        assert!(error.contains("index 3, and the one before it 1: entries are missing"), "{error}");
+        assert!(error.contains("index 3, but the previous one has index 1: entries are missing"), "{error}");
         assert_eq!(durable.entries.len(), 1);
     }
 }

@@ -21,7 +21,7 @@ impl Node {
         }
         self.role = Role::PreCandidate { granted: BTreeSet::new() };
         let (next_term, last) = (self.vote.term + 1, self.log.last());
-        self.canvass(&Body::PreVote { next_term, last });
+        self.request_votes(&Body::PreVote { next_term, last });
     }
 
     /// Starts a real election, without a pre-vote. `transfer` is true if the leader requested it.
@@ -33,11 +33,11 @@ impl Node {
         // The old leader is not the leader of the new term.
         self.leader = None;
         let last = self.log.last();
-        self.canvass(&Body::RequestVote { last, transfer });
+        self.request_votes(&Body::RequestVote { last, transfer });
     }
 
     /// Sends a vote or pre-vote request to all peers, and counts this node's own vote.
-    fn canvass(&mut self, question: &Body) {
+    fn request_votes(&mut self, question: &Body) {
         for peer in self.peers() {
             self.send(peer, question.clone());
         }

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// A node's accounts and outboxes, which are persisted together as one record.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Book {
+pub(crate) struct Accounts {
     /// Changes of the balances since the beginning.
     changes: [i64; ACCOUNTS],
     outboxes: BTreeMap<NodeId, Outbox>,
@@ -42,15 +42,15 @@ pub(crate) enum Message {
     Credit(usize, Transfer),
     Credited(usize),
     Show(u64),
-    Shown(u64, Book),
+    Shown(u64, Accounts),
 }
 
 /// The bank's part of a node.
 #[derive(Debug)]
 pub(super) struct Ledger {
-    book: Book,
-    /// The pending client requests. A read also holds the `Book` of each node that has answered so far.
-    requests: Requests<(Call, BTreeMap<NodeId, Book>)>,
+    book: Accounts,
+    /// The pending client requests. A read also holds the `Accounts` of each node that has answered so far.
+    requests: Requests<(Call, BTreeMap<NodeId, Accounts>)>,
 }
 
 fn send(core: &mut Core, to: &str, message: Message) {
@@ -95,7 +95,7 @@ impl Ledger {
                 Some((ticket, (call, _))) if is_covered => {
                     core.answer(ticket, Reply::Value(Some(call.value)))
                 }
-                Some((ticket, _)) => core.answer(ticket, Reply::Refused("the account has too little".into())),
+                Some((ticket, _)) => core.answer(ticket, Reply::Refused("insufficient funds".into())),
                 None => {}
             },
             Message::Credit(number, transfer) => {
@@ -134,7 +134,7 @@ impl Ledger {
         is_covered
     }
 
-    fn shown(&mut self, core: &mut Core, from: NodeId, id: u64, book: Book) {
+    fn shown(&mut self, core: &mut Core, from: NodeId, id: u64, book: Accounts) {
         let Some((_, books)) = self.requests.get(id) else { return };
         books.insert(from, book);
         if books.len() == core.nodes.len()
@@ -166,7 +166,7 @@ impl Ledger {
 }
 
 /// The balances after all credits in transit have arrived. `None` if the books are not a consistent cut.
-fn balances(books: &BTreeMap<NodeId, Book>) -> Option<Vec<i64>> {
+fn balances(books: &BTreeMap<NodeId, Accounts>) -> Option<Vec<i64>> {
     let mut balances = vec![BALANCE; ACCOUNTS];
     for (sender, book) in books {
         balances.iter_mut().zip(book.changes).for_each(|(balance, change)| *balance += change);

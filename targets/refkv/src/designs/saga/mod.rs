@@ -99,7 +99,7 @@ pub(crate) struct Sagas {
 
 impl Sagas {
     /// Sends the message for the saga's current step.
-    fn go_on(&self, core: &mut Core, saga: &Saga) {
+    fn send_step(&self, core: &mut Core, saga: &Saga) {
         let place = match saga.step {
             Step::Reserve | Step::Cancel | Step::Confirm => format!("seat/{}", saga.id),
             Step::Pay => format!("payment/{}", saga.id),
@@ -114,7 +114,7 @@ impl Sagas {
         if saga.step == Step::Done || !core.has(BugKind::OutboxInMemory) {
             core.keep(&format!("saga/{}", saga.id), &saga);
         }
-        self.go_on(core, &saga);
+        self.send_step(core, &saga);
         self.sagas.insert(saga.id.to_string(), saga);
     }
 
@@ -235,7 +235,7 @@ impl Rules for Sagas {
         if core.now.ms >= self.due_ms {
             self.due_ms = core.now.ms + 2 * core.setup.heartbeat_ms;
             let open = self.sagas.values().filter(|saga| saga.step != Step::Done);
-            open.for_each(|saga| self.go_on(core, saga));
+            open.for_each(|saga| self.send_step(core, saga));
             self.ledger.repeat(core);
         }
     }

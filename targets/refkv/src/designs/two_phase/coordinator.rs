@@ -1,6 +1,6 @@
 //! The coordinator: from the request of a client to the decision.
 
-use super::footprint::Asked;
+use super::footprint::Operation;
 use super::{Message, Txn, Values};
 use crate::catalog::BugKind;
 use crate::error;
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A transaction that is not decided.
 #[derive(Debug)]
 struct Work {
-    asked: Asked,
+    asked: Operation,
     /// The keys at each shard.
     shards: BTreeMap<NodeId, Vec<String>>,
     /// The id of the current attempt.
@@ -65,19 +65,19 @@ impl Coordinator {
     }
 
     /// The shard that owns a key.
-    fn home(&self, core: &Core, key: &str, asked: &Asked) -> NodeId {
+    fn home(&self, core: &Core, key: &str, asked: &Operation) -> NodeId {
         match &self.ranges {
             None => self.ring.home(key),
             // Broken under the bug: reads assign a boundary key to the range before it, and writes to the range after
             // it.
-            Some(ranges) if core.has(BugKind::BorderOfBoth) && matches!(asked, Asked::Read(_)) => {
+            Some(ranges) if core.has(BugKind::BorderOfBoth) && matches!(asked, Operation::Read(_)) => {
                 ranges.home_before_border(key).clone()
             }
             Some(ranges) => ranges.home(key).clone(),
         }
     }
 
-    pub(super) fn begin(&mut self, core: &mut Core, ticket: u64, asked: Asked) {
+    pub(super) fn begin(&mut self, core: &mut Core, ticket: u64, asked: Operation) {
         let Some(keys) = asked.keys() else { return core.refuse(ticket, error::NOT_SERVED) };
         let mut shards: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
         for key in keys {
@@ -130,7 +130,7 @@ impl Coordinator {
     pub(super) fn locked(&mut self, core: &mut Core, from: NodeId, txn: Txn, values: Option<Values>) {
         let Some((id, work)) = self.work(&txn, false) else { return };
         let Some(values) = values else { return self.give_up(core, id) };
-        let reads = matches!(work.asked, Asked::Read(_));
+        let reads = matches!(work.asked, Operation::Read(_));
         // Broken under the bug: a writer releases its locks on the shards that it only reads, so the values that it
         // read may change before it commits.
         let skews = core.has(BugKind::ReadsUnprotected);
@@ -167,7 +167,7 @@ impl Coordinator {
             return false;
         }
         work.heard.insert(from);
-        let (all, reads) = (work.heard.len() == work.shards.len(), matches!(work.asked, Asked::Read(_)));
+        let (all, reads) = (work.heard.len() == work.shards.len(), matches!(work.asked, Operation::Read(_)));
         if all && (reads || !three) {
             self.decide(core, id);
         }
@@ -192,7 +192,7 @@ impl Coordinator {
             core.send(shard, &Message::Decided(work.txn.clone(), true));
         }
         core.answer(ticket, work.reply.unwrap_or(Reply::Done));
-        if matches!(work.asked, Asked::Read(_)) {
+        if matches!(work.asked, Operation::Read(_)) {
             // A read needs no commit record: a shard that misses the decision releases its locks either way.
             return;
         }

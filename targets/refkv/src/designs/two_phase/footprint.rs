@@ -7,28 +7,28 @@ use serde_json::{Value, json};
 
 /// An operation of a client.
 #[derive(Debug, Clone)]
-pub(crate) enum Asked {
+pub(crate) enum Operation {
     Write(Command),
     Read(Query),
 }
 
-impl Asked {
+impl Operation {
     /// The keys that the operation reads or writes; `None` if this design does not support it.
     pub(super) fn keys(&self) -> Option<Vec<String>> {
         let mut keys = match self {
-            Asked::Write(
+            Operation::Write(
                 Command::Put { key, .. }
                 | Command::Cas { key, .. }
                 | Command::Delete { key }
                 | Command::Append { key, .. },
             )
-            | Asked::Read(Query::Get { key }) => vec![key.clone()],
-            Asked::Write(Command::Txn { ops }) | Asked::Read(Query::Txn { ops }) => {
+            | Operation::Read(Query::Get { key }) => vec![key.clone()],
+            Operation::Write(Command::Txn { ops }) | Operation::Read(Query::Txn { ops }) => {
                 ops.iter().map(|op| op.1.clone()).collect()
             }
             // The matching keys could be on any shard.
-            Asked::Read(Query::Keys { .. }) => return None,
-            Asked::Write(Command::Call(call)) | Asked::Read(Query::Call(call)) => accounts(call)?,
+            Operation::Read(Query::Keys { .. }) => return None,
+            Operation::Write(Command::Call(call)) | Operation::Read(Query::Call(call)) => accounts(call)?,
         };
         keys.sort();
         keys.dedup();
@@ -37,16 +37,18 @@ impl Asked {
 
     /// Whether the operation is a read-write transaction that writes none of these keys.
     pub(super) fn writes_elsewhere(&self, keys: &[String]) -> bool {
-        let Asked::Write(Command::Txn { ops }) = self else { return false };
+        let Operation::Write(Command::Txn { ops }) = self else { return false };
         ops.iter().all(|op| op.0 == TxnFn::Read || !keys.contains(&op.1))
     }
 
     /// Executes the operation on the values of its keys, and updates them in place.
     pub(super) fn run(&self, values: &mut Values) -> Reply {
         match self {
-            Asked::Write(Command::Call(call)) | Asked::Read(Query::Call(call)) => run_bank(call, values),
-            Asked::Read(query) => Store::of(values.clone()).query(query),
-            Asked::Write(command) => {
+            Operation::Write(Command::Call(call)) | Operation::Read(Query::Call(call)) => {
+                run_bank(call, values)
+            }
+            Operation::Read(query) => Store::of(values.clone()).query(query),
+            Operation::Write(command) => {
                 let mut store = Store::of(values.clone());
                 let reply = store.apply(command);
                 let mut after = store.into_keys();

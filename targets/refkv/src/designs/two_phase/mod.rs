@@ -39,7 +39,7 @@ use crate::protocol::{NodeId, Status};
 use crate::state::store::{Command, Query};
 use agreement::Agreement;
 use coordinator::Coordinator;
-use footprint::Asked;
+use footprint::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shard::Shard;
@@ -155,11 +155,11 @@ impl<const THREE: bool> Rules for TwoPhase<THREE> {
     }
 
     fn write(&mut self, core: &mut Core, ticket: u64, _: Option<(String, u64)>, command: Command) {
-        self.coordinator.begin(core, ticket, Asked::Write(command));
+        self.coordinator.begin(core, ticket, Operation::Write(command));
     }
 
     fn read(&mut self, core: &mut Core, ticket: u64, query: Query) {
-        self.coordinator.begin(core, ticket, Asked::Read(query));
+        self.coordinator.begin(core, ticket, Operation::Read(query));
     }
 
     fn show(&self, _: &Core, status: &mut Status) {

@@ -25,7 +25,7 @@ impl Lock {
         let token = || call.value.as_i64().ok_or_else(|| call.misfit("a token"));
         match call.f.as_str() {
             "acquire" if self.held_until_ms.is_some_and(|until| call.at_ms < until) => {
-                return Err(Refusal::State("another holds the lock".into()));
+                return Err(Refusal::State("another client holds the lock".into()));
             }
             "acquire" => {
                 self.token += 1;

@@ -120,7 +120,8 @@ impl Object {
             (Object::Counter(sum), f @ ("add" | "inc" | "generate")) => {
                 let by = if f == "add" { call.value.as_i64() } else { Some(1) };
                 let by = by.ok_or_else(|| call.misfit("a number"))?;
-                *sum = sum.checked_add(by).ok_or_else(|| Refusal::State("the counter is full".into()))?;
+                *sum =
+                    sum.checked_add(by).ok_or_else(|| Refusal::State("the counter would overflow".into()))?;
                 Ok(if f == "add" { call.value.clone() } else { json!(sum) })
             }
             (Object::Queue(elements), "enqueue") => {

@@ -305,7 +305,8 @@ impl<'a, T: Template> Table<'a, T> {
         let mut all = self.templates.iter().filter(|(name, _)| ![SETUP, "generate"].contains(&name.as_str()));
         match all.find(|(_, template)| !template.uses(RUN)) {
             Some((name, _)) => bail!(
-                "{}.{name} must use {{{RUN}}} on a cluster that runs already, or it would see the data of other runs",
+                "{}.{name} must use {{{RUN}}} on an already running cluster, or it would see the data of \
+                 other runs",
                 self.name
             ),
             None => Ok(()),

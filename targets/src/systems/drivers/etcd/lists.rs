@@ -57,7 +57,7 @@ pub(super) async fn transaction(gateway: &mut Gateway, mops: &[Value]) -> Result
                 list.appended = true;
                 done.push(mop.clone());
             }
-            _ => bail!("etcd's client does not know {mop}"),
+            _ => bail!("etcd's client does not support {mop}"),
         }
     }
     if lists.iter().all(|list| !list.appended) {

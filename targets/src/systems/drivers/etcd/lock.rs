@@ -90,7 +90,7 @@ pub(super) async fn write(gateway: &mut Gateway, token: &Value) -> Completion {
     });
     match gateway.call(["kv", "txn"], write).await {
         Ok(answer) if answer["succeeded"] == true => Completion::ok(),
-        Ok(_) => Completion::fail("an old token"),
+        Ok(_) => Completion::fail("stale fencing token"),
         Err(failure) => write_failed(failure),
     }
 }

@@ -71,9 +71,9 @@ fn call(purpose: &Purpose, op: &Op) -> Result<(&'static str, Value)> {
                 let put = json!({"requestPut": put(name, &values[1])});
                 ("txn", json!({"compare": [compare], "success": [put]}))
             }
-            _ => anyhow::bail!("etcd's client does not know {op}"),
+            _ => anyhow::bail!("etcd's client does not support {op}"),
         },
-        _ => anyhow::bail!("etcd's client does not know {op}"),
+        _ => anyhow::bail!("etcd's client does not support {op}"),
     })
 }
 

@@ -21,7 +21,7 @@ use super::gateway::{Gateway, decoded, encoded, write_failed};
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The value of a key that is created only to be deleted. Its creation does not count as a change in the workload.
-const DOOMED: &str = "to be deleted";
+const PLACEHOLDER_VALUE: &str = "to be deleted";
 
 /// The progress of one client's watch.
 #[derive(Default)]
@@ -53,7 +53,7 @@ pub(super) async fn write(gateway: &mut Gateway, value: &Value) -> Completion {
     let mut event = put(&live);
     if value.as_u64().is_some_and(|value| value % 2 == 1) {
         if let Err(failure) =
-            gateway.call(["kv", "put"], json!({"key": live, "value": encoded(DOOMED)})).await
+            gateway.call(["kv", "put"], json!({"key": live, "value": encoded(PLACEHOLDER_VALUE)})).await
         {
             return Completion::fail(failure.error);
         }
@@ -128,7 +128,7 @@ impl Watcher {
 
     fn record(&mut self, event: &Value) -> Result<()> {
         let revision = number(&event["kv"]["mod_revision"]);
-        if event["kv"]["value"] != encoded(DOOMED) {
+        if event["kv"]["value"] != encoded(PLACEHOLDER_VALUE) {
             let key = BASE64.decode(event["kv"]["key"].as_str().context("an event without a key")?)?;
             let name = key.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
             self.changes.push(json!([revision, serde_json::from_slice::<Value>(name)?]));

@@ -322,7 +322,8 @@ impl Protocol for MongoDb {
         // Fail if no primary is known and the client needs one. The error makes the client move to another node.
         ensure!(!is_outdated || self.0.option("reads-from") == "any", NO_PRIMARY);
         let random = ring::rand::generate::<[u8; 16]>(&ring::rand::SystemRandom::new());
-        let session = bson::binary(4, &random.ok().context("the kernel gives no random bytes")?.expose());
+        let session =
+            bson::binary(4, &random.ok().context("cannot get random bytes from the kernel")?.expose());
         Ok(Connection { own, primary, session, transactions: 0, is_outdated })
     }
 

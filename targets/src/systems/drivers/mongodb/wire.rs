@@ -100,7 +100,7 @@ impl Wire {
             "options": { "skipEmptyExchange": true },
         });
         let challenge = self.call("saslStart", &start).await?.success()?;
-        let proof = bson::binary(0, scram.prove(&payload(&challenge)?)?.as_bytes());
+        let proof = bson::binary(0, scram.client_final(&payload(&challenge)?)?.as_bytes());
         let conversation = json!({ "$numberInt": challenge["conversationId"].to_string() });
         let next = json!({ "saslContinue": 1, "conversationId": conversation, "payload": proof });
         scram.check(&payload(&self.call("saslContinue", &next).await?.success()?)?)

@@ -46,7 +46,7 @@ impl Nats {
                 }
                 Ok(completion)
             }
-            _ => bail!("the client of NATS does not know {op}"),
+            _ => bail!("the NATS client does not support {op}"),
         }
     }
 

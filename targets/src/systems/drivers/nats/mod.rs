@@ -287,7 +287,7 @@ impl Protocol for Nats {
                 replicas = 1;
                 continue;
             }
-            anyhow::ensure!(Instant::now() < deadline, "the stream cannot be made: {answer}");
+            anyhow::ensure!(Instant::now() < deadline, "the stream cannot be created: {answer}");
             sleep(Duration::from_millis(200)).await;
         }
     }
@@ -307,7 +307,7 @@ impl Protocol for Nats {
             }
             ("read", Value::Null) => return Ok(Completion::value(self.elements(connection).await?)),
             (_, Value::Array(pair)) if pair.len() == 2 => pair,
-            _ => bail!("the client of NATS does not know {op}"),
+            _ => bail!("the NATS client does not support {op}"),
         };
         let subject = self.subject(&pair[0].to_string());
         match (&*op.f, &pair[1]) {
@@ -324,7 +324,7 @@ impl Protocol for Nats {
                 }
                 self.store(connection, &subject, &values[1].to_string(), Some(number)).await
             }
-            _ => bail!("the client of NATS does not know {op}"),
+            _ => bail!("the NATS client does not support {op}"),
         }
     }
 }

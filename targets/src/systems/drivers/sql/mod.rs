@@ -244,7 +244,7 @@ async fn statements<S: Session>(session: &mut S, purpose: &Purpose, op: &Op) -> 
 }
 
 fn unknown(op: &Op) -> Failure {
-    Failure::Unknown(anyhow::anyhow!("the SQL client does not know {op}"))
+    Failure::Unknown(anyhow::anyhow!("the SQL client does not support {op}"))
 }
 
 async fn transaction<S: Session>(
@@ -287,7 +287,7 @@ async fn transfer<S: Session>(
     transfer: &Value,
 ) -> Result<Completion, Failure> {
     let number = |name: &str| {
-        transfer[name].as_i64().ok_or_else(|| anyhow::anyhow!("{name} is no number in {transfer}"))
+        transfer[name].as_i64().ok_or_else(|| anyhow::anyhow!("{name} is not a number in {transfer}"))
     };
     let (from, to, amount) = (number("from")?, number("to")?, number("amount")?);
     session.query("BEGIN").await?;

@@ -49,7 +49,7 @@ pub(super) struct ComposeFile {
 }
 
 impl ComposeFile {
-    /// `driver` replaces the one that the file names.
+    /// `driver` overrides the driver that the file names.
     pub(super) fn read(path: &Path, driver: Option<&str>) -> Result<ComposeFile> {
         let (text, folder) = text_and_folder(path)?;
         let file = ComposeFile::parse(&text, folder, driver);
@@ -265,7 +265,8 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
     let mut spec: Spec = serde_json::from_value(own.into()).context("x-squall")?;
     ensure!(
         spec.client.is_some(),
-        "squall needs a client for it: name a built-in one, such as --driver etcd, or describe one in x-squall",
+        "squall needs a client for this system: name a built-in one, such as --driver etcd, or describe one \
+         in x-squall",
     );
     spec.take_bare_time_limit();
     Ok(spec)

@@ -175,7 +175,12 @@ fn words(value: Value) -> Result<Option<Vec<String>>> {
     match value {
         Value::Null => Ok(None),
         Value::String(line) => shlex::split(&line).context("a quote is not closed").map(Some),
-        list => items(list).iter().map(text).collect::<Option<_>>().context("a word is not a text").map(Some),
+        list => items(list)
+            .iter()
+            .map(text)
+            .collect::<Option<_>>()
+            .context("an argument is not a string")
+            .map(Some),
     }
 }
 

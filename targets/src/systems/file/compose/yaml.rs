@@ -115,7 +115,7 @@ impl Variables {
                 let (mut merged, mut own) = (Map::new(), Map::new());
                 for (key, value) in entries {
                     let key = key.as_str().map(str::to_owned).or(key.as_i64().map(|it| it.to_string()));
-                    match (key.context("a key is not a text")?, self.convert(value)?) {
+                    match (key.context("a key is not a string")?, self.convert(value)?) {
                         (key, Value::Object(more)) if key == "<<" => merged.extend(more),
                         (key, Value::Array(all)) if key == "<<" => {
                             merged.extend(all.iter().rev().filter_map(Value::as_object).flat_map(Map::clone));

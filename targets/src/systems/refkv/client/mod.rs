@@ -80,7 +80,7 @@ pub(super) struct RefKvClient {
     session: String,
     writes: u64,
     /// Whether writes carry an idempotency key, made of the session id and a sequence number.
-    names_writes: bool,
+    sends_idempotency_keys: bool,
     /// Whether the last call got no HTTP response.
     lost_node: bool,
 }
@@ -95,14 +95,14 @@ impl RefKvClient {
             node: None,
             session: session(),
             writes: 0,
-            names_writes: true,
+            sends_idempotency_keys: true,
             lost_node: false,
         }
     }
 
     /// Enables or disables idempotency keys. Without them, the node that receives a write assigns it a request id.
-    pub(super) fn naming_writes(self, names_writes: bool) -> RefKvClient {
-        RefKvClient { names_writes, ..self }
+    pub(super) fn with_idempotency_keys(self, sends_idempotency_keys: bool) -> RefKvClient {
+        RefKvClient { sends_idempotency_keys, ..self }
     }
 
     /// Prefixes all keys with the run's name, for a cluster that outlives the run.
@@ -157,7 +157,7 @@ impl OpSet {
                 let body = json!({"op_set": op_set, "f": f, "value": op.value});
                 Ok(Call { writes: f != "read", ..Call::write(Method::POST, &["v1", "op"], body) })
             }
-            (op_set, f) => bail!("refkv's client for {op_set:?} does not know {f}"),
+            (op_set, f) => bail!("refkv's client for {op_set:?} does not support {f}"),
         }
     }
 
@@ -219,7 +219,8 @@ fn value_of(answer: &Value) -> Result<&Value> {
 fn filled_in(op: &Op, answer: &Value) -> Result<Value> {
     let asked = op.value.as_array().context("txn takes a list of micro-operations")?;
     let done = answer["ops"].as_array().filter(|done| done.len() == asked.len());
-    let done = done.ok_or_else(|| anyhow!("not the micro-operations that were asked: {answer}"))?;
+    let done =
+        done.ok_or_else(|| anyhow!("the answer does not match the requested micro-operations: {answer}"))?;
     let fill = |(asked, done): (&Value, &Value)| json!([asked[0], asked[1], done[2]]);
     Ok(asked.iter().zip(done).map(fill).collect())
 }
@@ -227,7 +228,8 @@ fn filled_in(op: &Op, answer: &Value) -> Result<Value> {
 #[async_trait]
 impl Client for RefKvClient {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
-        let fresh = RefKvClient::new(self.op_set, self.http.clone()).naming_writes(self.names_writes);
+        let fresh = RefKvClient::new(self.op_set, self.http.clone())
+            .with_idempotency_keys(self.sends_idempotency_keys);
         Ok(Box::new(RefKvClient { node: Some(node.clone()), prefix: self.prefix.clone(), ..fresh }))
     }
 
@@ -257,7 +259,7 @@ impl Client for RefKvClient {
     /// Deletes the run's keys. Returns `false` for a design that cannot list its keys.
     async fn clean_up(&mut self) -> Result<bool> {
         let node = self.node.as_ref().context("the client is not open")?;
-        anyhow::ensure!(!self.prefix.is_empty(), "the keys of this client have no name of a run in them");
+        anyhow::ensure!(!self.prefix.is_empty(), "this client's keys have no run prefix");
         let listed = self.http.call(Method::GET, node, &["v1", "keys", &self.prefix], None, None).await;
         let names = match listed {
             Ok(answer) => value_of(&answer)?.clone(),
@@ -265,7 +267,10 @@ impl Client for RefKvClient {
             Err(failure) => bail!("{failure}"),
         };
         for key in names.as_array().into_iter().flatten().filter_map(Value::as_str) {
-            anyhow::ensure!(key.starts_with(&self.prefix), "the server lists {key}, which nobody asked for");
+            anyhow::ensure!(
+                key.starts_with(&self.prefix),
+                "the server lists {key}, which lacks the requested prefix"
+            );
             let removed = self.http.call(Method::DELETE, node, &["v1", "kv", key], None, None).await;
             removed.map_err(|failure| anyhow!("{key}: {failure}"))?;
         }
@@ -284,7 +289,8 @@ impl RefKvClient {
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         let is_key = method == Method::GET;
         self.writes += u64::from(writes);
-        let key = (writes && self.names_writes).then(|| format!("{}:{}", self.session, self.writes));
+        let key =
+            (writes && self.sends_idempotency_keys).then(|| format!("{}:{}", self.session, self.writes));
         let answered = match self.http.call(method, node, &path, body, key).await {
             Err(Failure { status: Some(404), definite: true, .. }) if !writes && is_key => {
                 Ok(json!({"value": null}))

@@ -63,7 +63,7 @@ async fn operations_are_sent_as_the_server_wants_them() {
         let (_, sent) = exchange(op_set, &op, &answer("200 OK", "{}")).await;
         assert!(sent.starts_with(line) && sent.ends_with(&format!("\r\n\r\n{body}")), "{sent}");
         assert_eq!(sent.contains("idempotency-key: "), !matches!(&*op.f, "read"), "{sent}");
-        let nameless = |http| RefKvClient::new(op_set, http).naming_writes(false);
+        let nameless = |http| RefKvClient::new(op_set, http).with_idempotency_keys(false);
         assert!(!exchange_by(nameless, &op, &answer("200 OK", "{}")).await.1.contains("idempotency-key"));
     }
 }
